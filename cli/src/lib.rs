@@ -17,6 +17,7 @@ mod playground;
 mod push;
 mod report;
 mod resources;
+mod safety;
 mod scripts;
 mod shell;
 mod signal;

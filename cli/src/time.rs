@@ -7,6 +7,9 @@ use kq::config::duration::duration_ms;
 use kq::config::excerpt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+/// How long a clean stop of kqd may take. It waits up to a minute for its followers, and then syncs its logs.
+pub const STOP_TIMEOUT: Duration = Duration::from_secs(600);
+
 /// Parses a duration that is not negative, in milliseconds: as Java does, and otherwise in the further forms that jiff
 /// reads, such as `P1W`, `PT1.5H` and `1h`.
 pub fn iso_age_ms(text: &str) -> Option<i64> {

@@ -38,6 +38,8 @@ pub(crate) mod retention_defaults;
 mod rows;
 mod security;
 mod snapshot;
+#[doc(hidden)]
+pub mod stored_features;
 pub(crate) mod tables;
 pub(crate) mod topic_history;
 pub(crate) mod topic_usage;

@@ -95,3 +95,25 @@ def test_protobuf_from_files_survives_a_typo_at_the_prompt(broker, topic, tmp_pa
     output(broker, "produce", topic, *proto, stdin=lines, code=1)
     printed, _ = output(broker, "consume", topic, "--from-beginning", "-e", *proto)
     assert [json.loads(line)["total"]["cents"] for line in printed.splitlines()] == [7, 8, 7]
+
+    (tmp_path / "old.proto").write_text('syntax = "proto3"; message Order {}')
+    output(broker, "produce", topic, stdin=b"\0\0\0\0\7\0\n")
+    _, said = output(broker, "consume", topic, "--from-beginning", "-e", "--proto", tmp_path / "old.proto")
+    assert said.count("has field 1 in Order") == 1 and "header of schema ID 7" in said
+
+
+def test_a_spreadsheets_empty_cells_and_an_empty_file_are_no_records(broker, topic):
+    create(broker, topic)
+    _, said = output(broker, "produce", topic, "--input", "csv", stdin=b"key,value,\r\na,1,\r\n,,\r\nb,2,\r\n,,\r\n,,\r\n")
+    assert "the last 2 row(s)" in said
+    assert "the input is empty" in output(broker, "produce", topic, "--whole")[1]
+    assert output(broker, "consume", topic, "--from-beginning", "-e", "-f", "%k=%v;")[0] == "a=1;=;b=2;"
+
+
+def test_a_record_that_the_broker_would_not_read_fails_at_once(own_broker, topic):
+    broker = own_broker({"socket.request.max.bytes": 200_000})
+    create(broker, topic)
+    _, said = output(broker, "produce", topic, stdin=b"first\n" + b"x" * 300_000 + b"\nlast\n", code=1)
+    assert "exceeds the socket.request.max.bytes" in said
+    assert stored(broker, topic) == [b"first", b"last"]
+    assert "max.message.bytes exceeds" in str(run(broker, "doctor", code=None))

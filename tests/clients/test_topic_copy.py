@@ -111,3 +111,29 @@ def test_an_interrupted_copy_goes_on_without_a_gap_or_a_repeat(broker, topic):
     words = shlex.split(re.search("`kq (topic copy .*)`", printed)[1].replace("--max-rate 2K", ""))
     subprocess.run([BIN / "kq", *words], check=True)
     assert contents(broker, f"{topic}-copy") == contents(broker, topic)
+
+    assert "since the interruption" in run(broker, *words[:4], words[-1], code=2)["stderr"]
+
+
+@pytest.mark.parametrize(("partitioner", "name"), [("consistent", "CRC-32"), ("murmur2", "murmur2"), ("fnv1a", "FNV-1a")])
+def test_keys_stay_where_their_producer_puts_them(broker, topic, partitioner, name):
+    create(broker, topic, "-p", 3)
+    create(broker, f"{topic}-copy", "-p", 5)
+    writer = producer(broker, partitioner=partitioner)
+    records = [{"key": f"user-{number}", "value": "x"} for number in range(200)]
+    send(writer, topic, records)
+    assert name in run(broker, "topic", "copy", topic, f"{topic}-copy", "-y")["stderr"]
+
+    send(writer, f"{topic}-copy", records)
+    assert len({(row[0], row[2]) for row in contents(broker, f"{topic}-copy", partitions=5)}) == 200
+
+
+def test_a_copy_that_would_outgrow_its_source_needs_consent(broker, topic):
+    create(broker, topic, "-p", 1)
+    writer = producer(broker, **{"compression.type": "zstd", "linger.ms": 100})
+    send(writer, topic, [{"value": random.randbytes(100).hex()} for _ in range(2000)])
+    # The digits take about 230 kB with zstd, and twice that with LZ4.
+    run(broker, "config", "set", "topic", topic, "retention.bytes=300000")
+    assert "retention.bytes" in run(broker, "topic", "copy", topic, f"{topic}-copy", code=2)["stderr"]
+    assert "may delete copied records" in run(broker, "topic", "copy", topic, f"{topic}-copy", "-y")["stderr"]
+    assert f"did you mean {topic}?" in run(broker, "topic", "copy", f"{topic}x", "other", code=1)["stderr"]

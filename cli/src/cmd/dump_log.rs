@@ -17,7 +17,7 @@ use std::path::PathBuf;
 /// Kafka, even while the broker is running.
 #[derive(clap::Args, Clone, Debug)]
 #[command(
-    after_help = "Examples:\n  kq dump-log --files data/orders-0/00000000000000000000.log --print-data-log\n  kq dump-log --files data/orders-0/00000000000000000000.index,data/orders-0/00000000000000000000.timeindex\n  kq dump-log --files data/__cluster_metadata-0/00000000000000000000.log --cluster-metadata-decoder"
+    after_help = "Examples:\n  kq dump-log --files data/orders-0/00000000000000000000.log --print-data-log\n  kq dump-log --files data/orders-0/00000000000000000000.timeindex\n  kq dump-log --files data/__cluster_metadata-0/00000000000000000000.log \\\n    --cluster-metadata-decoder"
 )]
 pub struct DumpArgs {
     /// Comma-separated list of files to dump

@@ -131,6 +131,23 @@ mod tests {
     use crate::cmd::Cli;
     use clap::CommandFactory;
 
+    /// Help is wrapped to the terminal, which would cut an example into two commands.
+    #[test]
+    fn the_examples_of_every_page_fit_into_80_columns() {
+        let mut commands = vec![Cli::command()];
+        let mut long_lines = Vec::new();
+        while let Some(command) = commands.pop() {
+            let before = [command.get_before_help(), command.get_before_long_help(), command.get_long_about()];
+            for text in before.into_iter().chain([command.get_after_help(), command.get_after_long_help()]).flatten() {
+                let text = text.to_string();
+                let long = text.lines().filter(|line| line.starts_with("  ") && line.chars().count() >= 80);
+                long_lines.extend(long.map(str::to_owned));
+            }
+            commands.extend(command.get_subcommands().cloned());
+        }
+        assert_eq!(long_lines, [""; 0]);
+    }
+
     #[test]
     fn the_lists_have_every_command_and_fit_into_80_columns() {
         let root = Cli::command();

@@ -29,7 +29,7 @@ use std::time::Duration;
          The body is the record's value. The headers are Kq-Topic, Kq-Partition, Kq-Offset, Kq-Timestamp, \
          Kq-Delivery-Count, and, percent-encoded, Kq-Key and Kq-Headers.\n\n\
          Examples:\n  kq push -t orders -g hooks --url http://127.0.0.1:8080/orders\n  \
-         kq push -t orders -g hooks --url https://example.com/in --batch 100 --hmac-file key"
+         kq push -t orders -g hooks --url https://example.com/in --batch 100 \\\n    --hmac-file key"
 )]
 pub struct Args {
     /// Topic to deliver

@@ -22,7 +22,7 @@ const PASSWORD_VARIABLE: &str = "KQ_UI_PASSWORD";
          URL can act with your Kafka credentials. From another machine, forward the port with ssh -L, or run the \
          console as a service with --login and --listen.\n\n\
          Examples:\n  kq ui\n  kq ui -C prod --read-only\n  kq ui -b kafka1:9092 --registry http://kafka1:8081\n  \
-         kq ui --listen 0.0.0.0 --port 8080 --login admin --login-password-file password.txt")]
+         kq ui --listen 0.0.0.0 --port 8080 --login admin --login-password-file secret")]
 pub struct Args {
     /// Port to listen on [default: any free port]
     #[arg(long, value_name = "PORT")]

@@ -7,24 +7,30 @@ use crate::fleet::host::each;
 use crate::fleet::plan::start_agent_read_only;
 use crate::fleet::release::{Release, StoredFeature, Version, missing_features};
 use crate::fleet::topology::{HostArgs, Topology};
+use crate::report::Silent;
+use crate::safety::{Override, Safety};
 
-/// Checks a release on this machine, before it is copied to the hosts.
+/// Checks the release that an upgrade is going to copy to the hosts.
 ///
 /// # Errors
-/// The release lacks a feature that the cluster uses or that the hosts' release of the same version has, or a selected
-/// host cannot be asked.
-pub fn check_local_release(hosts: &HostArgs, topology: &Topology, release: &Release) -> Result<(), Failure> {
-    let missing = check_features(hosts, topology, release)?;
-    refuse_older_build(hosts, topology, &release.version.parse()?, &missing)
+/// The release lacks a feature that the hosts' release of the same version has, or a selected host cannot be asked.
+pub fn check_local_release(hosts: &HostArgs, topology: &Topology, release: &Release) -> Result<Safety, Failure> {
+    let missing = missing_features(release.any_dir())?;
+    let safety = check_unused(hosts, topology, &release.version, &missing)?;
+    if !matches!(safety, Safety::Unsafe(_)) {
+        refuse_older_build(hosts, topology, &release.version.parse()?, &missing)?;
+    }
+    Ok(safety)
 }
 
-/// Returns the features that a release on this machine lacks.
+/// Checks a release that is going to be deployed or distributed.
 ///
 /// # Errors
-/// The cluster uses one of them, or a selected host cannot be asked.
-pub fn check_features(hosts: &HostArgs, topology: &Topology, release: &Release) -> Result<Vec<StoredFeature>, Failure> {
-    let missing = missing_features(release.any_dir())?;
-    refuse_if_used(hosts, topology, &release.version, &missing).map(|()| missing)
+/// The cluster may use a feature that the release lacks, or a selected host cannot be asked.
+pub fn check_features(hosts: &HostArgs, topology: &Topology, release: &Release) -> Result<(), Failure> {
+    let advice = format!("run `kq cluster upgrade {} --allow-unchecked`", release.version);
+    let safety = check_unused(hosts, topology, &release.version, &missing_features(release.any_dir())?)?;
+    safety.enforce(&Silent, Override { advice: &advice, is_given: false })
 }
 
 /// Releases 0.1.0 and 0.2.0 both report version 0.1.0. Copying the older one over the active release would restart
@@ -62,8 +68,8 @@ fn refuse_older_build(
 /// Checks a release that is installed on the selected hosts.
 ///
 /// # Errors
-/// As for [`check_local_release`].
-pub fn check_installed_release(hosts: &HostArgs, topology: &Topology, version: &Version) -> Result<(), Failure> {
+/// A selected host cannot be asked.
+pub fn check_installed_release(hosts: &HostArgs, topology: &Topology, version: &Version) -> Result<Safety, Failure> {
     let nodes = hosts.nodes(topology)?;
     let results = each(&nodes, hosts.concurrency(), |node| {
         let (mut agent, deployment) = start_agent_read_only(topology, node, hosts.connect_options())?;
@@ -72,35 +78,50 @@ pub fn check_installed_release(hosts: &HostArgs, topology: &Topology, version: &
     let mut missing = results.into_iter().collect::<Result<Vec<Vec<StoredFeature>>, Failure>>()?.concat();
     missing.sort_unstable();
     missing.dedup();
-    refuse_if_used(hosts, topology, version.as_str(), &missing)
+    check_unused(hosts, topology, version.as_str(), &missing)
 }
 
-/// Asks every host of the cluster, because a selected one may be stopped and hold no partition of a state topic.
-fn refuse_if_used(
+/// Asks every host of the cluster, because the metadata of a stopped node may be outdated. One running kqd knows it all.
+fn check_unused(
     hosts: &HostArgs,
     topology: &Topology,
     version: &str,
     missing: &[StoredFeature],
-) -> Result<(), Failure> {
+) -> Result<Safety, Failure> {
     if missing.is_empty() {
-        return Ok(());
+        return Ok(Safety::Safe);
     }
     let selected = hosts.nodes(topology)?;
     let results = each(&topology.nodes, hosts.concurrency(), |node| {
         let (mut agent, deployment) = start_agent_read_only(topology, node, hosts.connect_options())?;
         agent.call(&FeaturesInUse { deployment, features: missing.to_vec() })
     });
+    let mut unsettled = missing.to_vec();
+    let mut unseen = None;
     for (node, result) in topology.nodes.iter().zip(results) {
-        match result.map(|used| used.into_iter().next()) {
-            Ok(Some((feature, evidence))) => {
-                return Err(refusal(feature, version, &topology.name).because(format!("on {}, {evidence}", node.host)));
-            }
-            // A host may have been left out because it is unreachable.
+        let report = match result {
+            Ok(report) => report,
             Err(failure) if selected.iter().any(|chosen| chosen.id == node.id) => return Err(failure),
-            Ok(None) | Err(_) => {}
+            // A host may have been left out because it is unreachable.
+            Err(failure) => {
+                unseen = Some(failure.on(&node.host));
+                continue;
+            }
+        };
+        if let Some((feature, evidence)) = report.used.first() {
+            let refusal = refusal(*feature, version, &topology.name);
+            return Ok(Safety::Unsafe(refusal.because(format!("on {}, {evidence}", node.host))));
         }
+        unsettled.retain(|feature| !report.unused.contains(feature));
+        unseen = report.unreadable.map(|why| Failure::new("METADATA", why).on(&node.host)).or(unseen);
     }
-    Ok(())
+    Ok(match unseen {
+        Some(cause) if !unsettled.is_empty() => Safety::unknown(
+            &format!("cluster {} uses a feature that release {version} lacks", topology.name),
+            cause.hint("start the cluster with its current release first"),
+        ),
+        _ => Safety::Safe,
+    })
 }
 
 fn refusal(feature: StoredFeature, version: &str, cluster: &str) -> Failure {

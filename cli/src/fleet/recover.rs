@@ -1,8 +1,9 @@
 //! The plan of `kq cluster recover`. It depends only on the data that the hosts hold now. Once the first node has a new
 //! formation, that node is a quorum by itself, so a resumed or repeated run only makes the others join it.
 
-use crate::failure::{Failure, Kind};
+use crate::failure::Failure;
 use crate::fleet::agent::service::{self, AssessLoss, MetadataCopy, PartitionSample};
+use crate::fleet::host::{each, is_down};
 use crate::fleet::plan::{Plan, start_agent_read_only};
 use crate::fleet::release::{Release, Version};
 use crate::fleet::step::{
@@ -121,18 +122,24 @@ impl Actions<'_> {
     }
 }
 
-/// Only a host that is unreachable or excluded counts as lost. Any other failure may hide the latest metadata.
+/// Only a host that is down or excluded counts as lost. One that fails in any other way, such as by refusing the login, may
+/// have the latest metadata.
 fn survey<'a>(
     reporter: &dyn Reporter,
     topology: &'a Topology,
     options: &RecoverOptions<'_>,
 ) -> Result<Survey<'a>, Failure> {
-    let nodes = options.hosts.nodes(topology)?;
-    let responses = Survey::ask(topology, &nodes, options.hosts);
-    let failures = responses.values().filter_map(|response| response.as_ref().err());
-    let failures = failures.filter(|failure| failure.kind != Kind::Unreachable).cloned().collect();
-    Failure::of_hosts(reporter, failures, nodes.len())
-        .map_err(|failure| failure.hint("nothing was changed: fix these hosts, or give them up with -x"))?;
+    let hosts = options.hosts;
+    let nodes = hosts.nodes(topology)?;
+    let are_down = each(&nodes, hosts.concurrency(), |node| is_down(&node.host, hosts.connect_options()));
+    let responses = Survey::ask(topology, &nodes, hosts);
+    let others = nodes.iter().zip(are_down).filter(|(_, is_down)| !is_down);
+    let failures = others.filter_map(|(node, _)| Some(responses[&node.id].as_ref().err()?.clone().on(&node.host)));
+    Failure::of_hosts(reporter, failures.collect(), nodes.len()).map_err(|failure| {
+        failure.hint(
+            "nothing was changed, because these hosts may still have their data: fix them, or give them up with -x",
+        )
+    })?;
     let mut survey = Survey::new(topology, responses, cluster_id::load(topology));
     if let Some(id) = options.cluster_id {
         survey.choose_cluster(Some(id.to_owned()));
@@ -266,8 +273,9 @@ fn warn_of_rebuild(reporter: &dyn Reporter, survey: &Survey<'_>, source: &Node, 
     ));
     for host in &survey.hosts {
         if let Err(failure) = &host.data {
+            let cause = failure.causes.first().map(|cause| format!(" ({cause})")).unwrap_or_default();
             reporter.warn(&format!(
-                "{}: it may have newer metadata and records, which are lost even if it returns",
+                "{}{cause}: it may have newer metadata and records, which are lost even if it returns",
                 failure.message_with_host()
             ));
         }

@@ -4,6 +4,7 @@ use crate::failure::Failure;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::{Restart, SpareRack};
 use crate::fleet::topology::{Node, Topology, group_hosts, node_ids};
+use crate::safety::UncheckedArgs;
 use kq::collections::SharedSort;
 
 /// Nodes that restart together.
@@ -43,7 +44,12 @@ pub fn by_rack<'a>(
 }
 
 /// Adds the restarts. `restart` gets the position of the turn.
-pub fn add_turns(mut plan: Plan, turns: &[Turn<'_>], restart: impl Fn(String) -> Restart) -> Plan {
+pub fn add_turns(
+    mut plan: Plan,
+    turns: &[Turn<'_>],
+    unchecked: UncheckedArgs,
+    restart: impl Fn(String) -> Restart,
+) -> Plan {
     for (number, turn) in (1..).zip(turns) {
         let position = format!("{number}/{}", turns.len());
         let ids = node_ids(&turn.nodes);
@@ -52,7 +58,7 @@ pub fn add_turns(mut plan: Plan, turns: &[Turn<'_>], restart: impl Fn(String) ->
             continue;
         };
         let restart = restart(format!("rack {rack}, {position}"));
-        let spare = SpareRack { rack: rack.to_owned(), node_ids: ids.clone(), within: restart.within };
+        let spare = SpareRack { rack: rack.to_owned(), node_ids: ids.clone(), within: restart.within, unchecked };
         plan = plan.one(ids[0], spare).on(&ids, restart);
     }
     plan

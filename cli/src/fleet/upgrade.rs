@@ -9,6 +9,7 @@ use crate::fleet::rolling::{Turn, add_turns, by_host, by_rack};
 use crate::fleet::step::{ElectLeaders, Healthy, Hooks, Restart, RestartPolicy, Start, Stop, Switch};
 use crate::fleet::topology::{HostArgs, Node, Role, Topology};
 use crate::report::Reporter;
+use crate::safety::UncheckedArgs;
 use kq::collections::{CollectSet, SharedSort};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -35,6 +36,7 @@ pub struct RestartOptions<'a> {
     /// Stop all hosts at once instead of restarting one at a time.
     pub offline: bool,
     pub skip_probe: bool,
+    pub unchecked: UncheckedArgs,
     pub hooks: &'a Hooks,
     /// Timeout of each step that waits.
     pub within: Duration,
@@ -126,7 +128,7 @@ pub fn add_restarts(
         let stop = Stop { within, force: false, gives_up_data: false, unless: Some(version.clone()) };
         plan.all(stop).all(Switch { version }).all(Start { within })
     } else {
-        add_turns(plan, turns, |position| Restart {
+        add_turns(plan, turns, options.unchecked, |position| Restart {
             when: RestartPolicy::OtherRelease,
             probes: !options.skip_probe,
             release: Some(version.to_string()),

@@ -2,6 +2,7 @@
 //! signalled only once on Ctrl-C, by the playground, and stops cleanly.
 
 use crate::failure::{Failure, INTERRUPTED};
+use crate::time::STOP_TIMEOUT;
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Read};
@@ -13,7 +14,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Timeout for a broker to become ready, and to stop.
+/// Timeout for a broker to become ready.
 pub const BROKER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of stderr lines kept for the error message if the daemon dies.
 const LAST_LINES_MAX: usize = 20;
@@ -100,7 +101,7 @@ impl Daemon {
 
     /// Waits for the process to exit after [`Daemon::request_stop`].
     pub fn wait_stopped(&mut self) -> Result<(), Failure> {
-        let deadline = Instant::now() + BROKER_TIMEOUT;
+        let deadline = Instant::now() + STOP_TIMEOUT;
         loop {
             if let Some(status) = self.exited()? {
                 return if status.success() {
@@ -113,7 +114,7 @@ impl Daemon {
                 let _ = self.child.kill();
                 let _ = self.child.wait();
                 return Err(Failure::timed_out(format!(
-                    "the broker did not stop within {BROKER_TIMEOUT:?} and was killed"
+                    "the broker did not stop within {STOP_TIMEOUT:?} and was killed"
                 )));
             }
             std::thread::sleep(Duration::from_millis(10));

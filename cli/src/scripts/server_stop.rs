@@ -6,6 +6,7 @@ use super::options::{self, FAILED};
 use crate::failure::Failure;
 use crate::fleet::agent::daemons::kqd_processes;
 use crate::output::{Settings, Ui};
+use crate::time::STOP_TIMEOUT;
 use kq::config::{BrokerSettings, Roles};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
@@ -16,8 +17,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// How long the script waits for the brokers to exit.
-const EXIT_WAIT: Duration = Duration::from_secs(30);
+/// After this time, the script says what it is waiting for.
+const QUIET_TIME: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The values of `SIGNAL`, by name and number.
 const SIGNALS: [(&str, &str, Signal); 3] =
@@ -85,15 +86,29 @@ fn stop(ui: &Ui, options: &Options) -> Result<bool, Failure> {
         }
     }
     Failure::of_many(failures, brokers.len())?;
+    if let Some(pid) = await_exits(&brokers, QUIET_TIME) {
+        ui.note(format!("kqd (pid {pid}) is still shutting down; waiting up to {} s", STOP_TIMEOUT.as_secs()));
+    }
+    match await_exits(&brokers, STOP_TIMEOUT - QUIET_TIME) {
+        None => Ok(!brokers.is_empty()),
+        Some(pid) => Err(Failure::new(
+            "STOP",
+            format!("kqd (pid {pid}) is still running after {} s", STOP_TIMEOUT.as_secs()),
+        )
+        .hint("its server.log says what it waits for; another signal ends it at once, which can lose acks=1 records")),
+    }
+}
+
+/// Returns the process ID of a broker that still runs after `timeout`.
+fn await_exits(brokers: &[(i32, PathBuf)], timeout: Duration) -> Option<i32> {
     let began = Instant::now();
-    while let Some((pid, _)) = brokers.iter().find(|(_, process)| is_running(process)) {
-        if began.elapsed() >= EXIT_WAIT {
-            ui.note(format!("kqd (pid {pid}) is still shutting down"));
-            break;
+    loop {
+        let (pid, _) = brokers.iter().find(|(_, process)| is_running(process))?;
+        if began.elapsed() >= timeout {
+            return Some(*pid);
         }
         std::thread::sleep(POLL_INTERVAL);
     }
-    Ok(!brokers.is_empty())
 }
 
 fn parse_signal(text: &str) -> Result<Signal, Failure> {

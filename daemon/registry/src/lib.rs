@@ -25,5 +25,5 @@ pub mod store;
 pub use error::Error;
 pub use format::{Incompatibility, Origin, Parsed, SCHEMA_BYTES_MAX};
 #[doc(hidden)]
-pub use format::{PlainMessage, ProtoFiles};
+pub use format::{Omission, PlainMessage, ProtoFiles};
 pub use schema::{Guid, Reference, Schema, SchemaType};

@@ -19,7 +19,7 @@ use super::remote::RemoteLogManager;
 use super::share::SharePartitionManager;
 use super::share::dead_letter::DeadLetterWriter;
 use super::{GroupCoordinator, MetadataLog, ReplicaManager, TxnCoordinator};
-use crate::meta::feature;
+use crate::meta::stored_features::StoredFeatures;
 use crate::metrics::{self, Metric, Sink};
 use crate::types::{Millis, Partition};
 use groups::GroupScan;
@@ -166,7 +166,7 @@ fn collect_totals(sources: &Sources<'_>, slice: &mut Slice<'_>) {
     let brokers = |fenced: bool| state.image.brokers().filter(|b| is_controller && b.fenced == fenced).count() as u64;
     let (bytes_in, bytes_out) = sources.replicas.replication_bytes();
     let (failed_logins, denials) = state.audit.borrow().failure_counts();
-    let has_streams = state.image.feature_level(feature::STREAMS.name).is_some_and(|level| level > 0);
+    let stored = StoredFeatures::of(&state.image);
     for (metric, value) in [
         (&metrics::ACTIVE_CONTROLLER, u64::from(is_controller)),
         (&metrics::ACTIVE_BROKERS, brokers(false)),
@@ -174,15 +174,15 @@ fn collect_totals(sources: &Sources<'_>, slice: &mut Slice<'_>) {
         (&metrics::REPLICATION_BYTES_IN, bytes_in),
         (&metrics::REPLICATION_BYTES_OUT, bytes_out),
         (&metrics::GROUP_REBALANCES, sources.groups.rebalances()),
-        (&metrics::STREAMS_GROUPS_ENABLED, u64::from(has_streams)),
+        (&metrics::STREAMS_GROUPS_ENABLED, u64::from(stored.has_streams_groups)),
         (&metrics::FAILED_LOGINS, failed_logins),
         (&metrics::DENIALS, denials),
-        (&metrics::REVERSED_TOPICS, state.image.reversed_topics() as u64),
-        (&metrics::ADOPTED_TOPICS, state.image.adopted_topics() as u64),
-        (&metrics::SHARE_GROUPS_WITH_WAITS, state.image.groups_with_waits().count() as u64),
-        (&metrics::GUARD_RAILS, state.image.guard_rail_count() as u64),
-        (&metrics::COMMIT_SETS, state.image.commit_set_count() as u64),
-        (&metrics::TABLE_ROWS, state.image.tables().row_count() as u64),
+        (&metrics::REVERSED_TOPICS, stored.reversed_topics as u64),
+        (&metrics::ADOPTED_TOPICS, stored.adopted_topics as u64),
+        (&metrics::SHARE_GROUPS_WITH_WAITS, stored.groups_with_waits as u64),
+        (&metrics::GUARD_RAILS, stored.guard_rails as u64),
+        (&metrics::COMMIT_SETS, stored.commit_sets as u64),
+        (&metrics::TABLE_ROWS, stored.table_rows as u64),
     ] {
         slice.count(metric, value);
     }

@@ -146,6 +146,12 @@ fn unreachable_hosts(stage: &mut Stage) {
     let id = deploy_and_fill(stage);
     let ssh_config = fs::read_to_string(stage.home.join("ssh_config")).expect("the ssh configuration");
     cut_off(stage, 1);
+
+    // A host that refuses the login may have all of its data.
+    stage.machines[2].reboot();
+    stage.write("ssh_config", &format!("Host kq3\n  User nobody\n{}", stage.read("ssh_config")));
+    stage.run("cluster recover -y").exits_with(4).prints("Permission denied").prints("give them up with -x");
+
     cut_off(stage, 2);
     stage.kq(&["cluster", "recover", "-y"]).exits_with(0).prints("it may have newer metadata");
     stage.kq(&["cluster", "replace", "kq2", "kq4", "--address", &address(4), "-y"]).exits_with(0);

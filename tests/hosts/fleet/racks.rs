@@ -56,15 +56,20 @@ fn restart(stage: &mut Stage) {
     on_terminal(stage, "cluster apply", "").exits_with(0).prints("Settings on kq[").prints("one host at a time");
     assert_eq!(stage.run("cluster apply --dry-run").exits_with(0).stderr.matches("Settings on").count(), 6);
 
-    // The limit leaves too few files for two sessions to each host.
     stage.run("cluster stop").exits_with(0);
+    stage
+        .run("cluster restart --by-rack --wait 1s")
+        .exits_with(3)
+        .prints("cannot check whether the cluster can do without");
+
+    // The limit leaves too few files for two sessions to each host.
     shell(stage, "ulimit -n 150 && kq cluster start").exits_with(0);
     assert!(leaders(stage).iter().all(|count| (2..=3).contains(count)), "{:?}", leaders(stage));
 }
 
 /// The jump host drops every connection beyond the first that has not logged in yet.
 fn jump_host(stage: &mut Stage) {
-    let options = "-o UsePAM=no -o StrictModes=no -o PidFile=none -o MaxStartups=1";
+    let options = "-o UsePAM=no -o StrictModes=no -o PidFile=none -o MaxStartups=1 -o LogLevel=VERBOSE";
     on(stage, "kq1", &format!("/usr/sbin/sshd -p 2222 -h /etc/ssh/kq_host_key -E /root/jump.log {options}"));
     stage.write("ssh_config", &format!("Host kq2 kq3 kq4 kq5\n  ProxyJump kq1:2222\n{}", stage.read("ssh_config")));
 
@@ -85,6 +90,20 @@ fn jump_host(stage: &mut Stage) {
     holder.join().expect("a dropped connection");
     for machine in &stage.machines[1..] {
         assert_eq!(machine.read("/root/runs"), "ran\n", "{}", machine.name);
+    }
+
+    // What another attempt cannot change is shown, and not tried again and again.
+    let config = stage.read("ssh_config");
+    for (options, reason) in [
+        ("Host kq2\n  ProxyJump nobody@kq1:2222", "the jump host: nobody@"),
+        ("Host kq2\n  Port 1", "the jump host: channel 0: open failed: connect failed: Connection refused"),
+    ] {
+        let logins = || stage.machines[0].read("/root/jump.log").matches("Connection from").count();
+        stage.close_ssh_connections();
+        stage.write("ssh_config", &format!("{options}\n{config}"));
+        let before = logins();
+        stage.run("xcall -N kq2 true").exits_with(4).prints(reason);
+        assert!((1..=3).contains(&(logins() - before)), "{}", stage.machines[0].read("/root/jump.log"));
     }
 }
 

@@ -135,6 +135,9 @@ fn new_authority(stage: &mut Stage) {
         stage.run("cluster rotate-ca trust -N kq1").exits_with(0);
         stage.run("cluster rotate-ca reissue -y").exits_with(3).prints("does not trust the new CA");
         stage.run("cluster rotate-ca reissue -y -N kq1").exits_with(3).prints("would be cut off");
+        let config = stage.read("ssh_config");
+        stage.write("no_ssh", &format!("Host kq3\n  Port 1\n{config}"));
+        stage.run("cluster rotate-ca reissue -y -x kq3 --ssh-config no_ssh").exits_with(3).prints("would be cut off");
         stage.run("cluster apply").exits_with(3).prints("finish `kq cluster rotate-ca trust`");
         rotate("trust", "+ Trust both");
         list(9092, "old/admin.properties").exits_with(0);

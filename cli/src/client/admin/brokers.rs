@@ -75,6 +75,14 @@ pub fn reports_fenced_brokers(kafka: &mut Kafka) -> Result<bool, Failure> {
     Ok(version.is_ok_and(|version| version >= 2))
 }
 
+/// False also if the cluster does not report its fenced brokers.
+///
+/// # Errors
+/// If no broker is reachable.
+pub fn are_all_up(kafka: &mut Kafka) -> Result<bool, Failure> {
+    Ok(reports_fenced_brokers(kafka)? && fenced(kafka)?.is_empty())
+}
+
 fn fenced(kafka: &mut Kafka) -> Result<Vec<Broker>, Failure> {
     let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
     if !reports_fenced_brokers(kafka)? {

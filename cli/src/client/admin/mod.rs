@@ -28,4 +28,5 @@ pub mod tokens;
 pub mod topics;
 pub mod transactions;
 pub mod users;
+pub mod visibility;
 pub mod voters;

@@ -515,7 +515,7 @@ pub fn unknown_broker(id: NodeId) -> Failure {
     Failure::new("BROKER_NOT_AVAILABLE", format!("broker {id} is not part of the cluster")).hint("see `kq broker list`")
 }
 
-pub(super) fn request_topics<S: AsRef<str>>(topics: &[S]) -> Vec<MetadataRequestTopic<'_>> {
+pub fn request_topics<S: AsRef<str>>(topics: &[S]) -> Vec<MetadataRequestTopic<'_>> {
     topics.iter().map(|name| MetadataRequestTopic { name: Some(name.as_ref().into()), ..Default::default() }).collect()
 }
 

@@ -4,10 +4,14 @@ use super::placement::{Assignments, Storage};
 use super::reassignment::{self, MoveState, Row, format_partitions};
 use crate::client::admin::brokers;
 use crate::client::admin::moves::{Reassignments, ReplicationFactorPolicy, Results, alter_reassignments, list_moves};
+use crate::client::admin::visibility::{hidden_topics, sees_all_topics};
 use crate::client::connection::{Kafka, TopicPartition, unknown_broker};
 use crate::failure::Failure;
 use crate::report::Reporter;
-use kq::collections::CollectMap;
+use crate::safety::Safety;
+use kq::collections::{CollectMap, CollectSet};
+use kq::config::excerpt;
+use kq::meta::METADATA_TOPIC;
 use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -88,6 +92,34 @@ pub fn fetch_state(kafka: &mut Kafka, id: i32) -> Result<DecommissionState, Fail
     let mut goes = all;
     goes.extend(moves.iter().map(|(partition, moving)| (partition.clone(), moving.target())));
     Ok(DecommissionState { up, targets: goes, hosted: here, leaderless: stranded, moves })
+}
+
+/// Checks that the metadata shows all replicas of a broker. One that is up can list them itself, whatever the ACLs hide.
+pub fn check_hidden_replicas(kafka: &mut Kafka, id: i32) -> Safety {
+    let seen = sees_all_topics(kafka).or_else(|cause| {
+        let Ok(Some(hidden)) = hidden_logs(kafka, id) else { return Err(cause) };
+        if hidden.is_empty() {
+            return Ok(());
+        }
+        let names = excerpt(&hidden.join(", "));
+        Err(Failure {
+            message: format!("it has replicas of topics that this login may not describe: {names}"),
+            ..cause
+        })
+    });
+    Safety::if_seen(&format!("all replicas of broker {id} are moved"), seen)
+}
+
+/// The hidden topics in a broker's log directories. `None` if a directory is offline.
+fn hidden_logs(kafka: &mut Kafka, id: i32) -> Result<Option<Vec<String>>, Failure> {
+    kafka.refresh::<&str>(&[])?;
+    let dirs = brokers::log_dirs(kafka, id)?;
+    if dirs.is_empty() || dirs.iter().any(|dir| !dir.error.is_none()) {
+        return Ok(None);
+    }
+    let topics =
+        dirs.into_iter().flat_map(|dir| dir.parts).map(|log| log.topic).filter(|topic| topic != METADATA_TOPIC);
+    hidden_topics(kafka, &Vec::from_iter(topics.collect_set())).map(Some)
 }
 
 /// The partitions still on the broker that are being moved off it, with their target replicas.

@@ -1,5 +1,7 @@
 //! Connectivity checks from this machine to the cluster: DNS, ports, TLS, SASL, leaders and a round trip.
 
+use crate::client::admin::configs::{Documented, Entity, describe_configs};
+use crate::client::admin::guard_rails::{broker_values, values};
 use crate::client::admin::moves::{moves_if_under_replicated, under_replicated};
 use crate::client::connection::{
     BOOTSTRAP_DEFAULT, DISCONNECTED, FETCH_VERSION_MAX, Kafka, Link, PRODUCE_VERSION_MAX, Settings, To, TopicPartition,
@@ -12,6 +14,7 @@ use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::collections::CollectSet;
 use kq::config::excerpt;
+use kq::config::guard_rails::Configs;
 use kq::config::security::{Credentials, Mechanism};
 use kq::error::ErrorCode;
 use kq::health::RENEWAL_DAYS;
@@ -281,6 +284,7 @@ fn cluster(report: &mut Report, kafka: &mut Kafka, topic: Option<&str>) {
         }
     }
     leaders(report, kafka);
+    record_sizes(report, kafka);
     if let Some(topic) = topic {
         let began = Instant::now();
         match round_trip(kafka, topic) {
@@ -311,6 +315,32 @@ fn leaders(report: &mut Report, kafka: &mut Kafka) {
         report.warn("partitions", value, "list them with `kq topic describe --under-replicated`");
     } else {
         report.pass("partitions", value);
+    }
+}
+
+/// Warns of topics that allow records which a broker does not read. The settings need rights that a client can do without.
+fn record_sizes(report: &mut Report, kafka: &mut Kafka) {
+    const REQUEST_BYTES_MAX: &str = kq::declared!(Broker, "socket.request.max.bytes");
+    let number = |settings: &Configs, name: &str| settings.get(name)?.parse::<i64>().ok();
+    let Some(limit) = number(&broker_values(kafka), REQUEST_BYTES_MAX) else { return };
+
+    let names: Vec<String> = kafka.cluster.topics.keys().cloned().collect();
+    let topics: Vec<Entity> = names.iter().cloned().map(Entity::Topic).collect();
+    let mut larger = Vec::new();
+    for (name, settings) in names.iter().zip(describe_configs(kafka, &topics, Documented::No).unwrap_or_default()) {
+        let allowed = settings.ok().and_then(|all| number(&values(&all), kq::declared!(Topic, "max.message.bytes")));
+        if allowed.is_some_and(|allowed| allowed > limit) {
+            larger.push(name.as_str());
+        }
+    }
+    if !larger.is_empty() {
+        let value =
+            format!("max.message.bytes exceeds the {REQUEST_BYTES_MAX} of {limit}: {}", excerpt(&larger.join(", ")));
+        report.warn(
+            "record size",
+            value,
+            "brokers close the connection of a larger request: raise their limit, or lower the topics'",
+        );
     }
 }
 

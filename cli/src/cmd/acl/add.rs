@@ -15,7 +15,7 @@ use kq::security::acl::{Acl, AclFilter, ResourceKind};
 #[command(after_help = "The name '*' means all resources of a type. An ACL that exists is left as it is.\n\n\
          Examples:\n  kq acl add alice --producer --topic orders\n  \
          kq acl add bob --consumer --topic billing- --group billing- --prefixed\n  \
-         kq acl add monitor --operation describe --topic '*' --group '*' --kafka-cluster\n  \
+         kq acl add audit --operation describe --topic '*' --group '*' --kafka-cluster\n  \
          kq acl add '*' --deny --operation delete --topic orders")]
 pub struct Args {
     #[command(flatten)]

@@ -24,7 +24,7 @@ use std::time::Duration;
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  \
         kq bench consume -t orders --connections 4 --fetch-size 1048576\n  \
-        kq bench consume -t orders --repeat --duration 3s     # reread the same records from the page cache")]
+        kq bench consume -t orders --repeat --duration 3s   # reread from the cache")]
 pub struct Args {
     /// Topic to read
     #[arg(short = 't', long, value_name = "NAME", default_value = TOPIC)]

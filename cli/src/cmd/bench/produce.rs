@@ -31,8 +31,9 @@ pub enum Spread {
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  \
         kq bench produce --num-records 1000000 --record-size 100\n  \
-        kq bench produce -t orders --connections 16 --in-flight 5 --batch-size 65536 --acks all\n  \
-        kq bench produce --throughput 2000 --records-per-batch 1     # open loop: latency from the scheduled send time")]
+        kq bench produce --connections 16 --in-flight 5 --batch-size 64K --acks all\n  \
+        # An open loop, whose latency counts from the scheduled send time:\n  \
+        kq bench produce --throughput 2000 --records-per-batch 1")]
 pub struct Args {
     #[command(flatten)]
     topic: TopicArgs,

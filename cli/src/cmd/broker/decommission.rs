@@ -5,7 +5,8 @@ use crate::client::admin::moves::{Results, unregister_broker};
 use crate::client::admin::quorum;
 use crate::client::connection::{Kafka, TopicPartition};
 use crate::client::procedures::decommission::{
-    DecommissionState, await_leaders, cancel_moves, fetch_state, leaving, move_replicas, plan_remaining,
+    DecommissionState, await_leaders, cancel_moves, check_hidden_replicas, fetch_state, leaving, move_replicas,
+    plan_remaining,
 };
 use crate::client::procedures::handover::{await_cancellations, warn_of_pending};
 use crate::client::procedures::placement::Assignments;
@@ -15,6 +16,7 @@ use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::reassignment::COLUMNS;
 use crate::output::{OutputSchema, Ui};
+use crate::safety::UncheckedArgs;
 use kq::collections::CollectMap;
 
 /// Move all replicas off a broker and unregister it. Shows the plan; -y runs it
@@ -42,6 +44,8 @@ pub struct Args {
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
     #[command(flatten)]
+    unchecked: UncheckedArgs,
+    #[command(flatten)]
     pub common: CommonArgs,
 }
 
@@ -59,9 +63,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return cancel(ui, &mut kafka, args, &state);
     }
     let leaves = leaving(&state, args.id);
+    let safety = check_hidden_replicas(&mut kafka, args.id);
     if args.status {
+        safety.advise(ui);
         return show(ui, &state, &leaves, &Results::new(), MoveState::Moving);
     }
+    safety.enforce(ui, args.unchecked.as_override())?;
     if !state.leaderless.is_empty() {
         let what = format!(
             "broker {} has replicas of partitions without a leader: {}",
@@ -148,6 +155,10 @@ fn execute(ui: &mut Ui, kafka: &mut Kafka, args: &Args, mut state: DecommissionS
         return Failure::of_many(failures, total);
     }
     let id = args.id;
+    // A topic may have been created during the moves.
+    if total > 0 {
+        check_hidden_replicas(kafka, id).enforce(ui, args.unchecked.as_override())?;
+    }
     if state.up {
         ui.note(format!("broker {id} has no replicas left: stop it, and run `kq broker decommission {id} -y` again"));
         return Ok(());

@@ -17,19 +17,28 @@ use std::path::PathBuf;
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Keys in the file:
   [cluster]  name, version (the release to run), id = \"auto\"
-  [global]   user (the account kqd runs as), deploy_dir, data_dirs, log_dir, service (auto, systemd, process),
-             port, controller_port, metrics_port (lets Prometheus on another host read /metrics; no authentication),
-             schema_registry_port (serves the schema registry on every broker)
-  [server]   Kafka settings for every kqd, with quoted names: \"num.partitions\" = 12
-             With \"zookeeper.connect\", the metadata is stored in ZooKeeper and every node is only a broker
-  [security] TLS, SCRAM logins and ACLs, managed by kq. All keys are optional: dir (the CA and the admin's login),
-             inter_broker_port, certificate_days. To secure a running cluster: stage (add-listeners, move-nodes,
-             secured), and port and controller_port for the secure listeners
+  [global]   user (the account kqd runs as), deploy_dir, data_dirs, log_dir,
+             service (auto, systemd, process), port, controller_port,
+             metrics_port (lets Prometheus on another host read /metrics; no
+             authentication), schema_registry_port (serves the schema registry
+             on every broker)
+  [server]   Kafka settings for every kqd, with quoted names:
+             \"num.partitions\" = 12. With \"zookeeper.connect\", the metadata is
+             stored in ZooKeeper and every node is only a broker
+  [security] TLS, SCRAM logins and ACLs, managed by kq. All keys are optional:
+             dir (the CA and the admin's login), inter_broker_port,
+             certificate_days. To secure a running cluster: stage
+             (add-listeners, move-nodes, secured), and port and controller_port
+             for the secure listeners
   [remote_storage]
-             The bucket for tiered storage and backups: url (s3://BUCKET/PREFIX, gs://… or az://…), and optionally
-             endpoint, region, access_key_id, secret_access_key. Cloud stores are a preview
-  [[nodes]]  id, host (ssh host name), address (used by other nodes), advertised (NAME:PORT for clients),
-             listeners, port, controller_port, roles, rack, data_dirs, server = { … } (overrides [server])
+             The bucket for tiered storage and backups: url
+             (s3://BUCKET/PREFIX, gs://… or az://…), and optionally endpoint,
+             region, access_key_id, secret_access_key.
+             Cloud stores are a preview
+  [[nodes]]  id, host (ssh host name), address (used by other nodes),
+             advertised (NAME:PORT for clients), listeners, port,
+             controller_port, roles, rack, data_dirs, server = { … } (overrides
+             [server])
 
 Three of the hosts also become controllers, or five from five hosts on. They are spread over the racks.
 

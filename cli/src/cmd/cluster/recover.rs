@@ -11,10 +11,10 @@ use crate::output::Ui;
 #[derive(clap::Args, Debug)]
 #[command(
     after_help = "Finds the node with the latest metadata, says what may be lost, and asks. It then stops all nodes, \
-         rebuilds the quorum from that node, and deploys and starts the others. Hosts that are unreachable or excluded \
-         with -x count as lost. If one returns with its old data, run the command again: it then only makes that node \
+         rebuilds the quorum from that node, and deploys and starts the others. Hosts that do not answer or are \
+         excluded with -x count as lost. If one returns with its old data, run the command again: it then only makes that node \
          rejoin. `kq resume` continues after an interruption.\n\nExit codes: 0 success, 2 not confirmed, 3 the quorum \
-         is not lost or no host has the metadata, 4 a host became unreachable, 5 kqd failed, 124 a step took longer \
+         is not lost or no host has the metadata, 4 a host refuses the login or became unreachable, 5 kqd failed, 124 a step took longer \
          than --wait.\n\nExamples:\n  kq cluster recover --dry-run\n  kq cluster recover\n  kq cluster recover -x kq3"
 )]
 pub struct Args {

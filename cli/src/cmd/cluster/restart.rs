@@ -10,6 +10,7 @@ use crate::fleet::rolling::{add_turns, by_host, by_rack};
 use crate::fleet::step::{ElectLeaders, Healthy, Hooks, Restart, RestartPolicy};
 use crate::fleet::topology::{Node, Role};
 use crate::output::Ui;
+use crate::safety::UncheckedArgs;
 use kq::collections::SharedSort;
 
 /// Restart kqd on all hosts at once, or without downtime one host (--rolling) or rack (--by-rack) at a time
@@ -38,6 +39,8 @@ pub struct Args {
     /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     yes: bool,
+    #[command(flatten)]
+    unchecked: UncheckedArgs,
     #[command(flatten)]
     hooks: Hooks,
     #[command(flatten)]
@@ -76,7 +79,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let turns = if args.by_rack { by_rack(&topology, &down, &up, controller)? } else { by_host(&nodes) };
         let unit = if args.by_rack { "rack" } else { "host" };
         plan = Plan::new(format!("restart cluster {}, one {unit} at a time", topology.name), &topology, &nodes);
-        plan = add_turns(plan, &turns, |position| restart(Some(position)));
+        plan = add_turns(plan, &turns, args.unchecked, |position| restart(Some(position)));
     } else {
         plan =
             Plan::new(format!("restart cluster {}, all at once", topology.name), &topology, &nodes).all(restart(None));

@@ -4,11 +4,13 @@ use super::fleet::{FleetArgs, WaitArgs};
 use super::rotate_certs::require_security;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
+use crate::fleet::plan::start_agent_read_only;
 use crate::fleet::rotate_ca::{RotationStep, plan};
 use crate::fleet::secrets::AUTHORITY_FILE;
-use crate::fleet::survey::Survey;
+use crate::fleet::survey::{Survey, is_seen_running};
 use crate::fleet::topology::{Node, Topology};
 use crate::output::Ui;
+use crate::safety::{Safety, UncheckedArgs};
 
 /// Replace the cluster's CA in three steps, without downtime
 #[derive(clap::Args, Debug)]
@@ -26,6 +28,8 @@ pub struct Args {
     /// Do not ask whether the clients trust the new CA
     #[arg(short = 'y', long)]
     yes: bool,
+    #[command(flatten)]
+    unchecked: UncheckedArgs,
     #[command(flatten)]
     wait: WaitArgs,
     #[command(flatten)]
@@ -76,15 +80,21 @@ fn require_others_down(ui: &Ui, args: &Args, topology: &Topology, nodes: &[&Node
     }
     let responses = Survey::ask(topology, &others, &args.fleet.hosts);
     let state = args.fleet.cluster_state(topology);
-    for Node { id, host, .. } in others {
-        let is_running = match &responses[id] {
-            Ok(data) => data.service.running.is_some(),
-            Err(_) => state.as_ref().is_some_and(|state| state.is_active(*id)),
+    for node in others {
+        let host = &node.host;
+        let is_running = match &responses[&node.id] {
+            Ok(data) => Ok(data.service.running.is_some()),
+            Err(_) => start_agent_read_only(topology, nodes[0], args.fleet.hosts.connect_options())
+                .and_then(|(mut agent, _)| is_seen_running(node, state.as_ref(), &mut agent)),
         };
-        if is_running {
-            return Err(Failure::refusal("RUNNING", format!("kqd on {host} is running, and would be cut off"))
-                .hint("include the host, or stop its kqd"));
-        }
+        let refusal = Failure::refusal("RUNNING", format!("kqd on {host} is running, and would be cut off"))
+            .hint("include the host, or stop its kqd");
+        let safety = match is_running {
+            Ok(false) => Safety::Safe,
+            Ok(true) => Safety::Unsafe(refusal),
+            Err(failure) => Safety::unknown(&format!("kqd on {host} is running"), failure),
+        };
+        safety.enforce(ui, args.unchecked.as_override())?;
         ui.warn(format!(
             "when {host} returns, run `kq cluster stop -N {host}` and `kq cluster deploy --start -N {host}`"
         ));

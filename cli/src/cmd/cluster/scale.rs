@@ -7,6 +7,7 @@ use crate::failure::Failure;
 use crate::fleet::scale::{self, Leaving, NewHosts, Replacement, ScaleOptions};
 use crate::fleet::topology::{HostArgs, Role};
 use crate::output::Ui;
+use crate::safety::UncheckedArgs;
 use std::collections::BTreeSet;
 
 /// Add hosts to the running cluster and move replicas onto them. No other broker restarts
@@ -57,6 +58,8 @@ pub struct InArgs {
     /// Keep the data directories and server.log on the hosts
     #[arg(long)]
     keep_data: bool,
+    #[command(flatten)]
+    unchecked: UncheckedArgs,
     #[command(flatten)]
     pub scale: ScaleArgs,
 }
@@ -161,7 +164,7 @@ pub fn scale_in(ui: &mut Ui, ctx: &Ctx, args: &InArgs) -> Result<(), Failure> {
         nodes => nodes?,
     };
     let hosts = nodes.iter().map(|node| node.host.as_str()).collect::<Vec<_>>().join(", ");
-    let leaving = Leaving { nodes, dead: args.dead, keep_data: args.keep_data };
+    let leaving = Leaving { nodes, dead: args.dead, keep_data: args.keep_data, unchecked: args.unchecked };
     let plan = scale::scale_in(ui, &topology, &leaving, &options)?;
     if !(args.scale.yes || fleet.dry_run || options.resumed) {
         let cleanup = match (args.dead, args.keep_data) {

@@ -14,6 +14,7 @@ use crate::fleet::upgrade::{
     previous_release, rack_turns,
 };
 use crate::output::Ui;
+use crate::safety::UncheckedArgs;
 
 /// Upgrade the cluster to another release, one host at a time and without downtime
 #[derive(clap::Args, Debug)]
@@ -72,6 +73,8 @@ pub struct RollArgs {
     #[arg(long, conflicts_with_all = ["canary", "skip_probe", "pre_hook", "post_hook"])]
     offline: bool,
     #[command(flatten)]
+    unchecked: UncheckedArgs,
+    #[command(flatten)]
     hooks: Hooks,
     /// Do not ask for confirmation
     #[arg(short = 'y', long)]
@@ -88,7 +91,7 @@ pub fn upgrade(ui: &mut Ui, ctx: &Ctx, args: &UpgradeArgs) -> Result<(), Failure
     let release = Release::find(Some(version.as_str()))?;
     let topology = roll.fleet.topology(ui)?;
     let mut seen = fetch_hosts(ui, &roll.fleet.hosts, &topology)?;
-    check_local_release(&roll.fleet.hosts, &topology, &release)?;
+    check_local_release(&roll.fleet.hosts, &topology, &release)?.enforce(ui, roll.unchecked.as_override())?;
     topology.warnings.iter().for_each(|warning| ui.warn(warning));
     let push = PushRelease::new(release, &topology, seen.len())?;
     let (plan, turns) = roll.begin(ui, ctx, &topology, &mut seen, "upgrade", version)?;
@@ -104,7 +107,7 @@ pub fn rollback(ui: &mut Ui, ctx: &Ctx, args: &RollbackArgs) -> Result<(), Failu
         Failure::new("NO_RELEASE", "no older release is installed on all hosts")
             .hint("use `kq cluster upgrade VERSION` to switch to any release installed on this machine")
     })?;
-    check_installed_release(&roll.fleet.hosts, &topology, &version)?;
+    check_installed_release(&roll.fleet.hosts, &topology, &version)?.enforce(ui, roll.unchecked.as_override())?;
     let (plan, turns) = roll.begin(ui, ctx, &topology, &mut seen, "roll back", &version)?;
     let mut plan = plan.all(VerifyRelease(version.clone()));
     if args.version.is_none() {
@@ -159,6 +162,7 @@ impl RollArgs {
         RestartOptions {
             offline: self.offline,
             skip_probe: self.skip_probe,
+            unchecked: self.unchecked,
             hooks: &self.hooks,
             within: self.wait.within,
         }

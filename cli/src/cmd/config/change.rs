@@ -15,7 +15,7 @@ use serde_json::json;
 /// Change settings without a restart
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Examples:\n  kq config set topic orders retention.ms=7d retention.bytes=1GiB cleanup.policy=compact\n  kq config set broker 1 num.io.threads=16\n  kq config set cluster log.retention.ms=3600000 --dry-run"
+    after_help = "Examples:\n  kq config set topic orders retention.ms=7d retention.bytes=1GiB\n  kq config set broker 1 num.io.threads=16\n  kq config set cluster log.retention.ms=3600000 --dry-run"
 )]
 pub struct SetArgs {
     #[command(flatten)]

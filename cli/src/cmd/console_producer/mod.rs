@@ -240,9 +240,21 @@ impl Job<'_> {
         let prompts = self.args.file.is_none() && std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
         let progress = source.size().map(|bytes| ui.progress("bytes of input", bytes));
         let is_plain = self.is_plain();
+        // The lengths of the CSV rows of only separators, which are records only if another row follows.
+        let mut blank_rows: Vec<usize> = Vec::new();
         while !source.is_done() && !self.interrupted.load(Ordering::Relaxed) {
             while let Some(range) = source.next() {
                 let lacked_heading = matches!(self.reader, Reader::Csv(None));
+                if let (false, Reader::Csv(Some(table))) = (prompts || range.is_empty(), &self.reader) {
+                    if table.is_blank(source.bytes(range.clone())) {
+                        blank_rows.push(range.len());
+                        continue;
+                    }
+                    let delimiter = table.delimiter();
+                    for length in blank_rows.drain(..) {
+                        self.take(ui, kafka, sender, &vec![delimiter; length])?;
+                    }
+                }
                 if is_plain {
                     self.take_plain(ui, kafka, sender, source.bytes(range))?;
                 } else {
@@ -283,6 +295,16 @@ impl Job<'_> {
             }
             source.fill()?;
             self.clock_ms = now_ms();
+        }
+
+        if !blank_rows.is_empty() {
+            ui.warn(format!(
+                "the last {} row(s) have only separators, and were skipped (hint: to write such a row, quote a cell)",
+                blank_rows.len()
+            ));
+        }
+        if self.args.whole && source.read_bytes == 0 {
+            ui.warn("the input is empty, so no record was written (hint: --value '' writes an empty one)");
         }
         Ok(())
     }

@@ -26,7 +26,7 @@ const CONTACT_TIMEOUT: Duration = Duration::from_secs(10);
 #[command(after_help = "The copies have the source's offsets and are read-only until `kq mirror promote`. Topics, \
          partitions and groups that appear later are copied too. The brokers and controllers connect to the source, \
          and only read from it.\n\nExamples:\n  kq mirror create old --from kafka1:9092 --dry-run\n  kq mirror create \
-         old --from kafka1:9093 --from-config client.properties --acls\n  kq mirror create eu --from kafka1:9092 \
+         old --from kafka1:9093 --from-config old.properties --acls\n  kq mirror create eu --from kafka1:9092 \
          --topics 'orders.*' --max-rate 50M")]
 pub struct Args {
     /// A name for the mirror

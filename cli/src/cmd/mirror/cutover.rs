@@ -6,16 +6,17 @@ use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::admin::configs::ValidateOnly;
 use crate::client::admin::mirror::state::{Mirror, MirrorPartition, MirrorState, MirrorTopic, TopicState};
 use crate::client::admin::mirror::{Change, alter_mirror, find_mirror};
-use crate::client::connection::Kafka;
+use crate::client::connection::{Kafka, UNREACHABLE};
 use crate::client::procedures::mirror::cutover::{PROMOTION_REFUSED, await_stopped, left_at_source, write_denials};
 use crate::client::procedures::mirror::differences::{after_cutover, after_cutover_of};
 use crate::client::procedures::mirror::guarantees::weakened;
-use crate::client::procedures::mirror::readers::{self, Findings};
+use crate::client::procedures::mirror::readers;
 use crate::client::procedures::mirror::size_limits;
 use crate::client::procedures::mirror::source::connect_in_time;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
+use crate::safety::{Safety, UncheckedArgs};
 use kq::api::alter_mirror::MirrorAction;
 use kq::security::acl::Acl;
 use serde_json::json;
@@ -39,6 +40,8 @@ pub struct PromoteArgs {
     /// stopped copy lacks
     #[arg(long)]
     force: bool,
+    #[command(flatten)]
+    unchecked: UncheckedArgs,
     #[command(flatten)]
     target: TargetArgs,
     #[command(flatten)]
@@ -76,10 +79,28 @@ struct TargetArgs {
     change: ChangeArgs,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 enum Cutover {
-    Promotion { is_forced: bool },
+    Promotion(Overrides),
     Failover,
+}
+
+/// The flags that let a cutover pass its checks.
+#[derive(Clone, Copy)]
+pub(super) struct Overrides {
+    /// Accepts the loss that a check finds, and so also one that it could not rule out.
+    pub is_forced: bool,
+    pub unchecked: UncheckedArgs,
+}
+
+impl Overrides {
+    pub(super) fn apply(self, ui: &Ui, safety: Safety) -> Result<(), Failure> {
+        if self.is_forced {
+            safety.advise(ui);
+            return Ok(());
+        }
+        safety.enforce(ui, self.unchecked.as_override())
+    }
 }
 
 struct Row {
@@ -117,7 +138,7 @@ pub fn promote(ui: &mut Ui, ctx: &Ctx, args: &PromoteArgs) -> Result<(), Failure
         ui,
         &mut kafka,
         &before,
-        Cutover::Promotion { is_forced: args.force },
+        Cutover::Promotion(Overrides { is_forced: args.force, unchecked: args.unchecked }),
         &args.target,
         &args.source,
         &args.common,
@@ -161,39 +182,11 @@ pub(super) fn copied_names<'a>(topics: impl Iterator<Item = &'a MirrorTopic>) ->
     copied.map(|topic| topic.name.clone()).collect()
 }
 
-/// Prints the warnings, and refuses with `code` if a group would skip records.
-pub(super) fn check_groups(ui: &Ui, findings: Findings, code: &str, is_forced: bool) -> Result<(), Failure> {
-    findings.warnings.iter().for_each(|warning| ui.warn(warning));
-    let hint = "let these groups catch up at the source or delete them there, or accept the loss with --force";
-    refuse_unless_forced(ui, findings.skips.map(|why| Failure::new(code, why).hint(hint)), is_forced)
-}
-
 /// Takes the result of [`left_at_source`].
-fn check_complete(ui: &Ui, left: Option<String>, is_forced: bool) -> Result<(), Failure> {
+fn check_complete(left: Option<String>) -> Safety {
     let hint = "stop the source's producers, and produce those records to this cluster if you need them; \
         then repeat the command with --force";
-    refuse_unless_forced(ui, left.map(|why| Failure::new(PROMOTION_REFUSED, why).hint(hint)), is_forced)
-}
-
-/// Refuses while a copy has outgrown the `retention.bytes` of its source.
-fn check_size_limits(ui: &Ui, causes: Vec<String>, is_forced: bool) -> Result<(), Failure> {
-    let message =
-        format!("retention.bytes would delete records of {} topic(s) that the source still has", causes.len());
-    let refusal =
-        Failure::new(PROMOTION_REFUSED, message).hint("set the values above, or accept the loss with --force");
-    if is_forced {
-        causes.iter().for_each(|cause| ui.warn(cause));
-    }
-    refuse_unless_forced(ui, (!causes.is_empty()).then_some(Failure { causes, ..refusal }), is_forced)
-}
-
-fn refuse_unless_forced(ui: &Ui, refusal: Option<Failure>, is_forced: bool) -> Result<(), Failure> {
-    match refusal {
-        Some(refusal) if is_forced => ui.warn(&refusal.message),
-        Some(refusal) => return Err(refusal),
-        None => {}
-    }
-    Ok(())
+    left.map_or(Safety::Safe, |why| Safety::Unsafe(Failure::new(PROMOTION_REFUSED, why).hint(hint)))
 }
 
 /// Connects to the source if possible, because a cutover does not depend on this machine reaching it.
@@ -223,7 +216,7 @@ fn stop(
 ) -> Result<(), Failure> {
     let name = before.name.as_str();
     let topics = before.select(&target.topics)?;
-    let action = if cutover == Cutover::Failover { MirrorAction::Failover } else { MirrorAction::Promote };
+    let action = if matches!(cutover, Cutover::Failover) { MirrorAction::Failover } else { MirrorAction::Promote };
     let change = Change { topics: target.topics.clone(), ..Change::default() };
     alter_mirror(kafka, name, action, &change, ValidateOnly::Yes)?;
     let (timeout, effect) = if action == MirrorAction::Promote {
@@ -251,15 +244,20 @@ fn stop(
             differences.extend(weakened(kafka, source, &moving));
         }
         show_differences(ui, &differences);
-        if let Cutover::Promotion { is_forced } = cutover {
-            check_size_limits(ui, size_limits::final_warnings(kafka, reached.as_mut(), before, &topics)?, is_forced)?;
-            check_complete(ui, left_at_source(reached.as_mut(), &*ui, before, &topics), is_forced)?;
-            if let Some(source) = &mut reached {
-                check_groups(ui, readers::check(kafka, source, before, &moving), PROMOTION_REFUSED, is_forced)?;
+        match cutover {
+            Cutover::Promotion(overrides) => {
+                overrides.apply(ui, size_limits::check(kafka, reached.as_mut(), before, &topics)?)?;
+                overrides.apply(ui, check_complete(left_at_source(reached.as_mut(), &*ui, before, &topics)))?;
+                let unreached = || {
+                    Failure::new(UNREACHABLE, "this machine cannot read the source")
+                        .hint("pass --from or --from-config")
+                };
+                let source = reached.as_mut().ok_or_else(unreached);
+                let findings = readers::check(kafka, source, before, &moving, PROMOTION_REFUSED);
+                findings.warnings.iter().for_each(|warning| ui.warn(warning));
+                overrides.apply(ui, findings.safety)?;
             }
-        }
-        if cutover == Cutover::Failover {
-            check_size_limits(ui, size_limits::warnings(before, &topics), true)?;
+            Cutover::Failover => size_limits::check_reported(before, &topics).advise(ui),
         }
         kafka.reset_deadline();
         format!("stop {count} topic(s) of mirror {name}, and {effect}?")
@@ -292,8 +290,8 @@ fn stop(
             || (action == MirrorAction::Failover && !current.contains(&(topic.name.clone(), partition.index)))
     })?;
     match cutover {
-        Cutover::Promotion { is_forced: false } => {
-            check_complete(ui, left_at_source(reached.as_mut(), &*ui, &mirror, &topics), false)
+        Cutover::Promotion(overrides) if !overrides.is_forced => {
+            overrides.apply(ui, check_complete(left_at_source(reached.as_mut(), &*ui, &mirror, &topics)))
         }
         _ => Ok(()),
     }

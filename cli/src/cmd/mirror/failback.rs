@@ -1,11 +1,12 @@
 //! `kq mirror failback` and `kq mirror switch`.
 
-use super::cutover::{check_groups, copied_names, show_differences};
+use super::cutover::{Overrides, copied_names, show_differences};
 use super::settings::{SourceArgs, source_client};
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::admin::groups::{GroupState, list_groups};
 use crate::client::admin::mirror::state::{Mirror, MirrorState};
 use crate::client::admin::mirror::{NO_MIRRORS, find_mirror, list_mirrors};
+use crate::client::admin::visibility::sees_all_groups;
 use crate::client::connection::{Kafka, host_port};
 use crate::client::procedures::mirror::differences::after_cutover;
 use crate::client::procedures::mirror::failback::{Pair, check_way_back};
@@ -15,6 +16,7 @@ use crate::client::procedures::mirror::source::{at_source, connect, inline_secur
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
+use crate::safety::{Safety, UncheckedArgs};
 use crate::shell::quoted;
 use kq::collections::CollectSet;
 use kq::error::ErrorCode;
@@ -80,6 +82,8 @@ pub struct PairArgs {
     /// Move the writes although a group would skip records
     #[arg(long)]
     force: bool,
+    #[command(flatten)]
+    unchecked: UncheckedArgs,
     /// The topic of the schema registry
     #[arg(long, value_name = "TOPIC", default_value = SCHEMAS_TOPIC)]
     schemas_topic: String,
@@ -148,7 +152,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
     // Once the writes have stopped, a refusal would leave both clusters read-only.
     let is_fenced =
         mirrors.iter().chain([&mirror]).any(|mirror| mirror.name == *name && mirror.state == MirrorState::Fenced);
-    let mut preview = Preview { name, goal, shown: BTreeSet::new() };
+    let mut preview = Preview { name, goal, unchecked: args.unchecked, shown: BTreeSet::new() };
     let is_forced = args.force || only_catches_up;
     preview.check(ui, &mut standby, &mut primary, is_forced || is_fenced)?;
     if args.change.dry_run {
@@ -179,6 +183,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
 struct Preview<'a> {
     name: &'a str,
     goal: Side,
+    unchecked: UncheckedArgs,
     /// The lines that have been printed.
     shown: BTreeSet<String>,
 }
@@ -199,10 +204,13 @@ impl Preview<'_> {
         differences.extend(weakened(target, source, &topics));
         self.show(ui, differences);
 
-        let mut findings = readers::check(target, source, &mirror, &topics);
-        findings.warnings.retain(|line| self.shown.insert(line.clone()));
-        findings.skips = findings.skips.filter(|line| !is_forced || self.shown.insert(line.clone()));
-        check_groups(ui, findings, "FAILBACK_REFUSED", is_forced)
+        let findings = readers::check(target, Ok(source), &mirror, &topics, "FAILBACK_REFUSED");
+        findings.warnings.iter().filter(|line| self.shown.insert((*line).clone())).for_each(|line| ui.warn(line));
+        let is_repeated = findings.safety.warning().is_some_and(|line| !self.shown.insert(line));
+        if is_forced && is_repeated {
+            return Ok(());
+        }
+        Overrides { is_forced, unchecked: self.unchecked }.apply(ui, findings.safety)
     }
 
     fn mirror_in(&self, kafka: &mut Kafka, state: MirrorState) -> Result<Option<Mirror>, Failure> {
@@ -364,7 +372,10 @@ fn warn_of_missing_records(ui: &Ui, plan: &Plan, name: &str) {
 /// A running consumer keeps a position beyond the truncation, and would skip the records that take those offsets.
 fn warn_of_consumers(ui: &Ui, kafka: &mut Kafka, side: Side) {
     kafka.reset_deadline();
-    for listing in list_groups(kafka, &[GroupState::Stable.to_string()], &[]).unwrap_or_default() {
+    let listed = list_groups(kafka, &[GroupState::Stable.to_string()], &[]);
+    let seen = listed.as_ref().map_err(Failure::clone).and_then(|_| sees_all_groups(kafka));
+    Safety::if_seen(&format!("consumers are running on the {}", side.name()), seen).advise(ui);
+    for listing in listed.unwrap_or_default() {
         ui.warn(format!(
             "group {} has members on the {}; stop them first, or they may skip records",
             listing.group,

@@ -5,6 +5,7 @@ use crate::failure::Failure;
 use crate::output::Ui;
 use crate::playground::daemon::BROKER_TIMEOUT;
 use crate::playground::state;
+use crate::time::STOP_TIMEOUT;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 use std::time::{Duration, Instant};
@@ -58,8 +59,7 @@ pub fn restart(ui: &mut Ui, args: &BrokerArgs) -> Result<(), Failure> {
 }
 
 fn wait(what: &str, mut done: impl FnMut() -> Result<bool, Failure>) -> Result<(), Failure> {
-    // Allow one timeout for the clean stop and one for the start.
-    let timeout = BROKER_TIMEOUT * 2;
+    let timeout = STOP_TIMEOUT + BROKER_TIMEOUT;
     let deadline = Instant::now() + timeout;
     while !done()? {
         if Instant::now() > deadline {

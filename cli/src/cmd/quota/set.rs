@@ -14,7 +14,7 @@ use crate::output::{OutputSchema, Ui};
          Quotas:\n  producer_byte_rate        bytes per second\n  consumer_byte_rate        bytes per second\n  \
          request_percentage        request handling time; 100 is one thread\n  \
          controller_mutation_rate  partitions created or deleted per second\n  \
-         connection_creation_rate  new connections per second; the only quota of an IP address\n\n\
+         connection_creation_rate  new connections per second; an IP's only quota\n\n\
          Examples:\n  kq quota set --user alice producer_byte_rate=1MiB consumer_byte_rate=2e6\n  \
          kq quota set --default-user --client-id backup request_percentage=20\n  \
          kq quota set --default-ip connection_creation_rate=50")]

@@ -18,7 +18,7 @@ use crate::target::save_password;
 #[command(after_help = "Prints the plan and asks. After an interruption or a failure, run it again. For hosts and \
         broker settings, see `kq cluster apply`.\n\nExamples:\n  kq apply -f resources.toml\n  \
         kq apply -f strimzi/ --password-dir /run/secrets -y\n  \
-        kq apply -f billing.toml --prune topics --scope 'billing-.*' --allow-data-loss")]
+        kq apply -f shop.toml --prune topics --scope 'shop-.*' --allow-data-loss")]
 pub struct Args {
     /// Allow changes that delete records: pruned topics, a shorter retention, another cleanup policy
     #[arg(long)]

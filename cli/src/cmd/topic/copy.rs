@@ -1,18 +1,25 @@
 //! `kq topic copy`.
 
 use crate::args::{ChangeArgs, CommonArgs, RegistryArgs};
+use crate::client::admin::topics::select::suggest_topic;
 use crate::client::connection::profile::Profiles;
 use crate::client::connection::{Kafka, SettingSources, Settings, URL_SETTING};
-use crate::client::procedures::topics::copy::{Concerns, Progress, Ranges, Sample, Side, Target, check, transfer};
+use crate::client::procedures::topics::copy::{
+    Concerns, Progress, Ranges, Resumption, Sample, Side, Target, check, find_loss, transfer,
+};
 use crate::client::records::consumer::range::Range;
 use crate::client::records::offsets::select_partitions;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
+use crate::report::Reporter;
+use crate::safety::Safety;
 use crate::shell::quoted;
 use crate::signal::graceful_stop_flag_on;
+use crate::target::cluster_label;
 use crate::time::now_ms;
 use crate::units::format_size;
+use kq::error::ErrorCode;
 use serde_json::json;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use std::path::PathBuf;
@@ -44,8 +51,8 @@ pub struct Args {
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
     max_rate: Option<u64>,
     /// The offsets that an interrupted copy has left, in place of --range and --partition
-    #[arg(long, value_name = "P:FROM-TO,…", value_parser = parse_ranges, require_equals = true)]
-    resume: Option<Ranges>,
+    #[arg(long, value_name = "P:FROM-TO,…", value_parser = parse_resumption, require_equals = true)]
+    resume: Option<Resumption>,
     #[command(flatten)]
     change: ChangeArgs,
     /// Bootstrap servers of the target's cluster [default: the source's cluster]
@@ -80,6 +87,14 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("records", "integer or null: the records that were copied; null with --dry-run", |r| json!(r.records)),
 ];
 
+fn parse_resumption(text: &str) -> Result<Resumption, String> {
+    let Some((ranges, end)) = text.split_once('@') else {
+        return Ok(Resumption { ranges: parse_ranges(text)?, target_end: None });
+    };
+    let end = end.parse::<u64>().ok().and_then(|end| i64::try_from(end).ok()).ok_or("expected a number after the @")?;
+    Ok(Resumption { ranges: parse_ranges(ranges)?, target_end: Some(end) })
+}
+
 fn parse_ranges(text: &str) -> Result<Ranges, String> {
     let parse = |item: &str| {
         let (partition, offsets) = item.split_once(':')?;
@@ -97,19 +112,24 @@ pub fn schema() -> OutputSchema {
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let range = Range::parse(&args.range, now_ms()).map_err(|why| Failure::usage(format!("--range: {why}")))?;
-    let kafka = ctx.kafka(ui, &args.registry.add_to(args.common.connect.clone()), args.common.timeout.get())?;
-    let mut target = Side { kafka: target_client(ui, args, &kafka)?, topic: args.target.clone() };
+    let connect = args.registry.add_to(args.common.connect.clone());
+    // Questions and plans name the first cluster that is reported, which must be the one that changes.
+    let other_cluster = target_settings(ui, args)?;
+    other_cluster.iter().for_each(|settings| ui.set_cluster(&cluster_label(settings)));
+    let kafka = ctx.kafka(ui, &connect, args.common.timeout.get())?;
+    let settings = other_cluster.unwrap_or_else(|| kafka.settings().clone());
+    let mut target = Side { kafka: Kafka::new(settings), topic: args.target.clone() };
     let mut source = Side { kafka, topic: args.source.clone() };
-    source.kafka.require_topics(&[&source.topic])?;
+    require_source(&mut source)?;
     target.kafka.reset_deadline();
     target.kafka.refresh(&[&target.topic])?;
     refuse_own_topics(&source, &target)?;
 
     let ranges = select(ui, args, &mut source, range)?;
     let found = Target::find(&mut source, &mut target, &*ui)?;
-    let resumes = args.resume.is_some();
+    let resumed = args.resume.as_ref();
     let sample = Sample::read(&mut source, &ranges)?;
-    let concerns = check(&mut source, &target, &found, &ranges, &sample, resumes);
+    let concerns = check(&mut source, &target, &found, &ranges, &sample, resumed);
     agree(ui, args, &found, &concerns)?;
     if args.change.dry_run {
         let verb = if found.is_new { "would be created" } else { "exists" };
@@ -127,18 +147,32 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let shown = show(ui, &ranges, Some(&progress)).and_then(|()| ui.flush());
     let records: u64 = progress.records.values().sum();
     ui.note(format!("copied {records} record(s), {}, to {}", format_size(progress.bytes), target.topic));
-    result.map_err(|failure| with_continuation(failure, &progress))?;
+    result.map_err(|failure| with_continuation(failure, &found, &progress))?;
 
     // Later records may raise concerns that the first ones did not.
-    let risks = check(&mut source, &target, &found, &ranges, &progress.seen, resumes).risks;
+    let risks = check(&mut source, &target, &found, &ranges, &progress.seen, resumed).risks;
     risks.iter().filter(|risk| !concerns.risks.contains(risk)).for_each(|risk| ui.warn(risk));
+    match Safety::of("the target still has all copied records", find_loss(&mut target, &found)) {
+        Safety::Unsafe(loss) if !concerns.expects_deletion => return Err(loss),
+        safety => safety.advise(ui),
+    }
     shown
 }
 
-/// The source's login is never sent to another cluster.
-fn target_client(ui: &Ui, args: &Args, source: &Kafka) -> Result<Kafka, Failure> {
+fn require_source(source: &mut Side) -> Result<(), Failure> {
+    match source.kafka.require_topics(&[&source.topic]) {
+        Err(failure) if failure.is(ErrorCode::UnknownTopicOrPartition) => {
+            let similar = suggest_topic(&mut source.kafka, &source.topic)?;
+            Err(failure.hint(similar.unwrap_or_else(|| "run `kq topic list` to see the existing topics".to_owned())))
+        }
+        result => result,
+    }
+}
+
+/// `None` if the target is in the source's cluster. The source's login is never sent to another one.
+fn target_settings(ui: &Ui, args: &Args) -> Result<Option<Settings>, Failure> {
     if args.to.is_none() && args.to_cluster.is_none() && args.to_config.is_none() {
-        return Ok(Kafka::new(source.settings().clone()));
+        return Ok(None);
     }
     let sources = SettingSources {
         bootstrap_server: args.to.clone(),
@@ -156,7 +190,7 @@ fn target_client(ui: &Ui, args: &Args, source: &Kafka) -> Result<Kafka, Failure>
         return Err(Failure::usage("the target's cluster has no address").hint("add --to HOST:PORT"));
     }
     settings.warnings.iter().for_each(|warning| ui.warn(warning));
-    Ok(Kafka::new(settings))
+    Ok(Some(settings))
 }
 
 fn refuse_own_topics(source: &Side, target: &Side) -> Result<(), Failure> {
@@ -171,10 +205,10 @@ fn refuse_own_topics(source: &Side, target: &Side) -> Result<(), Failure> {
 }
 
 fn select(ui: &Ui, args: &Args, source: &mut Side, range: Range) -> Result<Ranges, Failure> {
-    let named = args.resume.as_ref().map_or_else(|| args.partitions.clone(), |ranges| ranges.keys().copied().collect());
+    let named = args.resume.as_ref().map_or_else(|| args.partitions.clone(), |it| it.ranges.keys().copied().collect());
     let partitions: Vec<i32> =
         select_partitions(&source.kafka, &source.topic, &named)?.iter().map(|key| key.1).collect();
-    if let Some(ranges) = &args.resume {
+    if let Some(Resumption { ranges, .. }) = &args.resume {
         return source.require(ranges).map(|()| ranges.clone());
     }
     let (ranges, held_back) = source.resolve(&partitions, range)?;
@@ -200,7 +234,7 @@ fn agree(ui: &mut Ui, args: &Args, found: &Target, concerns: &Concerns) -> Resul
     if concerns.risks.is_empty() || args.change.dry_run {
         return Ok(());
     }
-    args.change.confirm(ui, &format!("copy {} to {} all the same?", args.source, args.target))
+    args.change.confirm(ui, &ui.with_cluster(&format!("copy {} to {} all the same?", args.source, args.target)))
 }
 
 fn show(ui: &mut Ui, ranges: &Ranges, progress: Option<&Progress>) -> Result<(), Failure> {
@@ -214,7 +248,7 @@ fn show(ui: &mut Ui, ranges: &Ranges, progress: Option<&Progress>) -> Result<(),
 }
 
 /// Adds the command that goes on without a gap.
-fn with_continuation(failure: Failure, progress: &Progress) -> Failure {
+fn with_continuation(failure: Failure, found: &Target, progress: &Progress) -> Failure {
     let remaining = progress.remaining.iter().filter(|(_, range)| !range.is_empty());
     let remaining: Vec<String> =
         remaining.map(|(index, range)| format!("{index}:{}-{}", range.start, range.end)).collect();
@@ -224,8 +258,10 @@ fn with_continuation(failure: Failure, progress: &Progress) -> Failure {
         0 => "no record is repeated".to_owned(),
         count => format!("up to {count} record(s) may be repeated"),
     };
+    let target_end =
+        found.earlier_end().saturating_add_unsigned(progress.records.values().sum::<u64>() + progress.in_doubt);
     failure.and_hint(&format!(
-        "this continues, and {repeats}: `kq {} {RESUME}{}`",
+        "this continues, and {repeats}: `kq {} {RESUME}{}@{target_end}`",
         words.join(" "),
         remaining.join(",")
     ))

@@ -2,11 +2,13 @@
 
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::admin::topics::trim::{Row, bound, delete_records, dry_run_rows, target_offsets};
+use crate::client::admin::topics::trim_age::check_ages;
 use crate::client::records::consumer::range::{POSITIONS, Point};
 use crate::client::records::offsets::select_partitions;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
+use crate::safety::UncheckedArgs;
 use crate::time::now_ms;
 use serde_json::json;
 
@@ -26,6 +28,8 @@ pub struct Args {
     /// Only these partitions
     #[arg(short = 'p', long = "partition", value_name = "P", value_delimiter = ',')]
     partitions: Vec<i32>,
+    #[command(flatten)]
+    unchecked: UncheckedArgs,
     #[command(flatten)]
     change: ChangeArgs,
     #[command(flatten)]
@@ -51,6 +55,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let wanted = select_partitions(&kafka, &args.name, &args.partitions)?;
     let mut failures = Vec::new();
     let targets = target_offsets(&mut kafka, &wanted, time, number, &mut failures)?;
+    check_ages(&mut kafka, time, &targets).enforce(ui, args.unchecked.as_override())?;
     if args.change.dry_run {
         let rows = dry_run_rows(&mut kafka, &args.name, &targets, &mut failures)?;
         ui.rows(COLUMNS, &rows)?;

@@ -3,10 +3,12 @@
 use super::describe::PRODUCERS;
 use crate::args::CommonArgs;
 use crate::client::admin::transactions::hanging::find_hanging;
+use crate::client::admin::visibility::{sees_all_topics, sees_all_transactional_ids};
 use crate::client::records::producers::Scope;
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
 use crate::output::{OutputSchema, Ui};
+use crate::safety::Safety;
 use crate::time::parse_duration;
 use std::time::Duration;
 
@@ -43,13 +45,25 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let scope = Scope { topic: args.topic.as_deref(), partition: args.partition, leader: args.broker };
     let hanging = find_hanging(&mut kafka, &scope, args.older_than)?;
     ui.rows(PRODUCERS, &hanging)?;
+    if args.topic.is_none() {
+        Safety::if_seen("transactions hang in other topics", sees_all_topics(&mut kafka)).advise(ui);
+    }
     if hanging.is_empty() {
         if ui.is_for_people() {
             ui.note("no hanging transactions");
         }
         return Ok(());
     }
-    let failure = Failure::new("HANGING_TRANSACTIONS", format!("hanging transactions: {}", hanging.len()))
-        .hint("abort each with `kq txn abort --topic TOPIC --partition N --start-offset OFFSET`");
+    let count = hanging.len();
+    let code = "HANGING_TRANSACTIONS";
+    let failure = match sees_all_transactional_ids(&mut kafka) {
+        Ok(()) => Failure::new(code, format!("hanging transactions: {count}"))
+            .hint("abort each with `kq txn abort --topic TOPIC --partition N --start-offset OFFSET`"),
+        Err(cause) => {
+            let failure = Failure::new(code, format!("open transactions that may be running or hanging: {count}"));
+            Failure { hint: cause.hint.clone(), ..failure.because(cause) }
+                .and_hint("do not abort them on this evidence")
+        }
+    };
     Err(Failure { kind: Kind::OverLimit, ..failure })
 }

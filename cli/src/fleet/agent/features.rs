@@ -6,10 +6,12 @@ use crate::failure::Failure;
 use crate::fleet::release::{Home, StoredFeature, missing_features};
 use kq::log::checkpoint::{META_PROPERTIES, WRITE_AHEAD_PREFIX};
 use kq::meta::feature::{SHARE, STREAMS, TRANSACTION};
+use kq::meta::stored_features::StoredFeatures;
 use kq::share::SHARE_STATE_TOPIC;
 use kq::txn::STATE_TOPIC;
 use reqwest::StatusCode;
 use serde::{Deserialize, Serialize};
+use std::cell::LazyCell;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -21,27 +23,94 @@ pub struct FeaturesInUse {
     pub features: Vec<StoredFeature>,
 }
 
+/// What one host knows about the features.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct FeatureReport {
+    /// Each feature that is in use, with the evidence.
+    pub used: Vec<(StoredFeature, String)>,
+    /// The features that the whole cluster is known not to use: a running kqd says so, or the active release lacks them too.
+    pub unused: Vec<StoredFeature>,
+    /// Why the metadata in the host's files could not be read, if a feature depends on that.
+    pub unreadable: Option<String>,
+}
+
 impl AgentRequest for FeaturesInUse {
     const NAME: &'static str = "features-in-use";
-    /// Each feature that is in use, with the evidence.
-    type Response = Vec<(StoredFeature, String)>;
+    type Response = FeatureReport;
 
-    fn handle(self, _: &mut Link) -> Result<Vec<(StoredFeature, String)>, Failure> {
-        let metrics = read_metrics(&self.deployment).unwrap_or_default();
-        let check = |&feature: &StoredFeature| {
-            // A running kqd applies its write-ahead log when it stops.
-            let is_harmless = feature == StoredFeature::WriteAheadLog && kqd(&self.deployment).is_some();
-            let mut dirs: Vec<String> = if is_harmless { Vec::new() } else { log_dirs(&self.deployment) };
-            if feature == StoredFeature::SeparateMetadataDir {
-                let listed: Vec<PathBuf> = match http::settings(&self.deployment) {
-                    Ok(settings) => settings.log_dirs.iter().map(PathBuf::from).collect(),
-                    Err(_) => self.deployment.data_dirs.clone(),
-                };
-                dirs.retain(|dir| !listed.contains(&PathBuf::from(dir)));
-            }
-            Some((feature, evidence(feature, &metrics, &dirs)?))
+    fn handle(self, _: &mut Link) -> Result<FeatureReport, Failure> {
+        let deployment = &self.deployment;
+        let metrics = read_metrics(deployment).unwrap_or_default();
+        let stored = LazyCell::new(|| stored_features(deployment));
+        let home = Home::at(&deployment.deploy_dir);
+        let missing_now =
+            LazyCell::new(|| home.current().and_then(|active| missing_features(&home.release(&active)).ok()));
+
+        let mut report = FeatureReport::default();
+        for &feature in &self.features {
+            let dirs = dirs_to_search(deployment, feature);
+            let evidence = match look_up(feature, &metrics, &dirs) {
+                Use::Used(evidence) => Some(evidence),
+                Use::Unused => {
+                    report.unused.push(feature);
+                    None
+                }
+                Use::InMetadata(reason) => {
+                    report.unreadable = stored.as_ref().err().cloned();
+                    if missing_now.as_ref().is_some_and(|missing| missing.contains(&feature)) {
+                        report.unused.push(feature);
+                    }
+                    stored.iter().flatten().find(|stored| is_stored(feature, stored)).map(|_| reason)
+                }
+            };
+            report.used.extend(evidence.map(|evidence| (feature, evidence)));
+        }
+        Ok(report)
+    }
+}
+
+fn dirs_to_search(deployment: &Deployment, feature: StoredFeature) -> Vec<String> {
+    // A running kqd applies its write-ahead log when it stops.
+    if feature == StoredFeature::WriteAheadLog && kqd(deployment).is_some() {
+        return Vec::new();
+    }
+    let mut dirs = log_dirs(deployment);
+    if feature == StoredFeature::SeparateMetadataDir {
+        let listed: Vec<PathBuf> = match http::settings(deployment) {
+            Ok(settings) => settings.log_dirs.iter().map(PathBuf::from).collect(),
+            Err(_) => deployment.data_dirs.clone(),
         };
-        Ok(self.features.iter().filter_map(check).collect())
+        dirs.retain(|dir| !listed.contains(&PathBuf::from(dir)));
+    }
+    dirs
+}
+
+/// Reads the node's own metadata. `None` if the node has no data.
+fn stored_features(deployment: &Deployment) -> Result<Option<StoredFeatures>, String> {
+    let dirs = log_dirs(deployment);
+    let has_zookeeper = http::settings(deployment).is_ok_and(|settings| settings.cluster.zookeeper.is_some());
+    let has_data = dirs.iter().any(|dir| Path::new(dir).join(META_PROPERTIES).exists());
+    match ::kqd::recovery::stored_image(&dirs, has_zookeeper)? {
+        None if has_zookeeper && has_data => Err("the broker has no copy of the metadata in ZooKeeper".to_owned()),
+        image => Ok(image.as_ref().map(StoredFeatures::of)),
+    }
+}
+
+fn is_stored(feature: StoredFeature, stored: &StoredFeatures) -> bool {
+    match feature {
+        StoredFeature::Transactions => stored.has_transactions,
+        StoredFeature::ShareGroups => stored.has_share_groups,
+        StoredFeature::StreamsGroups => stored.has_streams_groups,
+        StoredFeature::SecurityRecords => stored.security_entries > 0,
+        StoredFeature::TableRecords => stored.table_rows > 0,
+        StoredFeature::ReversedMirrors => stored.reversed_topics > 0,
+        StoredFeature::AdoptedTopics => stored.adopted_topics > 0,
+        StoredFeature::ShareWaits => stored.groups_with_waits > 0,
+        StoredFeature::GuardRails => stored.guard_rails > 0,
+        StoredFeature::CommitSets => stored.commit_sets > 0,
+        StoredFeature::WriteAheadLog | StoredFeature::SeparateMetadataDir => {
+            unreachable!("these are not in the metadata")
+        }
     }
 }
 
@@ -74,8 +143,15 @@ fn read_metrics(deployment: &Deployment) -> Option<String> {
     Some(get("/metrics")?.1)
 }
 
-/// Describes why the feature counts as used. Without its gauge, only the data directories can show that.
-fn evidence(feature: StoredFeature, metrics: &str, data_dirs: &[String]) -> Option<String> {
+/// What the gauges and the names in the data directories show of a feature.
+enum Use {
+    Used(String),
+    Unused,
+    /// Only the metadata can tell. If it has the feature, this describes the evidence.
+    InMetadata(String),
+}
+
+fn look_up(feature: StoredFeature, metrics: &str, data_dirs: &[String]) -> Use {
     let (reason, state_topic) = match feature {
         StoredFeature::Transactions => (format!("the feature {} is recorded", TRANSACTION.name), Some(STATE_TOPIC)),
         StoredFeature::ShareGroups => (format!("the feature {} is recorded", SHARE.name), Some(SHARE_STATE_TOPIC)),
@@ -89,24 +165,20 @@ fn evidence(feature: StoredFeature, metrics: &str, data_dirs: &[String]) -> Opti
         }
         StoredFeature::SeparateMetadataDir => {
             let holder = data_dirs.iter().find(|dir| ::kqd::internal::has_metadata_log(Path::new(dir)));
-            return holder.map(|dir| format!("the metadata log is in {dir}"));
+            return holder.map_or(Use::Unused, |dir| Use::Used(format!("the metadata log is in {dir}")));
         }
         StoredFeature::WriteAheadLog => {
-            return data_dirs
-                .iter()
-                .find(|dir| has_write_ahead_mark(dir))
-                .map(|dir| format!("{dir} was not closed cleanly"));
+            let unclean = data_dirs.iter().find(|dir| has_write_ahead_mark(dir));
+            return unclean.map_or(Use::Unused, |dir| Use::Used(format!("{dir} was not closed cleanly")));
         }
     };
     match metrics.lines().find_map(|line| line.strip_prefix(feature.gauge()?)?.strip_prefix(' ')) {
-        Some(value) => (value != "0").then_some(reason),
-        None if matches!(feature, StoredFeature::AdoptedTopics | StoredFeature::CommitSets) => {
-            let image = ::kqd::recovery::describe(data_dirs).ok()??.image;
-            let count =
-                if feature == StoredFeature::CommitSets { image.commit_set_count() } else { image.adopted_topics() };
-            (count > 0).then_some(reason)
-        }
-        None => find_partition(data_dirs, state_topic?).map(|dir| format!("{} exists", dir.display())),
+        Some("0") => Use::Unused,
+        Some(_) => Use::Used(reason),
+        None => match state_topic.and_then(|topic| find_partition(data_dirs, topic)) {
+            Some(dir) => Use::Used(format!("{} exists", dir.display())),
+            None => Use::InMetadata(reason),
+        },
     }
 }
 
@@ -133,7 +205,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let data_dirs = [dir.path().join("missing"), dir.path().to_owned()].map(|dir| dir.display().to_string());
         let features = [StoredFeature::Transactions, StoredFeature::ShareGroups, StoredFeature::SecurityRecords];
-        let used = |metrics: &str| features.map(|feature| evidence(feature, metrics, &data_dirs).is_some());
+        let used =
+            |metrics: &str| features.map(|feature| matches!(look_up(feature, metrics, &data_dirs), Use::Used(_)));
         for other in ["__consumer_offsets-0", "__transaction_state-copy-0", "__transaction_state-0.1f-delete"] {
             fs::create_dir(dir.path().join(other)).unwrap();
         }

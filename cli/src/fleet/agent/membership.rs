@@ -6,8 +6,10 @@ use crate::client::admin::moves::unregister_broker;
 use crate::client::admin::quorum::{self, MemberRole};
 use crate::client::admin::{brokers, voters};
 use crate::client::connection::Kafka;
+use crate::client::procedures::decommission::check_hidden_replicas;
 use crate::failure::{Failure, Kind};
 use crate::fleet::topology::BrokerAccess;
+use crate::safety::Safety;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -85,5 +87,26 @@ impl ChangeMembership {
                 }
             }
         }
+    }
+}
+
+/// Request: check that this host's login sees all replicas of a broker.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct CheckHiddenReplicas {
+    pub access: BrokerAccess,
+    pub broker: i32,
+    pub within: Duration,
+}
+
+impl AgentRequest for CheckHiddenReplicas {
+    const NAME: &'static str = "hidden-replicas";
+    type Response = Safety;
+
+    fn idle_timeout(&self) -> Duration {
+        2 * self.within
+    }
+
+    fn handle(self, _: &mut Link) -> Result<Safety, Failure> {
+        Ok(check_hidden_replicas(&mut self.access.client(self.within)?, self.broker))
     }
 }

@@ -2,10 +2,12 @@
 
 use super::{AgentRequest, Link};
 use crate::client::admin::quorum::{self, Member, MemberRole};
+use crate::client::admin::visibility::sees_all_topics;
 use crate::client::connection::Kafka;
 use crate::client::procedures::health::min_isr;
 use crate::failure::{Failure, Kind, PROBE_FAILED};
 use crate::fleet::topology::BrokerAccess;
+use crate::safety::{Safety, UNCHECKED};
 use serde::{Deserialize, Serialize};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -14,6 +16,8 @@ use std::time::{Duration, Instant};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout of a single check.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(15);
+/// The first check waits this long for an answer, which covers the election of a controller.
+const ANSWER_WAIT: Duration = Duration::from_secs(10);
 /// Maximum number of partitions that a reason names.
 const NAMED_MAX: usize = 3;
 /// The code of the refusal, which concerns the cluster and not the host that has checked.
@@ -27,9 +31,13 @@ pub struct AwaitSpare {
     pub node_ids: Vec<i32>,
     /// The nodes, for messages: `rack a`.
     pub subject: String,
-    /// Maximum time to wait. With `None`, only the obstacles that waiting cannot remove count.
-    pub within: Option<Duration>,
+    /// Maximum time to wait.
+    pub within: Duration,
 }
+
+/// Request: find the obstacles that waiting cannot remove. It waits only for the cluster's answer.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct CheckSpare(pub AwaitSpare);
 
 /// What stopping the nodes means for a partition or the quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +56,36 @@ struct Findings {
     single_replica: Vec<String>,
     passing: Vec<String>,
     lasting: Vec<String>,
+    /// Why the cluster could not be judged in full.
+    unseen: Option<Failure>,
+}
+
+impl AgentRequest for CheckSpare {
+    const NAME: &'static str = "check-spare";
+    type Response = Safety;
+
+    fn idle_timeout(&self) -> Duration {
+        self.0.idle_timeout()
+    }
+
+    fn handle(self, link: &mut Link) -> Result<Safety, Failure> {
+        let request = self.0;
+        let mut kafka = request.access.client(CHECK_TIMEOUT)?;
+        let began = Instant::now();
+        loop {
+            let found = request.look(&mut kafka, began.elapsed());
+            if !found.lasting.is_empty() {
+                return Ok(Safety::Unsafe(request.refusal(found.lasting)));
+            }
+            let question = format!("the cluster can do without {}", request.subject);
+            let Some(cause) = found.unseen else { return Ok(Safety::if_seen(&question, sees_all_topics(&mut kafka))) };
+            if began.elapsed() > request.within.min(ANSWER_WAIT) {
+                return Ok(Safety::unknown(&question, cause.hint("see `kq cluster status`")));
+            }
+            link.explain_wait(|| crate::stall::describe(&cause));
+            sleep(POLL_INTERVAL);
+        }
+    }
 }
 
 impl AgentRequest for AwaitSpare {
@@ -56,28 +94,22 @@ impl AgentRequest for AwaitSpare {
     type Response = Option<String>;
 
     fn idle_timeout(&self) -> Duration {
-        self.within.unwrap_or_default() + 2 * CHECK_TIMEOUT
+        self.within + 2 * CHECK_TIMEOUT
     }
 
     fn handle(self, link: &mut Link) -> Result<Option<String>, Failure> {
         let mut kafka = self.access.client(CHECK_TIMEOUT)?;
         let began = Instant::now();
         loop {
-            kafka.reset_deadline();
-            let found = self.check(&mut kafka, began.elapsed()).unwrap_or_else(|failure| Findings {
-                passing: vec![crate::stall::describe(&failure)],
-                ..Findings::default()
-            });
+            let mut found = self.look(&mut kafka, began.elapsed());
             if !found.lasting.is_empty() {
-                let failure = Failure::refusal(NOT_SPARE, format!("the cluster cannot do without {}", self.subject));
-                return Err(Failure { causes: found.lasting, ..failure }.hint(
-                    "a topic needs more replicas than its min.insync.replicas (`kq topic alter TOPIC --replication-factor N`), \
-                     spread over the racks (`kq cluster rebalance`); `kq cluster check` tests the voters' racks",
-                ));
+                return Err(self.refusal(found.lasting));
             }
-            let Some(within) = self.within.filter(|_| !found.passing.is_empty()) else {
+            found.passing.extend(found.unseen.as_ref().map(crate::stall::describe));
+            if found.passing.is_empty() {
                 return Ok(describe_partitions(&found.single_replica));
-            };
+            }
+            let within = self.within;
             if began.elapsed() > within {
                 let message = format!("the cluster still cannot do without {} after {within:?}", self.subject);
                 return Err(Failure { kind: Kind::TimedOut, causes: found.passing, ..Failure::new(PROBE_FAILED, message) }
@@ -90,6 +122,19 @@ impl AgentRequest for AwaitSpare {
 }
 
 impl AwaitSpare {
+    fn refusal(&self, causes: Vec<String>) -> Failure {
+        let failure = Failure::refusal(NOT_SPARE, format!("the cluster cannot do without {}", self.subject));
+        Failure { causes, ..failure }.hint(
+            "a topic needs more replicas than its min.insync.replicas (`kq topic alter TOPIC --replication-factor N`), \
+             spread over the racks (`kq cluster rebalance`); `kq cluster check` tests the voters' racks",
+        )
+    }
+
+    fn look(&self, kafka: &mut Kafka, waited: Duration) -> Findings {
+        kafka.reset_deadline();
+        self.check(kafka, waited).unwrap_or_else(|failure| Findings { unseen: Some(failure), ..Findings::default() })
+    }
+
     fn check(&self, kafka: &mut Kafka, waited: Duration) -> Result<Findings, Failure> {
         let (summaries, members) = quorum::describe_with_short_timeout(kafka)?;
         kafka.refresh_all()?;
@@ -102,7 +147,8 @@ impl AwaitSpare {
         let mut lasting = Vec::new();
         for topic in kafka.cluster.topics.values() {
             let Some(&min_isr) = min_isrs.get(&topic.name) else {
-                found.passing.push(format!("the min.insync.replicas of topic {} is unknown", topic.name));
+                let message = format!("the min.insync.replicas of topic {} is unknown", topic.name);
+                found.unseen = Some(Failure::new(UNCHECKED, message));
                 continue;
             };
             for partition in &topic.partitions {

@@ -13,6 +13,7 @@ pub mod open_files;
 mod parallel;
 mod platform;
 mod ssh;
+mod ssh_output;
 mod timeout_io;
 
 pub use agent::Agent;

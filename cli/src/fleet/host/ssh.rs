@@ -6,6 +6,7 @@ use super::host_key::{HostKeyPolicy, has_alarm};
 use super::login::Login;
 use super::login_shell::{await_start, command_line};
 use super::open_files::exhaustion;
+use super::ssh_output::{Verdict, diagnose};
 use super::{ConnectOptions, Host, MuxSession, Process};
 use crate::failure::{Failure, Kind};
 use crate::stall;
@@ -36,14 +37,6 @@ const KEEPALIVE_INTERVAL_S: u32 = 5;
 /// Age at which the directory of an exited master is removed.
 const STALE_AGE: Duration = Duration::from_secs(600);
 
-/// What ssh prints if nothing answers on the host's port.
-const NO_ANSWER: [&str; 4] = ["timed out", "No route to host", "Connection refused", "is unreachable"];
-
-/// What ssh prints if a server closes the connection before the login, as one does beyond its `MaxStartups`.
-const DROPPED: [&str; 5] =
-    ["_exchange_identification", "Connection closed by", "Connection reset by", "Broken pipe", "MaxStartups"];
-/// What it prints in addition if a jump host had a reason that another attempt does not change.
-const REFUSED: [&str; 5] = ["open failed", "Permission denied", "verification failed", "resolve", "Too many auth"];
 /// The longest pause after each dropped connection.
 const RETRY_BACKOFF: Backoff = Backoff::new(100, 1_000);
 
@@ -130,6 +123,7 @@ fn ssh_command(name: &str, login: &Login) -> Command {
 }
 
 /// Repeats dropped connections with exponential backoff and full jitter. A master runs no command, so none is repeated.
+/// The repeats are verbose, so the first of them shows whether it was a drop at all.
 fn launch_with_retries(
     name: &str,
     login: &Login,
@@ -139,7 +133,7 @@ fn launch_with_retries(
     let deadline = Instant::now() + options.response_timeout();
     let mut retries = 0;
     loop {
-        match launch_master(name, login, options, parent) {
+        match launch_master(name, login, options, parent, retries > 0) {
             Err(ConnectError::Dropped(_)) if Instant::now() < deadline => {
                 let random = RandomState::new().hash_one(name);
                 std::thread::sleep(RETRY_BACKOFF.delay(retries).mul_f64(random as f64 / u64::MAX as f64));
@@ -150,14 +144,14 @@ fn launch_with_retries(
     }
 }
 
-/// Whether the output of ssh and of its proxy shows only that the connection was closed.
-fn is_dropped(output: &str) -> bool {
-    DROPPED.iter().any(|text| output.contains(text))
-        && !REFUSED.iter().chain(&NO_ANSWER).any(|text| output.contains(text))
-}
-
 /// Opens a master connection and returns the path of its control socket, in a new directory under `parent`.
-fn launch_master(name: &str, login: &Login, options: ConnectOptions, parent: &Path) -> Result<PathBuf, ConnectError> {
+fn launch_master(
+    name: &str,
+    login: &Login,
+    options: ConnectOptions,
+    parent: &Path,
+    is_verbose: bool,
+) -> Result<PathBuf, ConnectError> {
     let _wait = stall::blocked(format!("{name} has not answered over ssh"));
     let test_command = login.test_command(name);
     let cannot_create =
@@ -177,6 +171,9 @@ fn launch_master(name: &str, login: &Login, options: ConnectOptions, parent: &Pa
         format!("-oConnectTimeout={}", connect_timeout.as_secs()),
         format!("-oServerAliveInterval={KEEPALIVE_INTERVAL_S}"),
     ]);
+    if is_verbose {
+        ssh.arg("-v");
+    }
     // A pipe would stay open as long as the master runs.
     ssh.args(["--", &destination]).stdout(Stdio::null()).stderr(fs::File::create(&stderr).map_err(cannot_create)?);
     let status = runtime().block_on(async {
@@ -205,20 +202,21 @@ fn launch_master(name: &str, login: &Login, options: ConnectOptions, parent: &Pa
     if status.success() {
         return Ok(dir.keep().join("master"));
     }
-    let is_dropped = is_dropped(&format!("{log}{stderr}"));
-    // ssh prints errors in its arguments or configuration before it opens the log.
-    let output = [log, stderr].into_iter().find(|output| !output.trim().is_empty());
-    let failure = ssh_failure(name, &test_command, &output.unwrap_or_else(|| format!("ssh ended with {status}")));
-    if is_dropped {
-        let hint = format!("try `{test_command}`; if a jump host limits new connections, lower --concurrency");
-        return Err(ConnectError::Dropped(failure.hint(hint)));
-    }
-    if !NO_ANSWER.iter().any(|text| failure.causes[0].contains(text)) {
-        return Err(failure.into());
-    }
-    Err(ConnectError::Down(failure.hint(format!(
-        "check that {name} is running, and that its name leads to its current address; then try `{test_command}`"
-    ))))
+    let (verdict, reason) = diagnose(&log, &stderr);
+    let reason = if reason.is_empty() { format!("ssh ended with {status}") } else { reason };
+    let failure = ssh_failure(name, &test_command, &reason);
+    Err(match verdict {
+        Verdict::Dropped => ConnectError::Dropped(
+            failure.hint(format!("try `{test_command}`; if a jump host limits new connections, lower --concurrency")),
+        ),
+        Verdict::Down => ConnectError::Down(failure.hint(format!(
+            "check that {name} is running, and that its name leads to its current address; then try `{test_command}`"
+        ))),
+        Verdict::ClosedInLogin => ConnectError::Other(failure.hint(format!(
+            "sshd ended the login, as it does for an account that has expired or that PAM denies; see its log, and try `{test_command}`"
+        ))),
+        Verdict::Other => ConnectError::Other(failure),
+    })
 }
 
 /// The name as ssh takes it, which is without brackets around an IPv6 address.
@@ -267,17 +265,8 @@ fn timeout_failure(name: &str, test_command: &str, options: ConnectOptions) -> F
         .on(name)
 }
 
-fn ssh_failure(name: &str, test_command: &str, output: &str) -> Failure {
-    // ssh prints the actual error last, after banners and warnings. Only a count may follow.
-    let why = output
-        .trim()
-        .lines()
-        .rfind(|line| !line.contains("bad configuration options"))
-        .unwrap_or_default()
-        .trim()
-        .trim_start_matches("ssh: ")
-        .to_owned();
-    let hint = match &why {
+fn ssh_failure(name: &str, test_command: &str, why: &str) -> Failure {
+    let hint = match why {
         why if why.contains("Permission denied") => {
             format!("kq never prompts for a password: make `{test_command}` work without one (ssh-copy-id, ssh-add)")
         }
@@ -363,17 +352,6 @@ fn remove_stale_masters(dir: &Path) {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_a_drop_before_the_login_is_retried() {
-        let closed =
-            "kex_exchange_identification: Connection closed by remote host\nConnection closed by UNKNOWN port 65535";
-        assert!(is_dropped(closed) && !is_dropped("Host key verification failed."));
-        assert!(is_dropped("banner exchange: Connection to UNKNOWN port 65535: Broken pipe"));
-        for of_jump_host in ["channel 0: open failed: connect failed", "alice@jump: Permission denied (publickey)."] {
-            assert!(!is_dropped(&format!("{of_jump_host}\n{closed}")));
-        }
-    }
 
     #[test]
     fn different_logins_do_not_share_a_master() {

@@ -16,6 +16,7 @@ use crate::fleet::revision::{Edits, Publisher};
 use crate::fleet::survey::{check_start, record_new_cluster};
 use crate::fleet::topology::{HostArgs, Role};
 use crate::report::Reporter;
+use crate::safety::UNCHECKED;
 use kq::collections::SharedSort;
 use std::time::Instant;
 
@@ -99,7 +100,7 @@ impl Run<'_> {
             let mut own = plan.steps.iter().filter(|planned| planned.on.iter().any(|at| plan.nodes[*at].id == id));
             own.try_for_each(|planned| planned.step.check(host))
         }));
-        if let Some(refusal) = unfit.iter().find(|failure| failure.code == NOT_SPARE) {
+        if let Some(refusal) = unfit.iter().find(|failure| [NOT_SPARE, UNCHECKED].contains(&failure.code.as_str())) {
             return Err(Failure { host: None, ..refusal.clone() });
         }
         failures.extend(unfit);

@@ -5,12 +5,11 @@ use super::{ScaleOptions, affects_others, inspect, invalid_result};
 use crate::client::admin::quorum::ZOOKEEPER_HINT;
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::health::HealthReport;
-use crate::fleet::agent::inspect::TryConnect;
 use crate::fleet::host::Agent;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::{CheckSecurity, ElectLeaders, Rejoined, SaveTopology, UpdateConfig};
-use crate::fleet::survey::Survey;
-use crate::fleet::topology::{Edit, Node, Role, Topology, check_writable, node_ids};
+use crate::fleet::survey::{Survey, is_seen_running};
+use crate::fleet::topology::{Edit, Node, Topology, check_writable, node_ids};
 use crate::report::Reporter;
 
 /// A node and its new host.
@@ -98,8 +97,7 @@ fn require_down(survey: &Survey<'_>, old: &Node, report: &HealthReport, agent: &
     let data = survey.hosts.iter().find(|host| host.node.id == old.id).and_then(|host| host.data.as_ref().ok());
     let is_running = match data {
         Some(data) => data.service.running.is_some() || data.service.kept,
-        None if old.is(Role::Broker) => report.is_active(old.id),
-        None => agent.call(&TryConnect(vec![(old.address.clone(), old.voter_port())]))?.contains(&None),
+        None => is_seen_running(old, Some(report), agent)?,
     };
     if !is_running {
         return Ok(());

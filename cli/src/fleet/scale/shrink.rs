@@ -4,12 +4,13 @@ use super::{ScaleOptions, affects_others, inspect, invalid_result, require_runni
 use crate::client::procedures::rebalance::Goal;
 use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;
-use crate::fleet::agent::membership::MembershipChange;
+use crate::fleet::agent::membership::{CheckHiddenReplicas, MembershipChange};
 use crate::fleet::agent::rebalance::Rebalance;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::{Healthy, Membership, MoveReplicas, Remove, SaveTopology, Stop, UpdateConfig};
 use crate::fleet::topology::{Edit, Node, Role, Topology, check_writable, host_list, node_ids};
 use crate::report::Reporter;
+use crate::safety::UncheckedArgs;
 use kq::placement::voters::VOTERS_MIN;
 use std::cmp::Reverse;
 
@@ -19,6 +20,7 @@ pub struct Leaving<'a> {
     /// The hosts are gone for good, so nothing runs on them.
     pub dead: bool,
     pub keep_data: bool,
+    pub unchecked: UncheckedArgs,
 }
 
 /// Checks that the cluster can do without the nodes, and returns the plan that removes them. The topology file changes
@@ -59,6 +61,10 @@ pub fn scale_in(
         let (mut agent, report) = inspect(&after, member, options)?;
         require_running(before, &report, &leaving_ids)?;
         require_down(leaving, &report)?;
+        for &broker in &goal.drain {
+            let safety = agent.call(&CheckHiddenReplicas { access: after.access(member), broker, within })?;
+            safety.enforce(reporter, leaving.unchecked.as_override())?;
+        }
         let trial = Rebalance { access: after.access(member), goal: goal.clone(), dry_run: true, within };
         trial.call(&mut agent, |_| true).map_err(|failure| {
             let refused = Failure::refusal(&failure.code, format!("cannot drain {hosts}; nothing was changed"));

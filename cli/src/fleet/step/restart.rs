@@ -5,6 +5,7 @@ use super::hook::Hooks;
 use super::start::start;
 use super::switch::switch;
 use crate::failure::{Failure, Kind, PROBE_FAILED};
+use crate::fleet::agent::health::Health;
 use crate::fleet::agent::inspect::TryConnect;
 use crate::fleet::agent::maintenance::MarkMaintenance;
 use crate::fleet::agent::service::{BAD_CONFIG, Deployment, LastLines, Probe, Ready, Running, Stop};
@@ -139,8 +140,6 @@ impl Restart {
             site.node.is(Role::Broker) && site.cluster.nodes.iter().filter(is_other).all(|n| n.is(Role::Broker));
         let question = Ready { place: site.deployment.clone(), within: Duration::ZERO };
         let mut report = None;
-        let grace_probe =
-            |deployment: &Deployment, within: Duration| Probe::before(deployment, within.min(GRACE_PERIOD));
         match site.agent.call(&question) {
             Ok(_) => {
                 report = self.probe(site, Probe::before, on_interrupt)?;
@@ -150,10 +149,29 @@ impl Restart {
             }
             // kqd would not start again with this configuration.
             Err(failure) if failure.code == BAD_CONFIG => return Err(failure),
-            Err(_) if self.probe(site, grace_probe, OnInterrupt::Finish).is_err() => site.report("not serving clients"),
-            Err(_) => {}
+            Err(_) => self.probe_unready(site, on_interrupt)?,
         }
         self.wait_for_quorum(site, on_interrupt).map(|()| report)
+    }
+
+    /// A broker that fails its readiness check may still lead. Its probe counts for as long as the cluster lists it as active.
+    fn probe_unready(&self, site: &mut HostContext<'_>, on_interrupt: OnInterrupt) -> Result<(), Failure> {
+        let short = |deployment: &Deployment, within: Duration| Probe::before(deployment, within.min(GRACE_PERIOD));
+        let began = Instant::now();
+        while let Err(failure) = self.probe(site, short, OnInterrupt::Finish) {
+            let health = Health { access: site.cluster.access(site.node), brokers: Vec::new(), within: Duration::ZERO };
+            if !site.agent.call(&health).is_ok_and(|report| report.is_active(site.node.id)) {
+                site.report("not serving clients");
+                break;
+            }
+            if failure.kind != Kind::TimedOut || began.elapsed() > self.within {
+                return Err(failure);
+            }
+            if on_interrupt == OnInterrupt::Stop {
+                site.check_interrupt()?;
+            }
+        }
+        Ok(())
     }
 
     /// Waits until the running kqd is safe to stop, runs the pre-hook and stops kqd.

@@ -1,8 +1,10 @@
 //! Step: wait until the cluster can do without a rack.
 
 use crate::failure::Failure;
-use crate::fleet::agent::spare::AwaitSpare;
+use crate::fleet::agent::spare::{AwaitSpare, CheckSpare};
 use crate::fleet::plan::{HostContext, Step};
+use crate::report::Silent;
+use crate::safety::UncheckedArgs;
 use std::time::Duration;
 
 /// Precedes the restart of several nodes at once. Needs to run on only one host.
@@ -11,12 +13,18 @@ pub struct SpareRack {
     pub node_ids: Vec<i32>,
     /// Maximum time to wait.
     pub within: Duration,
+    pub unchecked: UncheckedArgs,
 }
 
 impl SpareRack {
-    fn request(&self, host: &HostContext<'_>, within: Option<Duration>) -> AwaitSpare {
+    fn request(&self, host: &HostContext<'_>) -> AwaitSpare {
         let subject = format!("rack {}", self.rack);
-        AwaitSpare { access: host.cluster.access(host.node), node_ids: self.node_ids.clone(), subject, within }
+        AwaitSpare {
+            access: host.cluster.access(host.node),
+            node_ids: self.node_ids.clone(),
+            subject,
+            within: self.within,
+        }
     }
 }
 
@@ -27,7 +35,7 @@ impl Step for SpareRack {
 
     /// A run that could never restart its last rack does not begin with the first.
     fn check(&self, host: &mut HostContext<'_>) -> Result<(), Failure> {
-        host.call_interruptible(&self.request(host, None)).map(drop)
+        host.call_interruptible(&CheckSpare(self.request(host)))?.enforce(&Silent, self.unchecked.as_override())
     }
 
     fn done(&self, _: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
@@ -39,7 +47,7 @@ impl Step for SpareRack {
     }
 
     fn apply(&self, host: &mut HostContext<'_>) -> Result<String, Failure> {
-        Ok(match host.call_interruptible(&self.request(host, Some(self.within)))? {
+        Ok(match host.call_interruptible(&self.request(host))? {
             None => "safe to stop".to_owned(),
             Some(partitions) => format!("without another replica, {partitions} will be offline"),
         })

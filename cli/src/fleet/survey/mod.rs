@@ -3,10 +3,12 @@
 
 pub mod cluster_id;
 mod guard;
+mod running;
 #[cfg(test)]
 mod tests;
 
 pub use guard::{RECOVER_HINT, check_start, moved_data_hint, record_new_cluster};
+pub use running::is_seen_running;
 
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::health::Health;

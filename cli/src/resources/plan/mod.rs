@@ -18,6 +18,7 @@ pub use owners::{is_bookkeeping, parse_owner};
 use super::change::{Action, Change, Field, Phase, Step};
 use super::declared::{Declared, Location};
 use super::{Kind, Target, snapshot};
+use crate::client::admin::visibility::hidden_topics;
 use crate::failure::{Failure, unless_denied};
 use crate::pattern::Regex;
 use kq::collections::SharedSort;
@@ -135,6 +136,9 @@ pub fn plan(target: &mut Target, declared: &Declared, options: &Options) -> Resu
         if options.prunes_kind(Kind::Schema) {
             kafka.refresh_all()?;
             topics.extend(kafka.cluster.topics.keys().cloned());
+            if !options.forces_prune {
+                topics.extend(hidden_topics_of_subjects(target)?);
+            }
         }
         schemas::plan(target.registry()?, (is_kqd, topics), declared, options, &mut plan)?;
     }
@@ -148,4 +152,11 @@ pub fn plan(target: &mut Target, declared: &Declared, options: &Options) -> Resu
     owners::finish(declared, options, &mut plan);
     plan.changes.shared_sort_by_key(|change| change.phase);
     Ok(plan)
+}
+
+/// A topic that the login may not describe may exist, and need its subjects.
+fn hidden_topics_of_subjects(target: &mut Target) -> Result<Vec<String>, Failure> {
+    let subjects = target.registry()?.latest_versions("", false)?;
+    let topics = subjects.iter().filter_map(|it| schemas::topic_of(&it.subject)).map(str::to_owned);
+    hidden_topics(&mut target.kafka, &Vec::from_iter(BTreeSet::from_iter(topics)))
 }

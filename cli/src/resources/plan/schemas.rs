@@ -195,6 +195,11 @@ fn check_new_versions(
     Ok(None)
 }
 
+/// The topic of a subject, by the usual naming strategy.
+pub fn topic_of(subject: &str) -> Option<&str> {
+    subject.strip_suffix("-value").or_else(|| subject.strip_suffix("-key"))
+}
+
 /// Deletes subjects softly, each after those that reference it, and keeps those that a subject or a topic
 /// still needs.
 fn prune(
@@ -209,8 +214,7 @@ fn prune(
         |name: &&String| options.prunes(Kind::Schema, name) && !declared.subjects.contains_key(&Some((*name).clone()));
     let mut referrers: BTreeMap<&String, BTreeSet<String>> = BTreeMap::new();
     for name in latest.keys().filter(is_pruned) {
-        let topic = name.strip_suffix("-value").or_else(|| name.strip_suffix("-key"));
-        if let Some(topic) = topic.filter(|topic| kept_topics.contains(*topic)) {
+        if let Some(topic) = topic_of(name).filter(|topic| kept_topics.contains(*topic)) {
             plan.keep(&format!("schema {name}"), &format!("the topic {topic} stays, and its producers need it"));
         } else if !plan.keeps_foreign(Kind::Schema, name) {
             referrers.insert(name, registry.referrers(name)?);

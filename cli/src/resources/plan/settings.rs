@@ -3,12 +3,14 @@
 use super::{Options, Plan};
 use crate::client::admin::configs::{self, Entity, ResourceKind};
 use crate::client::admin::groups::{GroupState, list_groups};
+use crate::client::admin::visibility::sees_all_groups;
 use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::resources::Kind;
 use crate::resources::change::{Action, Change, Field, Phase, Step};
 use crate::resources::declared::{Config, Declared, Location};
 use crate::resources::snapshot::{self, Settings};
+use crate::safety::Safety;
 use crate::units::find_setting;
 use kq::collections::CollectSet;
 use kq::config::change::{Resource, check_change};
@@ -130,12 +132,17 @@ pub fn plan_groups(kafka: &mut Kafka, declared: &Declared, options: &Options, pl
             .ok_or_else(|| Failure::usage("--prune groups needs Kafka 4.1 or later"))?;
         let active = list_groups(kafka, &[], &[])?.into_iter().filter(|listed| listed.state != GroupState::Empty);
         let active: BTreeSet<String> = active.map(|listed| listed.group).collect_set();
+        let seen = Safety::if_seen("it has members", sees_all_groups(kafka));
         for (name, actual) in groups {
             if declared.groups.contains_key(&name) || plan.keeps_foreign(Kind::Group, &name) {
                 continue;
             }
             if active.contains(&name) {
                 plan.keep(&format!("group {name}"), "it has members");
+                continue;
+            }
+            if let Some(why) = seen.warning().filter(|_| !options.forces_prune) {
+                plan.keep(&format!("group {name}"), &format!("kq {why} (hint: --force-prune removes its settings)"));
                 continue;
             }
             let change = change(Phase::GroupRemovals, Kind::Group, &name, None, differences(&Config::new(), &actual));

@@ -1,10 +1,13 @@
 //! Deletes the oldest records of a topic, as `kq topic trim` does.
 
 use crate::client::admin::topics::trim::{bound, delete_records, target_offsets};
+use crate::client::admin::topics::trim_age::check_ages;
 use crate::client::connection::Kafka;
 use crate::client::records::consumer::range::Point;
 use crate::client::records::offsets::{LATEST, select_partitions};
 use crate::failure::Failure;
+use crate::report::Silent;
+use crate::safety::Override;
 use crate::time::now_ms;
 use crate::web::request::Request;
 use crate::web::route::Reply;
@@ -21,6 +24,8 @@ pub fn trim(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let partitions = select_partitions(kafka, name, partition.as_slice())?;
     let mut failures = Vec::new();
     let targets = target_offsets(kafka, &partitions, time, offset, &mut failures)?;
+    let on_unknown = Override { advice: "run `kq topic trim` with --allow-unchecked", is_given: false };
+    check_ages(kafka, time, &targets).enforce(&Silent, on_unknown)?;
     let rows = delete_records(kafka, name, &targets, &mut failures)?;
     Failure::of_many(failures, partitions.len())?;
     let notice = match rows.as_slice() {

@@ -12,6 +12,7 @@ use crate::schema::{Reference, Schema, SchemaType};
 use avro::Avro;
 use json::JsonSchema;
 use protobuf::Protobuf;
+pub use protobuf::omission::Omission;
 pub use protobuf::plain::{PlainMessage, ProtoFiles};
 use serde_json::Value;
 use std::collections::HashSet;

@@ -9,3 +9,4 @@ pub mod lookup;
 pub mod min_isr;
 pub mod select;
 pub mod trim;
+pub mod trim_age;

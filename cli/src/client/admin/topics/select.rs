@@ -26,3 +26,16 @@ pub fn sort_as_named<T>(rows: &mut [T], names: &[String], topic: impl Fn(&T) -> 
     let positions: BTreeMap<&String, usize> = names.iter().enumerate().rev().map(|(at, name)| (name, at)).collect_map();
     rows.sort_by_cached_key(|row| positions.get(topic(row)).copied());
 }
+
+/// Asks about the existing topic whose name is close to that of a missing one, if there is one.
+///
+/// # Errors
+/// No broker answers.
+pub fn suggest_topic(kafka: &mut Kafka, missing: &str) -> Result<Option<String>, Failure> {
+    kafka.refresh_all()?;
+    let missing = missing.to_lowercase();
+    let distances =
+        kafka.cluster.topics.keys().map(|name| (strsim::osa_distance(&missing, &name.to_lowercase()), name));
+    let nearest = distances.min().filter(|(edits, _)| *edits <= 1 + missing.len() / 5);
+    Ok(nearest.map(|(_, name)| format!("did you mean {name}?")))
+}

@@ -2,10 +2,13 @@
 
 use super::describe_transaction;
 use super::hanging::tracked_partitions;
+use crate::client::admin::visibility::sees_all_transactional_ids;
 use crate::client::connection::{Kafka, To};
-use crate::client::records::producers::{Scope, describe_producers};
+use crate::client::records::producers::{Producer, Scope, describe_producers};
 use crate::client::records::transactions::init_transactional_id;
 use crate::failure::Failure;
+use crate::report::Silent;
+use crate::safety::{Override, Safety};
 use kq::api::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkers, WriteTxnMarkersRequest};
 use kq::error::ErrorCode;
 use kq::txn::State;
@@ -64,13 +67,9 @@ impl Target {
                 .hint("`kq txn describe --topic TOPIC` shows the start offsets"));
         };
         if !force {
-            let tracked = tracked_partitions(kafka, BTreeSet::from([producer.id]))?;
-            if let Some(id) = tracked.get(&(producer.id, producer.partition)) {
-                let message = format!("the transaction at {what} is not hanging: it belongs to transactional id {id}");
-                return Err(Failure::new("NOT_HANGING", message).hint(
-                    "abort all of it with `kq txn abort ID`; with --force, its other partitions could still commit",
-                ));
-            }
+            let on_unknown = Override { advice: "add --force", is_given: false };
+            let found = find_owner(kafka, &producer, &what);
+            Safety::of(&format!("the transaction at {what} hangs"), found).enforce(&Silent, on_unknown)?;
         }
         let producer_epoch = i16::try_from(producer.epoch)
             .map_err(|_| Failure::new("BAD_ANSWER", format!("{what}: invalid producer epoch {}", producer.epoch)))?;
@@ -123,4 +122,15 @@ impl Target {
             code => Err(failure(code)),
         }
     }
+}
+
+/// Finds the transactional id whose coordinator is going to end the producer's transaction.
+fn find_owner(kafka: &mut Kafka, producer: &Producer, what: &str) -> Result<Option<Failure>, Failure> {
+    let tracked = tracked_partitions(kafka, BTreeSet::from([producer.id]))?;
+    let Some(id) = tracked.get(&(producer.id, producer.partition.clone())) else {
+        return sees_all_transactional_ids(kafka).map(|()| None);
+    };
+    let message = format!("the transaction at {what} is not hanging: it belongs to transactional id {id}");
+    let hint = "abort all of it with `kq txn abort ID`; with --force, its other partitions could still commit";
+    Ok(Some(Failure::new("NOT_HANGING", message).hint(hint)))
 }

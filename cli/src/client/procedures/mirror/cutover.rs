@@ -9,6 +9,7 @@ use crate::client::admin::mirror::{POLL_INTERVAL, Selection, find_mirror, flag};
 use crate::client::connection::{Kafka, To, TopicPartition, UNREACHABLE, is_no_response};
 use crate::failure::Failure;
 use crate::report::Reporter;
+use kq::error::ErrorCode;
 use kq::security::acl::{Acl, AclFilter, Operation, Permission, ResourceKind};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -131,6 +132,9 @@ fn end_offsets(source: &mut Kafka, names: &[String]) -> Result<Vec<(TopicPartiti
     source.refresh(names)?;
     let mut partitions = Vec::new();
     for topic in names.iter().filter_map(|name| source.cluster.topics.get(name)) {
+        if topic.error == ErrorCode::TopicAuthorizationFailed {
+            return Err(Failure::from_error_code(topic.error, format!("topic {}", topic.name), None));
+        }
         partitions.extend(topic.partitions.iter().map(|partition| (topic.name.clone(), partition.index)));
     }
     let ranges = log_ranges(source, &partitions)?.into_iter();

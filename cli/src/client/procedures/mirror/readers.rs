@@ -7,11 +7,13 @@ use crate::client::admin::groups::describe::describe_any_groups;
 use crate::client::admin::groups::offsets::fetch_committed;
 use crate::client::admin::groups::share::share_offsets;
 use crate::client::admin::groups::{Member, list_groups};
-use crate::client::admin::mirror::Selection;
 use crate::client::admin::mirror::state::Mirror;
+use crate::client::admin::mirror::{Selection, find_mirror};
+use crate::client::admin::visibility::{hidden_topics, sees_all_groups};
 use crate::client::connection::{Kafka, TopicPartition};
 use crate::client::records::commits::Offsets;
 use crate::failure::Failure;
+use crate::safety::Safety;
 use kq::collections::{CollectMap, CollectSet};
 use kq::config::excerpt;
 use kq::error::ErrorCode;
@@ -23,9 +25,18 @@ use std::ops::Range;
 const PROBE_BYTES: i32 = 16 << 10;
 
 pub struct Findings {
-    /// Names the groups that would skip records.
-    pub skips: Option<String>,
+    /// Whether a group would skip records.
+    pub safety: Safety,
     pub warnings: Vec<String>,
+}
+
+/// The result of comparing the groups that could be read.
+struct Comparison {
+    /// Names the groups that would skip records.
+    skips: Option<String>,
+    /// Fails if there may be other groups.
+    is_complete: Result<(), Failure>,
+    warnings: Vec<String>,
 }
 
 /// One cluster's groups, as far as they read the topics that move.
@@ -37,7 +48,13 @@ struct Groups {
 }
 
 impl Groups {
-    fn read(kafka: &mut Kafka, selection: &Selection, topics: &BTreeSet<&String>) -> Result<Groups, Failure> {
+    /// The groups of `known` are requested by name, so that a hidden one does not pass for deleted.
+    fn read(
+        kafka: &mut Kafka,
+        selection: &Selection,
+        topics: &BTreeSet<&String>,
+        known: &Groups,
+    ) -> Result<Groups, Failure> {
         kafka.reset_deadline();
         let listed = list_groups(kafka, &[], &[])?.into_iter().map(|listing| listing.group);
         let mut names: Vec<String> = listed.filter(|group| selection.contains(group)).collect();
@@ -56,6 +73,9 @@ impl Groups {
             }
         }
         names.retain(|group| !share_groups.contains(group));
+
+        let listed: BTreeSet<String> = names.iter().chain(&share_groups).cloned().collect_set();
+        names.extend(known.offsets.keys().filter(|group| !listed.contains(*group)).cloned());
 
         kafka.reset_deadline();
         let mut results = fetch_committed(kafka, &names)?;
@@ -82,20 +102,74 @@ impl Groups {
     }
 }
 
-/// Compares the groups that read `topics`. What cannot be read becomes a warning.
-pub fn check(target: &mut Kafka, source: &mut Kafka, mirror: &Mirror, topics: &[String]) -> Findings {
-    compare(target, source, mirror, topics).unwrap_or_else(|failure| Findings {
-        skips: None,
-        warnings: vec![format!("the groups were not checked: {failure}")],
-    })
+/// Compares the groups that read `topics`. `refusal_code` is the code of the failure if one would skip records.
+pub fn check(
+    target: &mut Kafka,
+    source: Result<&mut Kafka, Failure>,
+    mirror: &Mirror,
+    topics: &[String],
+    refusal_code: &str,
+) -> Findings {
+    let compared = source.and_then(|source| compare(target, source, mirror, topics));
+    let Comparison { skips, is_complete, mut warnings } =
+        compared.unwrap_or_else(|failure| Comparison { skips: None, is_complete: Err(failure), warnings: Vec::new() });
+
+    let safety = match (skips, is_complete) {
+        (Some(skips), _) => {
+            let hint = "let these groups catch up at the source or delete them there, or accept the loss with --force";
+            Safety::Unsafe(Failure::new(refusal_code, skips).hint(hint))
+        }
+        (None, Ok(())) => Safety::Safe,
+        (None, Err(cause)) => match copies_start_with_source(target, &mirror.name, topics) {
+            Ok(true) => {
+                warnings.push(format!("the groups were not checked in full: {cause}"));
+                Safety::Safe
+            }
+            Ok(false) => Safety::unknown("a group would skip records that only the source still has", cause),
+            Err(failure) => Safety::unknown("a group would skip records", failure.because(cause)),
+        },
+    };
+    Findings { safety, warnings }
 }
 
-fn compare(target: &mut Kafka, source: &mut Kafka, mirror: &Mirror, topics: &[String]) -> Result<Findings, Failure> {
+/// No group can skip a record if no copy begins after its source. An old report of the source's start is too low at worst.
+fn copies_start_with_source(target: &mut Kafka, mirror: &str, topics: &[String]) -> Result<bool, Failure> {
+    let topics = topics.iter().collect_set();
+    let partitions: Vec<TopicPartition> =
+        partitions_of(target, &topics.iter().map(|topic| topic.as_str()).collect_set())?
+            .into_values()
+            .flatten()
+            .collect();
+    require_visible(target, &topics)?;
+    let mut copies = log_ranges(target, &partitions)?;
+    for topic in find_mirror(target, mirror)?.topics.iter().filter(|topic| topics.contains(&topic.name)) {
+        for partition in &topic.partitions {
+            let start = take_range(&mut copies, &(topic.name.clone(), partition.index))?.start;
+            if start > partition.source_start_offset.unwrap_or(0) {
+                return Ok(false);
+            }
+        }
+    }
+    Ok(true)
+}
+
+/// A broker leaves the offsets of a hidden topic out of a group's.
+fn require_visible(kafka: &mut Kafka, topics: &BTreeSet<&String>) -> Result<(), Failure> {
+    kafka.reset_deadline();
+    let hidden = hidden_topics(kafka, &Vec::from_iter(topics.iter().copied().cloned()))?;
+    match line("this login may not describe these topics", &hidden) {
+        Some(message) => Err(Failure::new("HIDDEN", message).hint("use a login that has DESCRIBE on them")),
+        None => Ok(()),
+    }
+}
+
+fn compare(target: &mut Kafka, source: &mut Kafka, mirror: &Mirror, topics: &[String]) -> Result<Comparison, Failure> {
     let selection = Selection::of_groups(&mirror.settings)?;
     let topics: BTreeSet<&String> = topics.iter().collect_set();
+    require_visible(source, &topics).map_err(at_source)?;
     // The target is always read first, so that it does not seem to be ahead of a source that is in use.
-    let copied = Groups::read(target, &selection, &topics)?;
-    let original = Groups::read(source, &selection, &topics).map_err(at_source)?;
+    let copied = Groups::read(target, &selection, &topics, &Groups::default())?;
+    let original = Groups::read(source, &selection, &topics, &copied).map_err(at_source)?;
 
     let mut deleted = BTreeSet::new();
     let mut ahead = BTreeSet::new();
@@ -140,9 +214,14 @@ fn compare(target: &mut Kafka, source: &mut Kafka, mirror: &Mirror, topics: &[St
             &deleted,
         ),
         line("these groups are further ahead in the target than at the source, and may resume there", &ahead),
-        line("these groups could not be checked", &unchecked),
     ];
-    Ok(Findings {
+    let is_complete = match line("these groups could not be checked", &unchecked) {
+        Some(message) => Err(Failure::new("HIDDEN", message)
+            .hint("the logins need DESCRIBE on the source's groups and on both clusters' topics")),
+        None => sees_all_groups(source).map_err(at_source),
+    };
+    Ok(Comparison {
+        is_complete,
         skips: line("these groups would skip records that only the source still has", &skips),
         warnings: warnings.into_iter().flatten().collect(),
     })

@@ -1,12 +1,16 @@
 //! Finds the copies that have outgrown the `retention.bytes` of their source, before a promotion applies it.
 
+use super::cutover::PROMOTION_REFUSED;
 use super::verify::log_ranges;
 use crate::client::admin::configs::{Documented, Entity, describe_configs};
+use crate::client::admin::guard_rails::values;
 use crate::client::admin::mirror::state::{Mirror, MirrorTopic};
 use crate::client::admin::mirror::{POLL_INTERVAL, find_mirror};
 use crate::client::admin::topics::describe::sizes;
 use crate::client::connection::{Kafka, TopicPartition};
 use crate::failure::Failure;
+use crate::safety::{Safety, UNCHECKED};
+use kq::error::ErrorCode;
 use kq::mirror::size_limit::is_warning_of;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -16,25 +20,81 @@ const PROGRESS_WAIT: Duration = Duration::from_secs(5);
 /// A leader measures its logs every 5 s, and reports every second. This is time for two measurements.
 const REPORT_WAIT: Duration = Duration::from_secs(12);
 
-/// The mirror's warnings about the size of these topics.
-pub fn warnings(mirror: &Mirror, topics: &[&MirrorTopic]) -> Vec<String> {
+/// The `retention.bytes` of the topics that have one. It is `None` if this login cannot read the topic's settings.
+type Limits = BTreeMap<String, Option<i64>>;
+
+/// Goes by the mirror's warnings as they are now.
+pub fn check_reported(mirror: &Mirror, topics: &[&MirrorTopic]) -> Safety {
     let is_selected = |warning: &&String| topics.iter().any(|topic| is_warning_of(&topic.name, warning));
-    mirror.warnings.iter().filter(is_selected).cloned().collect()
+    let causes: Vec<String> = mirror.warnings.iter().filter(is_selected).cloned().collect();
+    if causes.is_empty() {
+        return Safety::Safe;
+    }
+    let message =
+        format!("retention.bytes would delete records of {} topic(s) that the source still has", causes.len());
+    let refusal =
+        Failure::new(PROMOTION_REFUSED, message).hint("set the values above, or accept the loss with --force");
+    Safety::Unsafe(Failure { causes, ..refusal })
 }
 
-/// Like [`warnings`], once the leaders have judged the complete copies.
+/// Waits until the leaders have judged the complete copies. They report only a limit that is too small, so their silence
+/// counts only after they have been reporting for long enough.
 ///
 /// # Errors
 /// The cluster does not answer.
-pub fn final_warnings(
+pub fn check(
     kafka: &mut Kafka,
     source: Option<&mut Kafka>,
     mirror: &Mirror,
     topics: &[&MirrorTopic],
-) -> Result<Vec<String>, Failure> {
+) -> Result<Safety, Failure> {
+    let suspects = suspects(kafka, source, mirror, topics)?;
+    let began = Instant::now();
+    let mut reporting_since = began;
+    let mut leaders = None;
+    loop {
+        kafka.reset_deadline();
+        let mirror = find_mirror(kafka, &mirror.name)?;
+        let is_judged = |name: &String| mirror.warnings.iter().any(|warning| is_warning_of(name, warning));
+        let open: Vec<&MirrorTopic> =
+            mirror.topics.iter().filter(|topic| suspects.contains(&topic.name) && !is_judged(&topic.name)).collect();
+        let silent = open.iter().find(|topic| topic.partitions.iter().any(|partition| partition.is_stale));
+
+        let watched = mirror.topics.iter().filter(|topic| suspects.contains(&topic.name));
+        let current: Vec<_> = watched.flat_map(|topic| &topic.partitions).map(|partition| partition.leader).collect();
+        if silent.is_some() || leaders.as_ref().is_some_and(|earlier| *earlier != current) {
+            reporting_since = Instant::now();
+        }
+        leaders = Some(current);
+
+        let reported = check_reported(&mirror, topics);
+        let is_late = reporting_since - began >= REPORT_WAIT;
+        if open.is_empty()
+            || reporting_since.elapsed() >= REPORT_WAIT
+            || (is_late && matches!(reported, Safety::Unsafe(_)))
+        {
+            return Ok(reported);
+        }
+        if is_late {
+            let name = &silent.unwrap_or(&open[0]).name;
+            let cause = Failure::new(UNCHECKED, format!("there is no fresh report of the size of {name}"))
+                .hint(format!("`kq mirror status {}` shows why it is not being copied", mirror.name));
+            return Ok(Safety::unknown("retention.bytes would delete records that the source still has", cause));
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
+/// The topics whose complete copies are not seen to be within their limits.
+fn suspects(
+    kafka: &mut Kafka,
+    source: Option<&mut Kafka>,
+    mirror: &Mirror,
+    topics: &[&MirrorTopic],
+) -> Result<BTreeSet<String>, Failure> {
     let limits = limits(kafka, topics)?;
     if limits.is_empty() {
-        return Ok(warnings(mirror, topics));
+        return Ok(BTreeSet::new());
     }
 
     let limited = topics.iter().filter(|topic| limits.contains_key(&topic.name));
@@ -43,42 +103,47 @@ pub fn final_warnings(
     // A leader's report of the source's end may be old.
     let ranges = source.and_then(|source| log_ranges(source, &keys).ok()).unwrap_or_default();
     let ends = ranges.into_iter().filter_map(|(key, range)| Some((key, range.ok()?.end))).collect();
-    await_copies(kafka, &mirror.name, &limits, &ends)?;
-
-    let over = sizes(kafka, &keys)?.into_iter().filter(|size| size.bytes > limits[&size.key.0]);
-    let suspects: BTreeSet<String> = over.map(|size| size.key.0).collect();
-
-    let began = Instant::now();
-    loop {
-        kafka.reset_deadline();
-        let found = warnings(&find_mirror(kafka, &mirror.name)?, topics);
-        let is_judged = |topic: &String| found.iter().any(|warning| is_warning_of(topic, warning));
-        if suspects.iter().all(is_judged) || began.elapsed() >= REPORT_WAIT {
-            return Ok(found);
-        }
-        std::thread::sleep(POLL_INTERVAL);
+    if !await_copies(kafka, &mirror.name, &limits, &ends)? {
+        return Ok(limits.into_keys().collect());
     }
+
+    kafka.refresh::<&str>(&[])?;
+    let mut largest: BTreeMap<TopicPartition, i64> = BTreeMap::new();
+    for size in sizes(kafka, &keys)? {
+        let bytes = largest.entry(size.key).or_default();
+        *bytes = size.bytes.max(*bytes);
+    }
+    let fits =
+        |key: &TopicPartition| largest.get(key).zip(limits[&key.0]).is_some_and(|(bytes, limit)| *bytes <= limit);
+    Ok(keys.iter().filter(|key| !fits(key)).map(|(topic, _)| topic.clone()).collect())
 }
 
-/// The `retention.bytes` of the topics that are still copied and have such a limit.
-fn limits(kafka: &mut Kafka, topics: &[&MirrorTopic]) -> Result<BTreeMap<String, i64>, Failure> {
+fn limits(kafka: &mut Kafka, topics: &[&MirrorTopic]) -> Result<Limits, Failure> {
     let names: Vec<&String> = topics.iter().filter(|topic| !topic.is_stopped()).map(|topic| &topic.name).collect();
     let entities: Vec<Entity> = names.iter().map(|name| Entity::Topic((*name).clone())).collect();
     kafka.reset_deadline();
-    let described = describe_configs(kafka, &entities, Documented::No)?;
-    let limits = names.into_iter().zip(described).filter_map(|(name, settings)| {
-        let limit = settings.ok()?.into_iter().find(|it| it.name == kq::declared!(Topic, "retention.bytes"))?;
-        Some((name.clone(), limit.value?.parse().ok().filter(|bytes| *bytes >= 0)?))
-    });
-    Ok(limits.collect())
+    let mut limits = Limits::new();
+    for (name, settings) in names.into_iter().zip(describe_configs(kafka, &entities, Documented::No)?) {
+        if settings.as_ref().is_err_and(|failure| failure.is(ErrorCode::UnknownTopicOrPartition)) {
+            continue;
+        }
+        let value =
+            settings.ok().and_then(|settings| values(&settings).remove(kq::declared!(Topic, "retention.bytes")));
+        let limit = value.and_then(|value| value.parse::<i64>().ok());
+        if limit.is_none_or(|bytes| bytes >= 0) {
+            limits.insert(name.clone(), limit);
+        }
+    }
+    Ok(limits)
 }
 
+/// Returns whether the copies have caught up.
 fn await_copies(
     kafka: &mut Kafka,
     mirror: &str,
-    limits: &BTreeMap<String, i64>,
+    limits: &Limits,
     ends: &BTreeMap<TopicPartition, i64>,
-) -> Result<(), Failure> {
+) -> Result<bool, Failure> {
     let lag_of = |topic: &MirrorTopic| -> Option<i64> {
         let lags = topic.partitions.iter().map(|partition| match ends.get(&(topic.name.clone(), partition.index)) {
             Some(end) => Some((end - partition.copied_offset?).max(0)),
@@ -101,5 +166,5 @@ fn await_copies(
             None => std::thread::sleep(POLL_INTERVAL),
         }
     }
-    Ok(())
+    Ok(least == 0)
 }

@@ -137,7 +137,7 @@ fn partition_failure(code: ErrorCode, (topic, index): &TopicPartition) -> Failur
 }
 
 /// Fetches from one partition with `read_uncommitted`, and converts old record formats as a mirror does.
-pub(super) fn fetch(kafka: &mut Kafka, key: &TopicPartition, offset: i64, max_bytes: i32) -> Result<Vec<u8>, Failure> {
+pub fn fetch(kafka: &mut Kafka, key: &TopicPartition, offset: i64, max_bytes: i32) -> Result<Vec<u8>, Failure> {
     let wanted =
         FetchPartition { partition: key.1, fetch_offset: offset, partition_max_bytes: max_bytes, ..Default::default() };
     let topic = FetchTopic { topic: key.0.as_str().into(), partitions: vec![wanted], ..Default::default() };

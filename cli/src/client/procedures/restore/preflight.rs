@@ -4,6 +4,7 @@ use super::offsets::{self, StoredGroups};
 use super::{Options, Outcome, space};
 use crate::client::admin::groups::describe::describe_any_groups;
 use crate::client::admin::groups::{GroupDescription, GroupState, list_groups};
+use crate::client::admin::visibility::sees_all_groups;
 use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::time::format_time;
@@ -93,7 +94,10 @@ fn check_groups(
             ));
         }
     }
-    Ok(())
+    if groups.is_empty() {
+        return Ok(());
+    }
+    kafka.with_timeout(CHECK_TIMEOUT, sees_all_groups)
 }
 
 fn running_groups(kafka: &mut Kafka) -> Result<Vec<GroupDescription>, Failure> {

@@ -2,7 +2,6 @@
 
 use super::{Query, UsageReport};
 use crate::client::admin::acls::explain::broker_settings;
-use crate::client::admin::caller::is_allowed_on_cluster;
 use crate::client::admin::configs::{Documented, Entity, ResourceKind, describe_configs_at, list_resources};
 use crate::client::admin::groups::describe::describe_any_groups;
 use crate::client::admin::groups::positions::fetch_group_offsets;
@@ -10,13 +9,12 @@ use crate::client::admin::groups::{GroupState, list_groups};
 use crate::client::admin::guard_rails::values;
 use crate::client::admin::mirror::{NO_MIRRORS, list_mirrors};
 use crate::client::admin::share::group::DEAD_LETTER_TOPIC;
+use crate::client::admin::visibility::sees_all_groups;
 use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
 use kq::api::list_config_resources::ListConfigResources;
 use kq::config::excerpt;
 use kq::error::ErrorCode;
-use kq::group::OFFSETS_TOPIC;
-use kq::security::acl::Operation;
 
 /// The dependents that are named for one topic.
 const NAMED_MAX: usize = 3;
@@ -121,16 +119,7 @@ fn is_connect_name(name: &str) -> bool {
 }
 
 fn groups(kafka: &mut Kafka, query: &Query<'_>, report: &mut UsageReport) -> Result<(), Failure> {
-    // In both cases, brokers leave groups out of their listings without an error.
-    if is_allowed_on_cluster(kafka, Operation::Describe)? == Some(false) {
-        let denied = Failure::from_error_code(ErrorCode::ClusterAuthorizationFailed, "cannot list all groups", None);
-        report.failures.push(denied);
-    }
-    kafka.refresh(&[OFFSETS_TOPIC])?;
-    if kafka.topic(OFFSETS_TOPIC).is_ok_and(|topic| topic.partitions.iter().any(|it| it.leader.is_none())) {
-        let failure = Failure::new("COORDINATOR_NOT_AVAILABLE", "a group coordinator is offline");
-        return Err(failure.hint("see `kq cluster health`"));
-    }
+    report.failures.extend(sees_all_groups(kafka).err());
 
     let mut running = Vec::new();
     let mut stopped = Vec::new();

@@ -119,7 +119,8 @@ pub fn topic_usage(kafka: &mut Kafka, names: &[String], query: &Query<'_>) -> Re
 /// Like [`topic_usage`], for a warning. Denied lookups are ignored: a deletion needs no such rights.
 pub fn usage_before_deletion(kafka: &mut Kafka, names: &[String]) -> UsageReport {
     let query = Query { period: RECENT, timeout: WARNING_TIMEOUT, will_resume: &|_| false };
-    let mut report = topic_usage(kafka, names, &query).unwrap_or_default();
+    let failed = |failure| UsageReport { failures: vec![failure], ..UsageReport::default() };
+    let mut report = topic_usage(kafka, names, &query).unwrap_or_else(failed);
     report.failures.retain(|failure| !failure.is_authorization());
     report
 }

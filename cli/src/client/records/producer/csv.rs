@@ -14,6 +14,8 @@ enum Column {
     Partition,
     Timestamp,
     Header(Vec<u8>),
+    /// A last column without a name. A spreadsheet saves one for cells that were once used.
+    Unnamed,
 }
 
 /// Parses rows according to a header row.
@@ -37,7 +39,10 @@ impl Table {
     pub fn new(heading: &[u8]) -> Result<Table, String> {
         let delimiter = heading.iter().copied().find(|byte| b",;\t".contains(byte)).unwrap_or(b',');
         let mut table = Table { delimiter, parser: parser(delimiter), columns: Vec::new() };
-        for (name, _) in table.cells(heading, HEADERS_MAX)? {
+        let mut names = table.cells(heading, HEADERS_MAX)?;
+        let count = names.len();
+        while names.len() > 1 && names.pop_if(|(name, _)| name.trim_ascii().is_empty()).is_some() {}
+        for (name, _) in names {
             let name = name.trim_ascii();
             let column = match &name.to_ascii_lowercase()[..] {
                 b"key" => Column::Key,
@@ -57,6 +62,7 @@ impl Table {
             }
             table.columns.push(column);
         }
+        table.columns.resize(count, Column::Unnamed);
         Ok(table)
     }
 
@@ -68,13 +74,18 @@ impl Table {
         self.columns.contains(&Column::Value)
     }
 
+    /// Whether a row has only separators. A spreadsheet saves such rows below the last one that is in use.
+    pub fn is_blank(&self, row: &[u8]) -> bool {
+        !row.is_empty() && row.iter().all(|byte| *byte == self.delimiter)
+    }
+
     /// Parses a row. An empty unquoted cell means that the field is absent, except in the value column.
     ///
     /// # Errors
     /// Returns a message that identifies the invalid cell.
     pub fn parse(&mut self, row: &[u8]) -> Result<Message<'static>, String> {
         let cells = self.cells(row, self.columns.len())?;
-        if cells.len() != self.columns.len() {
+        if self.columns.get(cells.len()).is_some_and(|missing| *missing != Column::Unnamed) {
             return Err(format!(
                 "the row has {} cells, but the header has {} columns",
                 cells.len(),
@@ -86,6 +97,8 @@ impl Table {
             match column {
                 Column::Value => message.value = Some(cell.into()),
                 _ if cell.is_empty() && !is_quoted => {}
+                Column::Unnamed if cell.is_empty() => {}
+                Column::Unnamed => return Err(format!("the cell {} is in a column without a name", quoted(&cell))),
                 Column::Key => message.key = Some(cell.into()),
                 Column::Timestamp => message.timestamp = Some(timestamp(&cell)?),
                 Column::Partition => message.partition = Some(partition(&cell)?),
@@ -139,6 +152,7 @@ mod tests {
     fn cells_and_delimiters() {
         assert_eq!(read("key,value,header.h", r#"k,"a ""b"", c",x"#), Ok(r#"k|a "b", c|h=x"#.into()));
         assert_eq!(read("key,value,header.h", ",,"), Ok("NULL|".into()));
+        assert_eq!(["a,1,,", "a,1"].map(|row| read("key,value,,", row)), [Ok("a|1".into()), Ok("a|1".into())]);
         assert_eq!(read("key,value", r#""",5" disk"#), Ok(r#"|5" disk"#.into()));
         assert_eq!(read("\"Key\"; Value;Header.Id", "a,b;\"c;\nd\";e"), Ok("a,b|c;\nd|Id=e".into()));
     }
@@ -148,6 +162,8 @@ mod tests {
         for (heading, row) in [
             ("key,value", "a"),
             ("key,value", "a,b,"),
+            ("key,value,", "a,b,c"),
+            ("key,,value", "a,,b"),
             ("colour", "a"),
             ("value,value", "a,b"),
             ("value", r#""5" disk"#),

@@ -1,4 +1,37 @@
-//! Key-based partitioning, compatible with Kafka's Java producer.
+//! Key-based partitioning, as the common clients do it. kq's own producer follows Kafka's Java producer.
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Partitioner {
+    Murmur2,
+    Crc32,
+    Fnv1a,
+}
+
+impl Partitioner {
+    pub const ALL: [Partitioner; 3] = [Partitioner::Murmur2, Partitioner::Crc32, Partitioner::Fnv1a];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Partitioner::Murmur2 => "murmur2, as by the Java producer",
+            Partitioner::Crc32 => "CRC-32, as by librdkafka",
+            Partitioner::Fnv1a => "FNV-1a, as by Sarama",
+        }
+    }
+
+    /// The partition for `key` among `count` partitions.
+    pub fn place(self, key: &[u8], count: usize) -> usize {
+        let hash = match self {
+            Partitioner::Murmur2 => return of_key(key, count),
+            Partitioner::Crc32 => crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32IsoHdlc, key) as u32,
+            Partitioner::Fnv1a => fnv1a(key).cast_signed().unsigned_abs(),
+        };
+        hash as usize % count.max(1)
+    }
+}
+
+fn fnv1a(data: &[u8]) -> u32 {
+    data.iter().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193))
+}
 
 /// The partition for `key` among `count` partitions.
 pub fn of_key(key: &[u8], count: usize) -> usize {

@@ -5,9 +5,10 @@ use crate::failure::{Failure, INVALID_SCHEMA, REGISTRY_AUTHORIZATION_FAILED, ROU
 use crate::report::Reporter;
 use kq::record::Record;
 use kq_registry::frame::{Framed, KEY_HEADER, SchemaId, VALUE_HEADER};
-use kq_registry::{Parsed, PlainMessage, SchemaType};
+use kq_registry::{Omission, Parsed, PlainMessage, SchemaType};
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::mem::{Discriminant, discriminant};
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
@@ -19,7 +20,7 @@ const MISS_TIME: Duration = Duration::from_secs(30);
 const WARNINGS_MAX: usize = 10;
 
 /// The key or the value of a record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Part {
     Key,
     Value,
@@ -88,6 +89,8 @@ pub struct Decoder {
     /// The parts that are Protobuf without a schema ID.
     plain: Vec<(Part, PlainMessage)>,
     plain_failures: usize,
+    /// The kinds of omission that have had their warning.
+    omitted: HashSet<(Part, Discriminant<Omission>)>,
 }
 
 impl Decoder {
@@ -99,6 +102,7 @@ impl Decoder {
             warned: BTreeSet::new(),
             plain: Vec::new(),
             plain_failures: 0,
+            omitted: HashSet::new(),
         }
     }
 
@@ -115,15 +119,27 @@ impl Decoder {
         part: Part,
     ) -> Option<Vec<u8>> {
         let (_, message) = self.plain.iter().find(|(other, _)| *other == part)?;
-        let decoded = message.decode(if part == Part::Key { record.key } else { record.value }?);
-        if let Err(why) = &decoded {
-            self.plain_failures += 1;
-            if self.plain_failures <= WARNINGS_MAX {
-                let what = format!("{topic} at offset {}: the {}", record.offset, part.name());
-                reporter.warn(&format!("{what} is not decoded as {}: {why}", message.name()));
+        let bytes = if part == Part::Key { record.key } else { record.value }?;
+        let what = || format!("{topic} at offset {}: the {}", record.offset, part.name());
+        match message.decode_with_omissions(bytes) {
+            Ok((json, omissions)) => {
+                for omission in omissions.iter().filter(|omission| self.omitted.insert((part, discriminant(*omission))))
+                {
+                    reporter.warn(&format!("{} {}", what(), describe_omission(omission)));
+                }
+                Some(json.into_bytes())
+            }
+            Err(why) => {
+                self.plain_failures += 1;
+                if self.plain_failures <= WARNINGS_MAX {
+                    let why = Framed::parse(bytes, None).map_or(why, |framed| {
+                        format!("it begins with the header of schema ID {} (hint: leave out --proto, so that the registry decodes it)", framed.id)
+                    });
+                    reporter.warn(&format!("{} is not decoded as {}: {why}", what(), message.name()));
+                }
+                None
             }
         }
-        decoded.ok().map(String::into_bytes)
     }
 
     /// Decodes one part of a record, or returns `None` if it names no schema.
@@ -182,6 +198,17 @@ impl Decoder {
             }
         }
         Ok(decoded)
+    }
+}
+
+fn describe_omission(omission: &Omission) -> String {
+    match omission {
+        Omission::Field { message, number } => format!(
+            "has field {number} in {message}, which --proto lacks; such fields are not shown (hint: use the producer's version of the file)"
+        ),
+        Omission::AnyType(url) => format!(
+            "has an Any of {url}, which stays encoded (hint: import the file that defines it in the file of --proto)"
+        ),
     }
 }
 

@@ -11,11 +11,11 @@ use std::path::PathBuf;
 /// Compare kqd with Apache Kafka on this machine, alternating the same workloads between them
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  \
-        kq bench compare                                  # all rows; takes about an hour\n  \
+        kq bench compare               # all rows; takes about an hour\n  \
         kq bench compare --row tiny --row 16k-16 --rounds 3\n  \
-        kq bench compare --brokers 3                      # three-broker clusters\n  \
-        kq bench compare --row day                        # events on a full, busy cluster; needs root\n  \
-        kq bench compare --only kqd --row tiny --rounds 1   # a single workload, for profiling\n  \
+        kq bench compare --brokers 3   # three-broker clusters\n  \
+        kq bench compare --row day     # events on a full, busy cluster; needs root\n  \
+        kq bench compare --only kqd --row tiny --rounds 1   # one row, for profiling\n  \
         kq bench compare -o json --svg compare.svg > compare.json")]
 pub struct Args {
     /// Run only this row (benchmark); may be repeated [default: all but the day rows]

@@ -3,6 +3,7 @@
 use super::Deployment;
 use crate::failure::{Failure, Kind, UNIT_ERROR};
 use crate::fleet::agent::{AgentRequest, Link};
+use crate::time::STOP_TIMEOUT;
 use kq::collections::CollectSet;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -60,11 +61,12 @@ fn text(deployment: &Deployment, version: u32) -> String {
          [Service]\nExecStart={command}\n{user}WorkingDirectory={dir}\n\
          {stderr}\
          # SIGTERM flushes, writes checkpoints and the mark that lets the next start skip recovery.\n\
-         KillSignal=SIGTERM\nTimeoutStopSec=600\nRestart=on-failure\nRestartSec=2\nRestartPreventExitStatus=2\n\
+         KillSignal=SIGTERM\nTimeoutStopSec={stop_s}\nRestart=on-failure\nRestartSec=2\nRestartPreventExitStatus=2\n\
          LimitNOFILE=1000000\nNoNewPrivileges=yes\n{protection}={written}\n{home}\
          PrivateDevices=yes\nRestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX\n\n\
          [Install]\nWantedBy=multi-user.target\n",
         owner = owner(deployment),
+        stop_s = STOP_TIMEOUT.as_secs(),
         command = command_line(deployment, version),
         dir = deployment.deploy_dir.display().to_string().replace('%', "%%"),
         written = written.join(" "),

@@ -30,7 +30,7 @@ impl Form {
         match message.full_name().strip_prefix("google.protobuf.").unwrap_or_default() {
             "Any" => Form::Any,
             "Value" => Form::Json,
-            "Timestamp" | "Duration" | "FieldMask" | "Empty" => Form::Text,
+            "Timestamp" | "Duration" | "FieldMask" => Form::Text,
             "Struct" | "ListValue" | "FloatValue" | "DoubleValue" | "Int32Value" | "Int64Value" | "UInt32Value"
             | "UInt64Value" | "BoolValue" | "StringValue" | "BytesValue" => {
                 // A schema can define its own type of this name, which may contain itself.
@@ -53,8 +53,11 @@ pub(super) fn any_type(any: &MessageDescriptor, url: &str) -> Option<MessageDesc
 }
 
 pub(super) fn to_text(message: MessageDescriptor, payload: &[u8]) -> Result<String, String> {
-    let decoded = DynamicMessage::decode(message, payload).map_err(excerpt)?;
-    let print = |with_defaults: bool| to_json::write(&decoded, with_defaults, decoded_bytes_max(payload));
+    print(&DynamicMessage::decode(message, payload).map_err(excerpt)?, payload)
+}
+
+pub(super) fn print(decoded: &DynamicMessage, payload: &[u8]) -> Result<String, String> {
+    let print = |with_defaults: bool| to_json::write(decoded, with_defaults, decoded_bytes_max(payload));
     // A field at its default is not on the wire, but it has a value. It is shown if the output stays small enough.
     print(true).or_else(|_| print(false))
 }

@@ -53,7 +53,13 @@ fn object(text: &str) -> Result<Members<'_>, String> {
 fn any(of: &MessageDescriptor, mut members: Members<'_>, depth: usize) -> Result<DynamicMessage, String> {
     let Some(url) = members.remove("@type") else { return fields(of, members, depth) };
     let url: String = serde_json::from_str(url.get()).map_err(|_| expected("a type URL", url.get()))?;
-    let inner = any_type(of, &url).ok_or_else(|| format!("the schema has no type {}", excerpt(&url)))?;
+    let inner = any_type(of, &url)
+        .ok_or_else(|| format!("the schema has no type {}; import the file that defines it", excerpt(&url)))?;
+    // Some libraries give an `Empty` a value, as they do the types that have a notation of their own.
+    let is_empty_object = |value: &&RawValue| object(value.get()).is_ok_and(|members| members.is_empty());
+    if inner.full_name() == "google.protobuf.Empty" && members.get("value").is_some_and(is_empty_object) {
+        members.remove("value");
+    }
     let content = match (Form::of(&inner), members.get("value").copied()) {
         (Form::Fields, _) => fields(&inner, members, depth)?,
         (_, Some(value)) if members.len() == 1 => read(&inner, value.get(), depth + 1)?,

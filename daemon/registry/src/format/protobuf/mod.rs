@@ -5,6 +5,7 @@ mod codec;
 mod compat;
 mod from_json;
 mod limits;
+pub mod omission;
 mod options;
 pub mod plain;
 mod print;

@@ -1,6 +1,7 @@
 //! Protobuf records without a schema ID, whose definitions come from files.
 
-use super::codec::to_text;
+use super::codec::{print, to_text};
+use super::omission::{self, Omission};
 use super::{Origin, add_file, builtin, from_json, limits};
 use crate::error::excerpt;
 use crate::format::json::text::check_keys;
@@ -8,7 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use prost_reflect::prost::Message;
 use prost_reflect::prost_types::FileDescriptorSet;
-use prost_reflect::{DescriptorPool, MessageDescriptor};
+use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor};
 use serde_json::value::RawValue;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -21,8 +22,8 @@ type Import<'a> = &'a mut dyn FnMut(&str) -> Result<Option<String>, String>;
 /// A compiled file with its imports.
 pub struct ProtoFiles {
     pool: DescriptorPool,
-    /// The name of the file that imports the others.
-    main: String,
+    /// The files that no other file imports. A descriptor set may have several.
+    roots: Vec<String>,
     budget: usize,
 }
 
@@ -52,7 +53,7 @@ impl ProtoFiles {
 
     fn compile(add: impl FnOnce(&mut ProtoFiles) -> Result<(), String>) -> Result<ProtoFiles, String> {
         let mut files =
-            ProtoFiles { pool: DescriptorPool::new(), main: String::new(), budget: limits::STORED_ELEMENTS_MAX };
+            ProtoFiles { pool: DescriptorPool::new(), roots: Vec::new(), budget: limits::STORED_ELEMENTS_MAX };
         // The libraries assume a descriptor that a compiler has written, and may panic on others.
         let added = catch_unwind(AssertUnwindSafe(|| add(&mut files)));
         added.unwrap_or_else(|_| Err("the descriptor is malformed".to_owned())).map(|()| files)
@@ -75,7 +76,10 @@ impl ProtoFiles {
     fn add(&mut self, name: &str, text: &str) -> Result<(), String> {
         let added = add_file(&mut self.pool, name, text, Origin::Stored, &mut self.budget);
         added.map_err(|why| format!("{}: {}", excerpt(name), why.replace("no reference supplies", "no file has")))?;
-        name.clone_into(&mut self.main);
+        for imported in self.pool.get_file_by_name(name).iter().flat_map(|file| file.dependencies()) {
+            self.roots.retain(|root| root != imported.name());
+        }
+        self.roots.push(name.to_owned());
         Ok(())
     }
 
@@ -84,8 +88,10 @@ impl ProtoFiles {
     /// # Errors
     /// Lists the messages if none or several match.
     pub fn message(&self, name: Option<&str>) -> Result<PlainMessage, String> {
-        let own: Vec<MessageDescriptor> =
-            self.pool.get_file_by_name(&self.main).iter().flat_map(|file| file.messages()).collect();
+        let mut own: Vec<MessageDescriptor> = Vec::new();
+        for file in self.roots.iter().filter_map(|root| self.pool.get_file_by_name(root)) {
+            own.extend(file.messages());
+        }
         let matching = match name.map(|name| (self.pool.get_message_by_name(name), format!(".{name}"))) {
             None => own.clone(),
             Some((Some(exact), _)) => vec![exact],
@@ -115,6 +121,15 @@ impl PlainMessage {
         to_text(self.0.clone(), bytes)
     }
 
+    /// Like [`PlainMessage::decode`], with the data that the JSON does not show.
+    ///
+    /// # Errors
+    /// The bytes are no message of this type.
+    pub fn decode_with_omissions(&self, bytes: &[u8]) -> Result<(String, Vec<Omission>), String> {
+        let decoded = DynamicMessage::decode(self.0.clone(), bytes).map_err(excerpt)?;
+        Ok((print(&decoded, bytes)?, omission::find(&decoded)))
+    }
+
     /// # Errors
     /// Says where the JSON does not fit the message.
     pub fn encode(&self, text: &str) -> Result<Vec<u8>, String> {
@@ -141,6 +156,29 @@ mod tests {
             assert_eq!(message.encode(json).unwrap(), [0x0a, 2, 0x08, 7]);
             assert_eq!(message.decode(&[0x0a, 2, 0x08, 7]).unwrap(), json);
         }
+    }
+
+    #[test]
+    fn a_descriptor_set_of_unrelated_files_needs_a_name() {
+        let mut files = ProtoFiles::from_source("money.proto", MONEY, &mut |_| Ok(None)).unwrap();
+        files.add("refund.proto", "syntax = 'proto3'; message Refund {}").unwrap();
+        let from_set = ProtoFiles::from_descriptor_set(&files.pool.encode_to_vec()).unwrap();
+        assert_eq!(from_set.message(None).err().unwrap(), "it has several messages: shop.Money, Refund");
+    }
+
+    #[test]
+    fn nested_fields_and_types_that_the_files_lack_are_named() {
+        let text = "syntax = 'proto3'; import 'google/protobuf/any.proto'; import 'google/protobuf/empty.proto';
+            message Event { message Inner {} Inner inner = 1; google.protobuf.Any any = 2; }";
+        let event = ProtoFiles::from_source("event.proto", text, &mut |_| Ok(None)).unwrap().message(None).unwrap();
+        let omissions = |bytes: &[u8]| event.decode_with_omissions(bytes).unwrap().1;
+        assert_eq!(omissions(&[0x0a, 2, 0x18, 7]), [Omission::Field { message: "Event.Inner".into(), number: 3 }]);
+        assert_eq!(omissions(b"\x12\x05\x0a\x03a/B"), [Omission::AnyType("a/B".into())]);
+
+        let empty = r#"{"any":{"@type":"type.googleapis.com/google.protobuf.Empty"}}"#;
+        let bytes = event.encode(empty).unwrap();
+        assert_eq!(event.decode_with_omissions(&bytes).unwrap(), (empty.to_owned(), Vec::new()));
+        assert_eq!(event.encode(&empty.replace("\"}}", "\",\"value\":{}}}")).unwrap(), bytes);
     }
 
     #[test]

@@ -153,7 +153,7 @@ fn exact_text(message: &DynamicMessage) -> Option<String> {
 }
 
 /// The type URL and content of an `Any`.
-fn unpack(any: &DynamicMessage) -> Option<(String, DynamicMessage)> {
+pub(super) fn unpack(any: &DynamicMessage) -> Option<(String, DynamicMessage)> {
     let url = any.get_field_by_number(1)?.as_str()?.to_owned();
     let bytes = any.get_field_by_number(2)?.as_bytes()?.clone();
     let content = DynamicMessage::decode(any_type(&any.descriptor(), &url)?, bytes).ok()?;

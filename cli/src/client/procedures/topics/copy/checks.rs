@@ -1,9 +1,8 @@
 //! What may go wrong with a copy, judged by the settings of both topics and by a sample of the records.
 
-use super::target::{BYTES_MAX, FUTURE_MS_MAX, PAST_MS_MAX, TIMESTAMP_TYPE, Target};
-use super::{Ranges, Side, schemas};
-use crate::client::admin::topics::describe::sizes;
-use crate::client::connection::TopicPartition;
+use super::placement::KeyPlacement;
+use super::target::{BYTES_MAX, DIFFERENCE_MS_MAX, FUTURE_MS_MAX, PAST_MS_MAX, TIMESTAMP_TYPE, Target};
+use super::{Ranges, Resumption, Side, schemas, size};
 use crate::client::records::consumer::limits::Limits;
 use crate::client::records::consumer::reader::read_ranges;
 use crate::client::records::registry::Part;
@@ -15,8 +14,8 @@ use kq_registry::frame::{Framed, SchemaId};
 use std::collections::BTreeSet;
 
 /// The number of offsets that are sampled at the start of each range, and the size of a fetch for them.
-const SAMPLE_OFFSETS: i64 = 100;
-const SAMPLE_BYTES: i32 = 64 << 10;
+pub(super) const SAMPLE_OFFSETS: i64 = 100;
+pub(super) const SAMPLE_BYTES: i32 = 64 << 10;
 
 /// Other binary data can look like any number of schema IDs.
 const SCHEMA_IDS_MAX: usize = 100;
@@ -27,6 +26,8 @@ pub struct Concerns {
     pub obstacles: Vec<String>,
     /// What the user must agree to.
     pub risks: Vec<String>,
+    /// Whether one of the risks is that retention deletes copied records.
+    pub expects_deletion: bool,
 }
 
 #[derive(Default)]
@@ -42,26 +43,43 @@ pub fn check(
     found: &Target,
     ranges: &Ranges,
     sample: &Sample,
-    resumes: bool,
+    resumed: Option<&Resumption>,
 ) -> Concerns {
     let name = &target.topic;
     let mut concerns = Concerns::default();
-    if !found.is_empty && !resumes {
-        concerns.risks.push(format!("{name} is not empty, and the copy is added to its records"));
-    }
-    if found.is_empty && resumes {
-        concerns.risks.push(format!("{name} has no records, so it is going to lack those before the resumed offsets"));
-    }
-    if found.partitions != found.source_partitions {
+    concerns.risks.extend(earlier_records(name, found, resumed));
+    if let Some(partitioner) = found.placement.partitioner() {
+        let doubt = match found.placement {
+            KeyPlacement::Assumed(_) => "; the source does not show that its producers do the same",
+            KeyPlacement::Kept | KeyPlacement::Recognized(_) => ", like those of the source",
+        };
         concerns.risks.push(format!(
-            "{name} has {} partition(s) and the source {}, so records are placed by their keys",
-            found.partitions, found.source_partitions
+            "{name} has {} partition(s) and the source {}, so records are placed by their keys, with {}{doubt}",
+            found.partitions,
+            found.source_partitions,
+            partitioner.name()
         ));
     }
     concerns.check_acceptance(name, found, sample);
     concerns.check_retention(source, name, found, sample, ranges);
     concerns.risks.extend(schemas::concern(source, target, sample.schema_ids.clone()));
     concerns
+}
+
+fn earlier_records(name: &str, found: &Target, resumed: Option<&Resumption>) -> Option<String> {
+    let Some(resumed) = resumed else {
+        return (!found.is_empty()).then(|| format!("{name} is not empty, and the copy is added to its records"));
+    };
+    let added = resumed.target_end.map_or(0, |end| found.earlier_end() - end);
+    if added > 0 {
+        Some(format!(
+            "{name} has got {added} record(s) since the interruption; if this command has run before, it writes duplicates"
+        ))
+    } else if found.is_empty() {
+        Some(format!("{name} has no records, so it is going to lack those before the resumed offsets"))
+    } else {
+        None
+    }
 }
 
 impl Concerns {
@@ -86,6 +104,8 @@ impl Concerns {
             for (setting, time, distance_ms) in
                 [(PAST_MS_MAX, oldest, now_ms() - oldest), (FUTURE_MS_MAX, newest, newest - now_ms())]
             {
+                // Kafka 3.6 to 3.9 have both, and go by the older setting while the newer has no limit.
+                let setting = if settings.limit(setting).is_some() { setting } else { DIFFERENCE_MS_MAX };
                 if settings.limit(setting).is_some_and(|limit| distance_ms > limit) {
                     self.obstacles.push(format!("the {setting} of {name} rejects a record of {}", format_time(time)));
                 }
@@ -103,19 +123,19 @@ impl Concerns {
             sample.timestamps.zip(settings.limit(declared!(Topic, "retention.ms"))).filter(|_| keeps_timestamps);
         if let Some(((oldest, _), _)) = by_age.filter(|((oldest, _), limit)| now_ms() - oldest > *limit) {
             let time = format_time(oldest);
+            self.expects_deletion = true;
             self.risks.push(format!(
                 "the retention.ms of {name} may delete records at once, because the oldest is of {time}"
             ));
         }
 
-        let Some(limit) = settings.limit(declared!(Topic, "retention.bytes")) else { return };
-        let keys: Vec<TopicPartition> = ranges.keys().map(|partition| source.key(*partition)).collect();
-        source.kafka.reset_deadline();
-        let largest = sizes(&mut source.kafka, &keys).ok().and_then(|all| all.iter().map(|size| size.bytes).max());
-        let merged = found.source_partitions.div_ceil(found.partitions) as i64;
-        if largest.is_none_or(|bytes| bytes.saturating_mul(merged) > limit) {
-            self.risks
-                .push(format!("the retention.bytes of {name} may delete records at once, because it is only {limit}"));
+        let Some(limit) = settings.size_limit() else { return };
+        if size::estimate(source, found, ranges).is_none_or(|bytes| bytes > limit) {
+            self.expects_deletion = true;
+            self.risks.push(format!(
+                "the retention.bytes of {name} may delete records at once, because it is only {limit}, and a copy can be \
+                 larger than its source"
+            ));
         }
     }
 }

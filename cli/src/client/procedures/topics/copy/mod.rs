@@ -1,11 +1,14 @@
 //! Copies the committed records of one topic to another, in the same cluster or in another.
 
 mod checks;
+mod placement;
 mod schemas;
+mod size;
 mod target;
 mod transfer;
 
 pub use checks::{Concerns, Sample, check};
+pub use size::find_loss;
 pub use target::Target;
 pub use transfer::{Progress, transfer};
 
@@ -22,6 +25,14 @@ const READ_COMMITTED: i8 = 1;
 
 /// The offsets to copy of each partition.
 pub type Ranges = BTreeMap<i32, Range<i64>>;
+
+/// What an interrupted copy has left to do.
+#[derive(Clone, Debug)]
+pub struct Resumption {
+    pub ranges: Ranges,
+    /// The highest sum of the target's end offsets that the interrupted copy explains. Release 0.7.0 printed none.
+    pub target_end: Option<i64>,
+}
 
 /// A topic and its cluster.
 pub struct Side {

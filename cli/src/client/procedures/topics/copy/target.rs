@@ -1,5 +1,7 @@
 //! The topic that a copy writes to, as it is or as it is going to be created.
 
+use super::placement::KeyPlacement;
+use super::size::largest_partition;
 use super::{READ_UNCOMMITTED, Side};
 use crate::client::admin::configs::{Entity, ResourceKind};
 use crate::client::admin::propagation::await_logs;
@@ -13,11 +15,14 @@ use kq::declared;
 use kq::error::ErrorCode;
 use kq::mirror::copied_settings;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 pub(super) const BYTES_MAX: &str = declared!(Topic, "max.message.bytes");
 pub(super) const TIMESTAMP_TYPE: &str = declared!(Topic, "message.timestamp.type");
 pub(super) const PAST_MS_MAX: &str = declared!(Topic, "message.timestamp.before.max.ms");
 pub(super) const FUTURE_MS_MAX: &str = declared!(Topic, "message.timestamp.after.max.ms");
+/// Before Kafka 3.6, this setting limits both directions.
+pub(super) const DIFFERENCE_MS_MAX: &str = "message.timestamp.difference.max.ms";
 
 /// A topic's settings by name.
 #[derive(Clone, Default)]
@@ -33,6 +38,11 @@ impl Settings {
         self.get(name)?.parse().ok().filter(|limit| (0..i64::MAX).contains(limit))
     }
 
+    /// The `retention.bytes`, if it applies.
+    pub fn size_limit(&self) -> Option<i64> {
+        if self.has_policy("delete") { self.limit(declared!(Topic, "retention.bytes")) } else { None }
+    }
+
     pub fn has_policy(&self, policy: &str) -> bool {
         self.get(declared!(Topic, "cleanup.policy")).is_some_and(|policies| policies.contains(policy))
     }
@@ -41,7 +51,13 @@ impl Settings {
 pub struct Target {
     pub is_new: bool,
     pub(super) partitions: usize,
-    pub(super) is_empty: bool,
+    /// Of a new topic. `None` leaves it to the broker.
+    replication_factor: Option<i16>,
+    /// The offsets of each partition before the copy. A new topic has none.
+    pub(super) earlier_offsets: Vec<Range<i64>>,
+    /// The size of its largest partition before the copy, if that is known.
+    pub(super) earlier_bytes: Option<i64>,
+    pub(super) placement: KeyPlacement,
     /// All settings of an existing topic, or the overrides of a new one.
     pub(super) settings: Settings,
     pub(super) source_partitions: usize,
@@ -59,7 +75,10 @@ impl Target {
         let mut found = Target {
             is_new: true,
             partitions: source_partitions,
-            is_empty: true,
+            replication_factor: None,
+            earlier_offsets: Vec::new(),
+            earlier_bytes: Some(0),
+            placement: KeyPlacement::Kept,
             settings: overrides(copied, &source_settings),
             source_partitions,
             source_settings,
@@ -67,13 +86,33 @@ impl Target {
 
         let known = target.kafka.cluster.topics.get(&target.topic);
         if known.is_none_or(|topic| topic.error == ErrorCode::UnknownTopicOrPartition) {
+            found.replication_factor = replication_factor(source, target, &found)?;
             found.drop_refused_settings(target, reporter)?;
             return Ok(found);
         }
         let indexes: Vec<i32> = target.kafka.topic(&target.topic)?.partitions.iter().map(|it| it.index).collect();
         let starts = target.offsets(&indexes, Point::Start, READ_UNCOMMITTED)?;
-        let is_empty = starts == target.offsets(&indexes, Point::End, READ_UNCOMMITTED)?;
-        Ok(Target { is_new: false, partitions: indexes.len(), is_empty, settings: describe(target)?.0, ..found })
+        let ends = target.offsets(&indexes, Point::End, READ_UNCOMMITTED)?;
+        found.is_new = false;
+        found.partitions = indexes.len();
+        found.settings = describe(target)?.0;
+        found.earlier_offsets = starts.into_iter().zip(ends).map(|(start, end)| start..end).collect();
+        if !found.is_empty() && found.settings.size_limit().is_some() {
+            found.earlier_bytes = largest_partition(target, &indexes);
+        }
+        if found.partitions != source_partitions {
+            found.placement = KeyPlacement::find(source, source_partitions)?;
+        }
+        Ok(found)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.earlier_offsets.iter().all(Range::is_empty)
+    }
+
+    /// The sum of its end offsets before the copy.
+    pub fn earlier_end(&self) -> i64 {
+        self.earlier_offsets.iter().map(|offsets| offsets.end).sum()
     }
 
     /// Another product or release may not know a setting.
@@ -84,7 +123,9 @@ impl Target {
                 return Err(failure);
             };
             self.settings.0.remove(&name);
-            if name != PAST_MS_MAX && name != FUTURE_MS_MAX {
+            if name == PAST_MS_MAX {
+                self.settings.0.insert(DIFFERENCE_MS_MAX.to_owned(), i64::MAX.to_string());
+            } else if name != FUTURE_MS_MAX && name != DIFFERENCE_MS_MAX {
                 reporter.warn(&format!("{name} is not copied: {failure}"));
             }
         }
@@ -110,7 +151,7 @@ impl Target {
         let new = NewTopics {
             names: std::slice::from_ref(&target.topic),
             partitions: i32::try_from(self.partitions).ok(),
-            replication_factor: None,
+            replication_factor: self.replication_factor,
             assignments: &[],
             configs: &configs,
             if_not_exists: false,
@@ -121,9 +162,30 @@ impl Target {
     }
 }
 
+/// The source's factor as far as the target has brokers, or `None` if the target's default is at least that.
+fn replication_factor(source: &Side, target: &mut Side, found: &Target) -> Result<Option<i16>, Failure> {
+    // A partition that is being moved has more replicas.
+    let of_source = source.kafka.topic(&source.topic)?.partitions.iter().map(|it| it.replicas.len()).min().unwrap_or(1);
+    let factor = i16::try_from(of_source.min(target.kafka.cluster.brokers.len())).unwrap_or(i16::MAX);
+    let trial = NewTopics {
+        names: std::slice::from_ref(&target.topic),
+        partitions: i32::try_from(found.partitions).ok(),
+        replication_factor: None,
+        assignments: &[],
+        configs: &[],
+        if_not_exists: false,
+        dry_run: true,
+    };
+    target.kafka.reset_deadline();
+    let default = create(&mut target.kafka, &trial)?.0.first().and_then(|row| row.replication_factor);
+    // A broker may not show its default, which is at least 1.
+    Ok(if factor > default.unwrap_or(1) { Some(factor) } else { None })
+}
+
 /// The settings that a mirror copies, and those with which a topic takes every record as it is.
 fn overrides(Settings(mut copied): Settings, source: &Settings) -> Settings {
     copied.extend(source.get(BYTES_MAX).map(|bytes| (BYTES_MAX.to_owned(), bytes.to_owned())));
+    copied.remove(DIFFERENCE_MS_MAX);
     copied.insert(TIMESTAMP_TYPE.to_owned(), "CreateTime".to_owned());
     copied.extend([PAST_MS_MAX, FUTURE_MS_MAX].map(|name| (name.to_owned(), i64::MAX.to_string())));
     Settings(copied)

@@ -5,7 +5,6 @@ use super::target::{BYTES_MAX, Target};
 use super::{Ranges, Side};
 use crate::client::records::consumer::fetcher::{Fetched, Fetcher, Next};
 use crate::client::records::producer::config::ProducerConfig;
-use crate::client::records::producer::partitioner;
 use crate::client::records::producer::sender::{Acknowledgement, Sender};
 use crate::failure::{Failure, INTERRUPTED, Kind};
 use crate::report::Reporter;
@@ -138,8 +137,8 @@ fn write(
 ) -> Result<u64, Failure> {
     let record = fetched.record;
     // Among other partitions, the records without a key still stay in order.
-    let place = match record.key.filter(|_| found.partitions != found.source_partitions) {
-        Some(key) => partitioner::of_key(key, found.partitions) as i32,
+    let place = match record.key.zip(found.placement.partitioner()) {
+        Some((key, partitioner)) => partitioner.place(key, found.partitions) as i32,
         None => fetched.partition % found.partitions as i32,
     };
     let headers: Vec<_> = record.headers.clone().collect();

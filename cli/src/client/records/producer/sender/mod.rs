@@ -1,6 +1,7 @@
 //! Batches records and sends them to the partition leaders, in order, with idempotence and retries.
 
 mod recovery;
+mod request_limit;
 
 use super::config::ProducerConfig;
 use super::partitioner;
@@ -44,6 +45,10 @@ pub struct Sender {
     open_bytes: usize,
     next_order: u64,
     to_retry: Vec<(usize, Batch)>,
+    /// The leader whose connection was lost last, until the next recovery.
+    disconnected: Option<i32>,
+    /// Known only after a lost connection.
+    request_limit: Option<request_limit::RequestLimit>,
     /// There is a sequence gap, so a new producer ID is needed.
     sequence_gap: bool,
     /// A partition has no leader, so a metadata refresh is needed.
@@ -81,6 +86,8 @@ impl Sender {
         let transaction = sending.transaction.as_ref().map(|config| Transaction::begin(kafka, config)).transpose()?;
         let mut sender = Sender {
             topic: topic.to_string(),
+            disconnected: None,
+            request_limit: None,
             config: sending,
             queues,
             connections: BTreeMap::new(),
@@ -279,12 +286,21 @@ impl Sender {
                 let ready = self.queues.iter().filter(|queue| !queue.ready.is_empty());
                 transaction.add_partitions(kafka, &self.topic, ready.map(|queue| queue.index))?;
             }
+            let mut is_blocked = false;
             let mut by_leader: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
             for (at, queue) in self.queues.iter().enumerate().filter(|(_, queue)| !queue.ready.is_empty()) {
                 match kafka.cluster.leader(&self.topic, queue.index) {
+                    Ok(_) if self.is_blocked(queue) => is_blocked = true,
                     Ok(leader) => by_leader.entry(leader.id).or_default().push(at),
                     Err(_) => self.leaderless = true,
                 }
+            }
+            if by_leader.is_empty() && is_blocked {
+                self.receive_all(kafka, reporter)?;
+                if self.to_retry.is_empty() {
+                    self.unblock_queues(reporter);
+                }
+                continue;
             }
             if by_leader.is_empty() {
                 // Batches for leaderless partitions wait for the next call, unless the buffer is full.
@@ -320,13 +336,12 @@ impl Sender {
         let mut batches: Vec<(usize, Batch)> = Vec::new();
         let mut bytes = 0;
         for &at in queue_indexes {
-            let ready = &mut self.queues[at].ready;
-            let Some(size) = ready.front().map(|batch| batch.bytes.len()) else { continue };
-            if bytes > 0 && bytes + size > self.config.request_bytes_max {
+            let Some(size) = self.queues[at].ready.front().map(|batch| batch.bytes.len()) else { continue };
+            if bytes > 0 && bytes + size > self.shared_request_bytes() {
                 break;
             }
             bytes += size;
-            batches.extend(ready.pop_front().map(|batch| (at, batch)));
+            batches.extend(self.queues[at].ready.pop_front().map(|batch| (at, batch)));
         }
         let opened = match self.connections.contains_key(&leader) {
             true => Ok(None),

@@ -79,6 +79,7 @@ impl Sender {
     pub(super) fn handle_disconnect(&mut self, reporter: &dyn Reporter, leader: i32, failure: Failure) {
         let unanswered = self.connections.remove(&leader).into_iter().flat_map(|wire| wire.in_flight).flatten();
         self.to_retry.extend(unanswered);
+        self.disconnected = Some(leader);
         let is_interrupted = failure.kind == Kind::Interrupted;
         let expired = |batch: &Batch| is_interrupted || batch.sealed_at.elapsed() >= self.config.delivery_timeout;
         let again = std::mem::take(&mut self.to_retry);
@@ -97,6 +98,10 @@ impl Sender {
     /// Waits for all in-flight requests, backs off, requeues the batches to retry in order, and refreshes metadata.
     pub(super) fn recover(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter) -> Result<(), Failure> {
         self.receive_all(kafka, reporter)?;
+        if let Some(leader) = self.disconnected.take() {
+            kafka.reset_deadline();
+            self.look_up_request_limit(kafka, leader);
+        }
         self.check_failures()?;
         if self.interrupt.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
             let message = format!("interrupted while records for {} were being retried", self.topic);

@@ -1,0 +1,125 @@
+//! Tells whether a listing is complete. Brokers leave out what the login may not describe, and the groups and transactional
+//! IDs of a coordinator that is offline, both without an error.
+//!
+//! No request returns a login's rights on all names. But the ACLs divide the names into classes that have the same decision,
+//! so the broker is asked about one name of each class. That needs neither the login's principal nor the broker's settings.
+
+use super::acls::list_acls;
+use crate::client::connection::{Kafka, To, request_topics};
+use crate::failure::Failure;
+use kq::api::describe_acls::DescribeAcls;
+use kq::api::describe_transactions::{DescribeTransactions, DescribeTransactionsRequest};
+use kq::api::metadata::{Metadata, MetadataRequest};
+use kq::collections::CollectSet;
+use kq::error::ErrorCode;
+use kq::group::OFFSETS_TOPIC;
+use kq::security::acl::{Acl, AclFilter, PatternType, ResourceKind, WILDCARD};
+use kq::txn::STATE_TOPIC;
+
+/// A name that no ACL is expected to have.
+const UNLISTED_NAME: &str = "kq-probe-of-rights";
+const NAMES_PER_REQUEST: usize = 1000;
+
+/// # Errors
+/// Metadata may omit a topic.
+pub fn sees_all_topics(kafka: &mut Kafka) -> Result<(), Failure> {
+    sees_all(kafka, ResourceKind::Topic, "topic", |kafka, names| Ok(!hidden_topics(kafka, names)?.is_empty()))
+}
+
+/// # Errors
+/// ListTransactions may omit a transactional ID.
+pub fn sees_all_transactional_ids(kafka: &mut Kafka) -> Result<(), Failure> {
+    sees_all(kafka, ResourceKind::TransactionalId, "transactional ID", |kafka, names| {
+        let request =
+            DescribeTransactionsRequest { transactional_ids: names.iter().map(|id| id.as_str().into()).collect() };
+        let answer = kafka.call::<DescribeTransactions>(To::Any, &request)?;
+        let denied = ErrorCode::TransactionalIdAuthorizationFailed.code();
+        Ok(answer.read()?.transaction_states.iter().any(|state| state.error_code == denied))
+    })?;
+    sees_all_coordinators(kafka, STATE_TOPIC)
+}
+
+/// # Errors
+/// ListGroups may omit a group. It shows all of them to a login that may describe the cluster.
+pub fn sees_all_groups(kafka: &mut Kafka) -> Result<(), Failure> {
+    acls_of(kafka, ResourceKind::Cluster, "group")?;
+    sees_all_coordinators(kafka, OFFSETS_TOPIC)
+}
+
+/// Those of `names` that the login may not describe, whether or not they exist.
+///
+/// # Errors
+/// No broker answers.
+pub fn hidden_topics(kafka: &mut Kafka, names: &[String]) -> Result<Vec<String>, Failure> {
+    let request =
+        MetadataRequest { topics: Some(request_topics(names)), allow_auto_topic_creation: false, ..Default::default() };
+    let answer = kafka.call::<Metadata>(To::Any, &request)?;
+    let response = answer.read()?;
+    let hidden = response.topics.iter().filter(|topic| topic.error_code == ErrorCode::TopicAuthorizationFailed.code());
+    Ok(hidden.filter_map(|topic| topic.name.as_deref().map(str::to_owned)).collect())
+}
+
+fn sees_all(
+    kafka: &mut Kafka,
+    kind: ResourceKind,
+    noun: &str,
+    is_any_hidden: impl Fn(&mut Kafka, &[String]) -> Result<bool, Failure>,
+) -> Result<(), Failure> {
+    let Some(acls) = acls_of(kafka, kind, noun)? else { return Ok(()) };
+    let classes = acls.iter().map(name_in_class).chain([UNLISTED_NAME.to_owned()]).collect_set();
+    for names in Vec::from_iter(classes).chunks(NAMES_PER_REQUEST) {
+        if is_any_hidden(kafka, names)? {
+            let failure = Failure::new("HIDDEN", format!("this login may not describe every {noun}"));
+            return Err(failure.hint(format!("use a login that has DESCRIBE on every {noun}")));
+        }
+    }
+    Ok(())
+}
+
+fn name_in_class(acl: &Acl) -> String {
+    match acl.pattern {
+        PatternType::Literal if acl.name == WILDCARD => UNLISTED_NAME.to_owned(),
+        PatternType::Literal => acl.name.clone(),
+        PatternType::Prefixed => format!("{}{UNLISTED_NAME}", acl.name),
+    }
+}
+
+/// `None` if the cluster has no authorizer, or is so old that it refuses a listing instead of filtering it.
+fn acls_of(kafka: &mut Kafka, kind: ResourceKind, noun: &str) -> Result<Option<Vec<Acl>>, Failure> {
+    kafka.reset_deadline();
+    if !kafka.supports::<DescribeAcls>(To::Any, 0)? {
+        return Ok(None);
+    }
+    match list_acls(kafka, To::Any, &AclFilter { kind: Some(kind), ..AclFilter::default() }) {
+        Ok(acls) => Ok(Some(acls)),
+        Err(failure) if failure.is(ErrorCode::SecurityDisabled) => Ok(None),
+        Err(failure) if failure.is(ErrorCode::ClusterAuthorizationFailed) => {
+            let message = format!("this login may not describe the cluster, so ACLs may hide a {noun} from it");
+            Err(Failure::new(&failure.code, message).hint("use a login that has DESCRIBE on the cluster"))
+        }
+        Err(failure) => Err(failure),
+    }
+}
+
+/// A login that may not describe the coordinators' topic goes by the brokers: each partition has a leader while all are up.
+fn sees_all_coordinators(kafka: &mut Kafka, topic: &str) -> Result<(), Failure> {
+    kafka.refresh(&[topic])?;
+    let is_led = kafka.topic(topic).map(|found| found.partitions.iter().all(|partition| partition.leader.is_some()));
+    let (code, message) = match is_led {
+        Ok(true) => return Ok(()),
+        Ok(false) => (
+            ErrorCode::CoordinatorNotAvailable,
+            format!("a partition of {topic} has no leader, so its coordinator is offline"),
+        ),
+        Err(failure) if failure.is(ErrorCode::UnknownTopicOrPartition) => return Ok(()),
+        Err(failure) if !failure.is_authorization() => return Err(failure),
+        Err(_) if super::brokers::are_all_up(kafka)? => return Ok(()),
+        Err(_) => (
+            ErrorCode::TopicAuthorizationFailed,
+            format!(
+                "a broker may be down, and this login lacks DESCRIBE on {topic} to see whether a coordinator is offline"
+            ),
+        ),
+    };
+    Err(Failure::new(code.name(), message).hint("see `kq cluster health`"))
+}

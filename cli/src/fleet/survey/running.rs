@@ -1,0 +1,26 @@
+//! Tells whether kqd runs on a host that ssh cannot reach.
+
+use crate::failure::Failure;
+use crate::fleet::agent::health::HealthReport;
+use crate::fleet::agent::inspect::TryConnect;
+use crate::fleet::host::Agent;
+use crate::fleet::topology::{Node, Role};
+
+/// Asks the cluster about a broker, and tries the ports from the host of `agent`, which belongs to another node. A controller
+/// is not listed among the brokers, and may vote while its broker is fenced.
+///
+/// # Errors
+/// The agent fails.
+pub fn is_seen_running(node: &Node, cluster: Option<&HealthReport>, agent: &mut Agent) -> Result<bool, Failure> {
+    if cluster.is_some_and(|report| report.is_active(node.id)) {
+        return Ok(true);
+    }
+    let mut ports = Vec::new();
+    if node.is(Role::Controller) {
+        ports.push((node.address.clone(), node.voter_port()));
+    }
+    if node.is(Role::Broker) && cluster.is_none() {
+        ports.push((node.address.clone(), node.client_port()));
+    }
+    Ok(agent.call(&TryConnect(ports))?.contains(&None))
+}
