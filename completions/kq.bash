@@ -1868,7 +1868,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__broker__subcmd__decommission)
-            opts="-y -b -C -X -o -v -q -h --status --cancel --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-y -b -C -X -o -v -q -h --status --cancel --yes --dry-run --allow-unchecked --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3338,7 +3338,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__restart)
-            opts="-y -N -R -x -c -C -o -v -q -h --rolling --by-rack --force --yes --pre-hook --post-hook --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --rolling --by-rack --force --yes --allow-unchecked --pre-hook --post-hook --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3436,7 +3436,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__rollback)
-            opts="-y -N -R -x -c -C -o -v -q -h --canary --by-rack --skip-probe --offline --pre-hook --post-hook --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --canary --by-rack --skip-probe --offline --allow-unchecked --pre-hook --post-hook --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3538,7 +3538,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__rotate__subcmd__ca)
-            opts="-y -N -R -x -c -C -o -v -q -h --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help trust reissue drop"
+            opts="-y -N -R -x -c -C -o -v -q -h --yes --allow-unchecked --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help trust reissue drop"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3718,7 +3718,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__scale__subcmd__in)
-            opts="-y -N -R -x -c -C -o -v -q -h --dead --keep-data --throttle --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --dead --keep-data --allow-unchecked --throttle --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4292,7 +4292,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__upgrade)
-            opts="-y -N -R -x -c -C -o -v -q -h --canary --by-rack --skip-probe --offline --pre-hook --post-hook --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --canary --by-rack --skip-probe --offline --allow-unchecked --pre-hook --post-hook --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6560,7 +6560,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__mirror__subcmd__failback)
-            opts="-y -b -C -X -o -v -q -h --catch-up --from --from-config --standby --standby-config --rebuilt --replace --force --schemas-topic --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-y -b -C -X -o -v -q -h --catch-up --from --from-config --standby --standby-config --rebuilt --replace --force --allow-unchecked --schemas-topic --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6824,7 +6824,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__mirror__subcmd__promote)
-            opts="-t -y -b -C -X -o -v -q -h --force --topic --yes --dry-run --from --from-config --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-t -y -b -C -X -o -v -q -h --force --allow-unchecked --topic --yes --dry-run --from --from-config --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -7026,7 +7026,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__mirror__subcmd__switch)
-            opts="-y -b -C -X -o -v -q -h --from --from-config --standby --standby-config --rebuilt --replace --force --schemas-topic --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-y -b -C -X -o -v -q -h --from --from-config --standby --standby-config --rebuilt --replace --force --allow-unchecked --schemas-topic --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -10150,7 +10150,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__topic__subcmd__trim)
-            opts="-p -y -b -C -X -o -v -q -h --to --partition --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-p -y -b -C -X -o -v -q -h --to --partition --allow-unchecked --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

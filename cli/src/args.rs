@@ -5,6 +5,7 @@ pub use crate::client::connection::key_value;
 use crate::client::connection::{SettingSources, URL_SETTING};
 use crate::failure::Failure;
 use crate::output::{Color, Format, Settings, Ui, Verbosity};
+use crate::safety::Override;
 use crate::time;
 use crate::units::setting_value;
 use clap::Args;
@@ -33,6 +34,20 @@ impl ConnectArgs {
     pub fn sources(&self) -> SettingSources {
         let ConnectArgs { bootstrap_server, cluster, settings, command_config } = self.clone();
         SettingSources { bootstrap_server, cluster, settings, command_config }
+    }
+}
+
+/// The flag that lets a command go on without its evidence.
+#[derive(Args, Clone, Copy, Debug, Default)]
+pub struct UncheckedArgs {
+    /// Go on if a safety check cannot see its evidence, because a right or an answer is missing
+    #[arg(long)]
+    pub allow_unchecked: bool,
+}
+
+impl UncheckedArgs {
+    pub fn as_override(self) -> Override<'static> {
+        Override::allow_unchecked(self.allow_unchecked)
     }
 }
 

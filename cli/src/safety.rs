@@ -21,14 +21,6 @@ pub enum Safety {
     Unknown(Failure),
 }
 
-/// The flag that lets a command go on without its evidence.
-#[derive(clap::Args, Clone, Copy, Debug, Default)]
-pub struct UncheckedArgs {
-    /// Go on if a safety check cannot see its evidence, because a right or an answer is missing
-    #[arg(long)]
-    pub allow_unchecked: bool,
-}
-
 /// The user's way past a result that is unknown.
 #[derive(Clone, Copy, Debug)]
 pub struct Override<'a> {
@@ -37,9 +29,9 @@ pub struct Override<'a> {
     pub is_given: bool,
 }
 
-impl UncheckedArgs {
-    pub fn as_override(self) -> Override<'static> {
-        Override { advice: "add --allow-unchecked", is_given: self.allow_unchecked }
+impl Override<'static> {
+    pub fn allow_unchecked(is_given: bool) -> Self {
+        Override { advice: "add --allow-unchecked", is_given }
     }
 }
 
@@ -114,7 +106,7 @@ mod tests {
     fn the_flag_overrides_only_what_is_unknown() {
         let failure = || Failure::new("DENIED", "no rights").hint("grant them");
         let enforce = |found, allow_unchecked| {
-            Safety::of("it is empty", found).enforce(&Silent, UncheckedArgs { allow_unchecked }.as_override())
+            Safety::of("it is empty", found).enforce(&Silent, Override::allow_unchecked(allow_unchecked))
         };
         assert!(enforce(Ok(None), false).is_ok() && enforce(Err(failure()), true).is_ok());
         assert_eq!(enforce(Ok(Some(failure())), true).unwrap_err().code, "DENIED");

@@ -1,7 +1,7 @@
-//! [`Departures`]: how the brokers have left the cluster.
+//! [`Departures`]: how brokers have left the cluster, or a partition.
 //!
 //! A broker that stops cleanly answers its requests or closes their connections. One that is lost may leave its clients
-//! waiting until their requests time out.
+//! waiting until their requests time out. One that loses a replica may be hanging too, and the partition's new leader cannot tell.
 
 use crate::meta::{Image, MetadataRecord};
 use crate::types::{Millis, NodeId};
@@ -11,10 +11,8 @@ use std::collections::BTreeMap;
 pub(crate) struct Departures {
     /// When each broker began its controlled shutdown.
     stopping_since: BTreeMap<NodeId, Millis>,
-    /// When this node last learned that each broker was lost.
-    lost_at: BTreeMap<NodeId, Millis>,
-    /// When a metadata snapshot last replaced records that this node has not seen.
-    skipped_at: Option<Millis>,
+    /// When this node last learned of a departure that may have left requests unanswered. A metadata snapshot may hide one.
+    unclean_at: Option<Millis>,
 }
 
 impl Departures {
@@ -31,7 +29,7 @@ impl Departures {
                     let since = self.stopping_since.remove(&broker.id);
                     let is_late = since.is_some_and(|since| now - since > session_timeout_ms / 2);
                     if is_late || (since.is_none() && !broker.shutting_down) {
-                        self.lost_at.insert(broker.id, now);
+                        self.unclean_at = Some(now);
                     }
                 }
             }
@@ -40,7 +38,15 @@ impl Departures {
                 let has_stopped_cleanly = broker.fenced && broker.shutting_down;
                 if broker.epoch != registration.broker_epoch && !has_stopped_cleanly {
                     self.stopping_since.remove(&broker.id);
-                    self.lost_at.insert(broker.id, now);
+                    self.unclean_at = Some(now);
+                }
+            }
+            MetadataRecord::PartitionChange(change) => {
+                if let Some(replicas) = &change.replicas
+                    && let Some(known) = image.partition(change.topic_id, change.partition_id)
+                    && known.replicas.iter().any(|id| !replicas.contains(id))
+                {
+                    self.unclean_at = Some(now);
                 }
             }
             _ => {}
@@ -48,10 +54,10 @@ impl Departures {
     }
 
     pub fn observe_snapshot(&mut self, now: Millis) {
-        self.skipped_at = Some(now);
+        self.unclean_at = Some(now);
     }
 
-    pub fn may_be_lost_since(&self, broker: NodeId, since: Millis) -> bool {
-        self.lost_at.get(&broker).copied().max(self.skipped_at).is_some_and(|at| at >= since)
+    pub fn has_unclean_since(&self, since: Millis) -> bool {
+        self.unclean_at.is_some_and(|at| at >= since)
     }
 }

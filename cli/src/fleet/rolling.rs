@@ -4,7 +4,7 @@ use crate::failure::Failure;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::{Restart, SpareRack};
 use crate::fleet::topology::{Node, Topology, group_hosts, node_ids};
-use crate::safety::UncheckedArgs;
+use crate::safety::Override;
 use kq::collections::SharedSort;
 
 /// Nodes that restart together.
@@ -47,7 +47,7 @@ pub fn by_rack<'a>(
 pub fn add_turns(
     mut plan: Plan,
     turns: &[Turn<'_>],
-    unchecked: UncheckedArgs,
+    unchecked: Override<'static>,
     restart: impl Fn(String) -> Restart,
 ) -> Plan {
     for (number, turn) in (1..).zip(turns) {

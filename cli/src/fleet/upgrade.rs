@@ -9,7 +9,7 @@ use crate::fleet::rolling::{Turn, add_turns, by_host, by_rack};
 use crate::fleet::step::{ElectLeaders, Healthy, Hooks, Restart, RestartPolicy, Start, Stop, Switch};
 use crate::fleet::topology::{HostArgs, Node, Role, Topology};
 use crate::report::Reporter;
-use crate::safety::UncheckedArgs;
+use crate::safety::Override;
 use kq::collections::{CollectSet, SharedSort};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -36,7 +36,7 @@ pub struct RestartOptions<'a> {
     /// Stop all hosts at once instead of restarting one at a time.
     pub offline: bool,
     pub skip_probe: bool,
-    pub unchecked: UncheckedArgs,
+    pub unchecked: Override<'static>,
     pub hooks: &'a Hooks,
     /// Timeout of each step that waits.
     pub within: Duration,

@@ -73,14 +73,13 @@ impl DelayedProducers {
     }
 }
 
-/// Whether no replica can still hold a request from its time as the leader. Each must have stopped cleanly, or follow this
+/// Whether no broker can still hold a request from its time as the leader. Each replica must have stopped cleanly, or follow this
 /// leader, which it does only after it has failed its waiting requests. A lost broker's clients wait even after its restart.
 pub(super) fn have_former_leaders_answered(state: &NodeState, leader: &Leader) -> bool {
     let since = state.now.saturating_sub(IN_FLIGHT_WINDOW_MS + FIRST_BATCH_WAIT_MS);
-    let is_lost = |node: NodeId| state.departures.may_be_lost_since(node, since);
     let is_stopped = |node: NodeId| state.image.broker(node).is_none_or(|broker| broker.fenced);
-    let has_answered = |(node, has_fetched): (NodeId, bool)| (has_fetched || is_stopped(node)) && !is_lost(node);
-    !is_lost(state.node) && leader.fetch_states().all(has_answered)
+    !state.departures.has_unclean_since(since)
+        && leader.fetch_states().all(|(node, has_fetched)| has_fetched || is_stopped(node))
 }
 
 /// Records a producer's first batch that is rejected because this node is not the leader yet, so that later in-flight

@@ -61,6 +61,7 @@ fn restart(stage: &mut Stage) {
         .run("cluster restart --by-rack --wait 1s")
         .exits_with(3)
         .prints("cannot check whether the cluster can do without");
+    stage.run("cluster restart --by-rack --wait 1s --allow-unchecked --dry-run").exits_with(0).prints("not checked");
 
     // The limit leaves too few files for two sessions to each host.
     shell(stage, "ulimit -n 150 && kq cluster start").exits_with(0);

@@ -129,6 +129,20 @@ fn the_wait_for_a_first_batch_is_short_after_a_clean_stop_unless_a_replica_was_l
 }
 
 #[test]
+fn the_wait_for_a_first_batch_is_long_if_the_former_leader_is_no_replica() {
+    let mut world = cluster();
+    let id = world.producer_id(1);
+    assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
+    let (leader, _) = world.await_leader(1, "t", 3);
+    world.reassign("t", IDS.into_iter().filter(|id| *id != leader).collect());
+    let (next, _) = world.await_leader(1, "t", 2);
+    for _ in 0..3 {
+        world.run(2_000, |_| false);
+        assert_eq!(world.produce_as((id, 1), next, "t", "b"), Err(ErrorCode::NotEnoughReplicas));
+    }
+}
+
+#[test]
 fn a_batch_behind_a_refused_one_gets_a_retriable_error() {
     // "b" is in the log, but its response was lost. On a sequence gap error, librdkafka would resend it in a new epoch.
     let mut world = cluster();

@@ -61,21 +61,26 @@ impl World {
             self.set(controller, (TOPIC, "t"), &format!("{throttle}.replication.throttled.replicas"), "*");
         }
         let other = IDS.into_iter().find(|id| *id != leader).expect("another node");
-        let part = ReassignablePartition { partition_index: 0, replicas: Some(vec![leader, other]) };
+        let started_at = self.now;
+        self.reassign("t", vec![leader, other]);
+        self.await_leader(1, "t", 2);
+        self.now - started_at
+    }
+
+    pub(super) fn reassign(&mut self, topic: &'static str, replicas: Vec<NodeId>) {
+        let part = ReassignablePartition { partition_index: 0, replicas: Some(replicas) };
         let request = AlterPartitionReassignmentsRequest {
             timeout_ms: 10_000,
             allow_replication_factor_change: true,
-            topics: vec![ReassignableTopic { name: "t".into(), partitions: vec![part] }],
+            topics: vec![ReassignableTopic { name: topic.into(), partitions: vec![part] }],
         };
+        let controller = self.controller(1);
         let conn = self.connect(controller);
-        let started_at = self.now;
         let code = self.ask(conn, 1, &request, |body| {
             AlterPartitionReassignmentsResponse::read(body, 1).expect("a response").responses[0].partitions[0]
                 .error_code
         });
         assert_eq!(code, 0);
-        self.await_leader(1, "t", 2);
-        self.now - started_at
     }
 }
 

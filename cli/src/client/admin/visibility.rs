@@ -15,9 +15,11 @@ use kq::error::ErrorCode;
 use kq::group::OFFSETS_TOPIC;
 use kq::security::acl::{Acl, AclFilter, PatternType, ResourceKind, WILDCARD};
 use kq::txn::STATE_TOPIC;
+use std::collections::BTreeSet;
 
-/// A name that no ACL is expected to have.
-const UNLISTED_NAME: &str = "kq-probe-of-rights";
+/// The characters of a topic's name. One of them sets a probe apart from the longer names in the ACLs.
+const NAME_CHARACTERS: &str = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
+const PROBE_SUFFIX: &str = "-kq-probe-of-rights";
 const NAMES_PER_REQUEST: usize = 1000;
 
 /// # Errors
@@ -66,8 +68,11 @@ fn sees_all(
     is_any_hidden: impl Fn(&mut Kafka, &[String]) -> Result<bool, Failure>,
 ) -> Result<(), Failure> {
     let Some(acls) = acls_of(kafka, kind, noun)? else { return Ok(()) };
-    let classes = acls.iter().map(name_in_class).chain([UNLISTED_NAME.to_owned()]).collect_set();
-    for names in Vec::from_iter(classes).chunks(NAMES_PER_REQUEST) {
+    let names_of =
+        |pattern| acls.iter().filter(|acl| acl.pattern == pattern).map(|acl| acl.name.as_str()).collect_set();
+    for names in
+        one_name_per_class(&names_of(PatternType::Literal), &names_of(PatternType::Prefixed)).chunks(NAMES_PER_REQUEST)
+    {
         if is_any_hidden(kafka, names)? {
             let failure = Failure::new("HIDDEN", format!("this login may not describe every {noun}"));
             return Err(failure.hint(format!("use a login that has DESCRIBE on every {noun}")));
@@ -76,12 +81,19 @@ fn sees_all(
     Ok(())
 }
 
-fn name_in_class(acl: &Acl) -> String {
-    match acl.pattern {
-        PatternType::Literal if acl.name == WILDCARD => UNLISTED_NAME.to_owned(),
-        PatternType::Literal => acl.name.clone(),
-        PatternType::Prefixed => format!("{}{UNLISTED_NAME}", acl.name),
+/// Each literal is a class. So are the other names that share their longest prefix, and those without a prefix.
+fn one_name_per_class(literals: &BTreeSet<&str>, prefixes: &BTreeSet<&str>) -> Vec<String> {
+    let mut names: Vec<String> =
+        literals.iter().filter(|name| **name != WILDCARD).map(|name| (*name).to_owned()).collect();
+    for prefix in prefixes.iter().copied().chain([""]) {
+        let is_in_class = |name: &String| {
+            let mut longer_prefixes = (prefix.len() + 1..=name.len()).map(|end| &name[..end]);
+            !literals.contains(name.as_str()) && !longer_prefixes.any(|longer| prefixes.contains(longer))
+        };
+        let mut probes = NAME_CHARACTERS.chars().map(|first| format!("{prefix}{first}{PROBE_SUFFIX}"));
+        names.push(probes.find(is_in_class).unwrap_or_else(|| format!("{prefix}{PROBE_SUFFIX}")));
     }
+    names
 }
 
 /// `None` if the cluster has no authorizer, or is so old that it refuses a listing instead of filtering it.
@@ -122,4 +134,17 @@ fn sees_all_coordinators(kafka: &mut Kafka, topic: &str) -> Result<(), Failure> 
         ),
     };
     Err(Failure::new(code.name(), message).hint("see `kq cluster health`"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_probe_matches_no_acl_of_another_class() {
+        let literals = BTreeSet::from(["*", "b-kq-probe-of-rights"]);
+        let names = one_name_per_class(&literals, &BTreeSet::from(["a", "aa-kq"]));
+        let beginnings: Vec<&str> = names.iter().filter_map(|name| name.strip_suffix(PROBE_SUFFIX)).collect();
+        assert_eq!(beginnings, ["b", "ab", "aa-kqa", "c"]);
+    }
 }

@@ -1,6 +1,6 @@
 //! `kq broker decommission`.
 
-use crate::args::CommonArgs;
+use crate::args::{CommonArgs, UncheckedArgs};
 use crate::client::admin::moves::{Results, unregister_broker};
 use crate::client::admin::quorum;
 use crate::client::connection::{Kafka, TopicPartition};
@@ -16,7 +16,6 @@ use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::reassignment::COLUMNS;
 use crate::output::{OutputSchema, Ui};
-use crate::safety::UncheckedArgs;
 use kq::collections::CollectMap;
 
 /// Move all replicas off a broker and unregister it. Shows the plan; -y runs it

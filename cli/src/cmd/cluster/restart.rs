@@ -2,6 +2,7 @@
 
 use super::fleet::{FleetArgs, WaitArgs};
 use super::stop::{describe_nodes, should_ask};
+use crate::args::UncheckedArgs;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;
@@ -10,7 +11,6 @@ use crate::fleet::rolling::{add_turns, by_host, by_rack};
 use crate::fleet::step::{ElectLeaders, Healthy, Hooks, Restart, RestartPolicy};
 use crate::fleet::topology::{Node, Role};
 use crate::output::Ui;
-use crate::safety::UncheckedArgs;
 use kq::collections::SharedSort;
 
 /// Restart kqd on all hosts at once, or without downtime one host (--rolling) or rack (--by-rack) at a time
@@ -79,7 +79,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let turns = if args.by_rack { by_rack(&topology, &down, &up, controller)? } else { by_host(&nodes) };
         let unit = if args.by_rack { "rack" } else { "host" };
         plan = Plan::new(format!("restart cluster {}, one {unit} at a time", topology.name), &topology, &nodes);
-        plan = add_turns(plan, &turns, args.unchecked, |position| restart(Some(position)));
+        plan = add_turns(plan, &turns, args.unchecked.as_override(), |position| restart(Some(position)));
     } else {
         plan =
             Plan::new(format!("restart cluster {}, all at once", topology.name), &topology, &nodes).all(restart(None));

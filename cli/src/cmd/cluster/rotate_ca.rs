@@ -2,6 +2,7 @@
 
 use super::fleet::{FleetArgs, WaitArgs};
 use super::rotate_certs::require_security;
+use crate::args::UncheckedArgs;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::plan::start_agent_read_only;
@@ -10,7 +11,7 @@ use crate::fleet::secrets::AUTHORITY_FILE;
 use crate::fleet::survey::{Survey, is_seen_running};
 use crate::fleet::topology::{Node, Topology};
 use crate::output::Ui;
-use crate::safety::{Safety, UncheckedArgs};
+use crate::safety::Safety;
 
 /// Replace the cluster's CA in three steps, without downtime
 #[derive(clap::Args, Debug)]

@@ -1,13 +1,13 @@
 //! `kq cluster scale-out`, `scale-in` and `replace`.
 
 use super::fleet::{FleetArgs, WaitArgs};
+use crate::args::UncheckedArgs;
 use crate::client::procedures::rebalance::THROTTLE_DEFAULT;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::scale::{self, Leaving, NewHosts, Replacement, ScaleOptions};
 use crate::fleet::topology::{HostArgs, Role};
 use crate::output::Ui;
-use crate::safety::UncheckedArgs;
 use std::collections::BTreeSet;
 
 /// Add hosts to the running cluster and move replicas onto them. No other broker restarts
@@ -164,7 +164,8 @@ pub fn scale_in(ui: &mut Ui, ctx: &Ctx, args: &InArgs) -> Result<(), Failure> {
         nodes => nodes?,
     };
     let hosts = nodes.iter().map(|node| node.host.as_str()).collect::<Vec<_>>().join(", ");
-    let leaving = Leaving { nodes, dead: args.dead, keep_data: args.keep_data, unchecked: args.unchecked };
+    let leaving =
+        Leaving { nodes, dead: args.dead, keep_data: args.keep_data, unchecked: args.unchecked.as_override() };
     let plan = scale::scale_in(ui, &topology, &leaving, &options)?;
     if !(args.scale.yes || fleet.dry_run || options.resumed) {
         let cleanup = match (args.dead, args.keep_data) {

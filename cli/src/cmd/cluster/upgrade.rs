@@ -1,6 +1,7 @@
 //! `kq cluster upgrade` and `kq cluster rollback`: switch the release, one host at a time.
 
 use super::fleet::{FleetArgs, WaitArgs};
+use crate::args::UncheckedArgs;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::downgrade::{check_installed_release, check_local_release};
@@ -14,7 +15,6 @@ use crate::fleet::upgrade::{
     previous_release, rack_turns,
 };
 use crate::output::Ui;
-use crate::safety::UncheckedArgs;
 
 /// Upgrade the cluster to another release, one host at a time and without downtime
 #[derive(clap::Args, Debug)]
@@ -162,7 +162,7 @@ impl RollArgs {
         RestartOptions {
             offline: self.offline,
             skip_probe: self.skip_probe,
-            unchecked: self.unchecked,
+            unchecked: self.unchecked.as_override(),
             hooks: &self.hooks,
             within: self.wait.within,
         }

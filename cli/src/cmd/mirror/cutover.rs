@@ -2,7 +2,7 @@
 
 use super::list::seconds;
 use super::settings::{SourceArgs, source_client};
-use crate::args::{ChangeArgs, CommonArgs};
+use crate::args::{ChangeArgs, CommonArgs, UncheckedArgs};
 use crate::client::admin::configs::ValidateOnly;
 use crate::client::admin::mirror::state::{Mirror, MirrorPartition, MirrorState, MirrorTopic, TopicState};
 use crate::client::admin::mirror::{Change, alter_mirror, find_mirror};
@@ -16,7 +16,7 @@ use crate::client::procedures::mirror::source::connect_in_time;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
-use crate::safety::{Safety, UncheckedArgs};
+use crate::safety::Safety;
 use kq::api::alter_mirror::MirrorAction;
 use kq::security::acl::Acl;
 use serde_json::json;

@@ -2,7 +2,7 @@
 
 use super::cutover::{Overrides, copied_names, show_differences};
 use super::settings::{SourceArgs, source_client};
-use crate::args::{ChangeArgs, CommonArgs};
+use crate::args::{ChangeArgs, CommonArgs, UncheckedArgs};
 use crate::client::admin::groups::{GroupState, list_groups};
 use crate::client::admin::mirror::state::{Mirror, MirrorState};
 use crate::client::admin::mirror::{NO_MIRRORS, find_mirror, list_mirrors};
@@ -16,7 +16,7 @@ use crate::client::procedures::mirror::source::{at_source, connect, inline_secur
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
-use crate::safety::{Safety, UncheckedArgs};
+use crate::safety::Safety;
 use crate::shell::quoted;
 use kq::collections::CollectSet;
 use kq::error::ErrorCode;

@@ -1,6 +1,6 @@
 //! `kq topic trim`.
 
-use crate::args::{ChangeArgs, CommonArgs};
+use crate::args::{ChangeArgs, CommonArgs, UncheckedArgs};
 use crate::client::admin::topics::trim::{Row, bound, delete_records, dry_run_rows, target_offsets};
 use crate::client::admin::topics::trim_age::check_ages;
 use crate::client::records::consumer::range::{POSITIONS, Point};
@@ -8,7 +8,6 @@ use crate::client::records::offsets::select_partitions;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
-use crate::safety::UncheckedArgs;
 use crate::time::now_ms;
 use serde_json::json;
 

@@ -35,6 +35,8 @@ pub struct HealthReport {
     pub reasons: Vec<String>,
     /// Per broker: its id, the number of partitions it leads, and its number of out-of-sync replicas.
     pub load: Vec<(i32, usize, usize)>,
+    /// The voters that the quorum's leader does not hear from. They are not among the reasons.
+    pub down_voters: Vec<i32>,
 }
 
 impl HealthReport {
@@ -88,10 +90,10 @@ impl Health {
         let (mut health, rows) = fetch_health_and_brokers(kafka)?;
         health.expect_brokers(&self.brokers, kafka);
         // Plans wait for the brokers only, so that they work while a controller's host is down.
-        health.down_voters.clear();
+        let down_voters = std::mem::take(&mut health.down_voters);
         health.unmet_offsets_factor = None;
         let load: Vec<_> = rows.iter().map(|row| (row.broker.id, row.leaders, row.out_of_sync)).collect();
         let reasons = health.reasons();
-        Ok(HealthReport { id: kafka.cluster.id.clone(), health, reasons, load })
+        Ok(HealthReport { id: kafka.cluster.id.clone(), health, reasons, load, down_voters })
     }
 }

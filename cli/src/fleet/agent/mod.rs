@@ -131,6 +131,7 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
         zookeeper::InspectEnsemble::NAME => one::<zookeeper::InspectEnsemble>(question, link),
         zookeeper::DeleteZnodes::NAME => one::<zookeeper::DeleteZnodes>(question, link),
         membership::ChangeMembership::NAME => one::<membership::ChangeMembership>(question, link),
+        membership::CheckHiddenReplicas::NAME => one::<membership::CheckHiddenReplicas>(question, link),
         rebalance::RaiseInternalTopics::NAME => one::<rebalance::RaiseInternalTopics>(question, link),
         rebalance::Rebalance::NAME => one::<rebalance::Rebalance>(question, link),
         features::FeaturesInUse::NAME => one::<features::FeaturesInUse>(question, link),
@@ -148,6 +149,7 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
         service::ReadSecrets::NAME => one::<service::ReadSecrets>(question, link),
         service::InstallTrust::NAME => one::<service::InstallTrust>(question, link),
         spare::AwaitSpare::NAME => one::<spare::AwaitSpare>(question, link),
+        spare::CheckSpare::NAME => one::<spare::CheckSpare>(question, link),
         other => Err(Failure::new("AGENT", format!("unknown agent request {other}"))),
     }
 }

@@ -39,6 +39,16 @@ pub struct AwaitSpare {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct CheckSpare(pub AwaitSpare);
 
+/// How the wait for a spare rack has ended.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Spared {
+    Safely,
+    /// Describes the partitions that go offline because they have one replica.
+    WithoutPartitions(String),
+    /// The cluster has shown no obstacle, but has not answered in full either.
+    Unchecked(Failure),
+}
+
 /// What stopping the nodes means for a partition or the quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Impact {
@@ -90,14 +100,13 @@ impl AgentRequest for CheckSpare {
 
 impl AgentRequest for AwaitSpare {
     const NAME: &'static str = "await-spare";
-    /// A description of the partitions that go offline because they have one replica.
-    type Response = Option<String>;
+    type Response = Spared;
 
     fn idle_timeout(&self) -> Duration {
         self.within + 2 * CHECK_TIMEOUT
     }
 
-    fn handle(self, link: &mut Link) -> Result<Option<String>, Failure> {
+    fn handle(self, link: &mut Link) -> Result<Spared, Failure> {
         let mut kafka = self.access.client(CHECK_TIMEOUT)?;
         let began = Instant::now();
         loop {
@@ -105,15 +114,19 @@ impl AgentRequest for AwaitSpare {
             if !found.lasting.is_empty() {
                 return Err(self.refusal(found.lasting));
             }
+            let has_obstacle = !found.passing.is_empty();
             found.passing.extend(found.unseen.as_ref().map(crate::stall::describe));
             if found.passing.is_empty() {
-                return Ok(describe_partitions(&found.single_replica));
+                return Ok(describe_partitions(&found.single_replica).map_or(Spared::Safely, Spared::WithoutPartitions));
             }
             let within = self.within;
             if began.elapsed() > within {
                 let message = format!("the cluster still cannot do without {} after {within:?}", self.subject);
-                return Err(Failure { kind: Kind::TimedOut, causes: found.passing, ..Failure::new(PROBE_FAILED, message) }
-                    .hint("start brokers that are down with `kq cluster start`, or raise --wait for replicas that are catching up"));
+                let hint = "start brokers that are down with `kq cluster start`, or raise --wait for replicas that are \
+                            catching up";
+                let failure =
+                    Failure { kind: Kind::TimedOut, causes: found.passing, ..Failure::new(PROBE_FAILED, message) };
+                return if has_obstacle { Err(failure.hint(hint)) } else { Ok(Spared::Unchecked(failure.hint(hint))) };
             }
             link.explain_wait(|| found.passing.join("; "));
             sleep(POLL_INTERVAL);

@@ -189,7 +189,7 @@ fn launch_master(
     let status = status.map_err(|error| {
         exhaustion(&error).unwrap_or_else(|| ssh_failure(name, &test_command, &format!("cannot run ssh: {error}")))
     })?;
-    let Some(status) = status else { return Err(ConnectError::Down(timeout_failure(name, &test_command, options))) };
+    let Some(status) = status else { return Err(timeout_failure(name, &test_command, options).into()) };
     let [log, stderr] =
         [log, stderr].map(|file| String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned());
     if has_alarm(&log) {

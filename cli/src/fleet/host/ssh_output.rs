@@ -6,7 +6,9 @@
 
 /// What ssh prints if nothing answers on a port.
 const NO_ANSWER: [&str; 4] = ["timed out", "No route to host", "Connection refused", "is unreachable"];
-/// What it prints if the other end has closed the connection.
+/// How ssh reports that it has made no TCP connection. A later timeout may be that of a jump host, or of a busy server.
+const CONNECT_FAILED: &str = "connect to host";
+/// What ssh prints if the other end has closed the connection.
 const CLOSED: [&str; 5] =
     ["_exchange_identification", "Connection closed by", "Connection reset by", "Broken pipe", "MaxStartups"];
 /// What a proxy prints for a reason that another attempt does not change.
@@ -47,12 +49,12 @@ pub fn diagnose(log: &str, stderr: &str) -> (Verdict, String) {
         return (Verdict::Other, reasons(stderr).next_back().unwrap_or_default().to_owned());
     };
 
-    if let Some(line) = reasons(stderr).find(|line| has(line, &REFUSED) || has(line, &NO_ANSWER)) {
+    if let Some(line) = reasons(stderr).rfind(|line| has(line, &REFUSED) || has(line, &NO_ANSWER)) {
         let is_down = line.contains(FORWARDING_FAILED) && has(line, &NO_ANSWER);
         return (if is_down { Verdict::Down } else { Verdict::Other }, format!("the jump host: {line}"));
     }
     if has(own, &NO_ANSWER) {
-        return (Verdict::Down, own.to_owned());
+        return (if own.contains(CONNECT_FAILED) { Verdict::Down } else { Verdict::Other }, own.to_owned());
     }
     if !reasons(log).any(|line| has(line, &CLOSED)) {
         return (Verdict::Other, own.to_owned());
@@ -81,6 +83,17 @@ fn reasons(output: &str) -> impl DoubleEndedIterator<Item = &str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_failed_tcp_connection_shows_that_a_host_is_down() {
+        for (line, verdict) in [
+            ("ssh: connect to host kq2 port 22: Connection timed out", Verdict::Down),
+            ("Connection to UNKNOWN port 65535 timed out", Verdict::Other),
+            ("Connection to 192.0.2.1 port 22 timed out", Verdict::Other),
+        ] {
+            assert_eq!(diagnose(line, "").0, verdict, "{line}");
+        }
+    }
 
     /// The story `racks_jump_host` has a real jump host, but its sshd runs without PAM.
     #[test]

@@ -10,7 +10,7 @@ use crate::fleet::plan::Plan;
 use crate::fleet::step::{Healthy, Membership, MoveReplicas, Remove, SaveTopology, Stop, UpdateConfig};
 use crate::fleet::topology::{Edit, Node, Role, Topology, check_writable, host_list, node_ids};
 use crate::report::Reporter;
-use crate::safety::UncheckedArgs;
+use crate::safety::Override;
 use kq::placement::voters::VOTERS_MIN;
 use std::cmp::Reverse;
 
@@ -20,7 +20,7 @@ pub struct Leaving<'a> {
     /// The hosts are gone for good, so nothing runs on them.
     pub dead: bool,
     pub keep_data: bool,
-    pub unchecked: UncheckedArgs,
+    pub unchecked: Override<'static>,
 }
 
 /// Checks that the cluster can do without the nodes, and returns the plan that removes them. The topology file changes
@@ -63,7 +63,7 @@ pub fn scale_in(
         require_down(leaving, &report)?;
         for &broker in &goal.drain {
             let safety = agent.call(&CheckHiddenReplicas { access: after.access(member), broker, within })?;
-            safety.enforce(reporter, leaving.unchecked.as_override())?;
+            safety.enforce(reporter, leaving.unchecked)?;
         }
         let trial = Rebalance { access: after.access(member), goal: goal.clone(), dry_run: true, within };
         trial.call(&mut agent, |_| true).map_err(|failure| {

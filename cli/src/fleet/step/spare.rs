@@ -1,10 +1,10 @@
 //! Step: wait until the cluster can do without a rack.
 
 use crate::failure::Failure;
-use crate::fleet::agent::spare::{AwaitSpare, CheckSpare};
+use crate::fleet::agent::spare::{AwaitSpare, CheckSpare, Spared};
 use crate::fleet::plan::{HostContext, Step};
 use crate::report::Silent;
-use crate::safety::UncheckedArgs;
+use crate::safety::Override;
 use std::time::Duration;
 
 /// Precedes the restart of several nodes at once. Needs to run on only one host.
@@ -13,7 +13,7 @@ pub struct SpareRack {
     pub node_ids: Vec<i32>,
     /// Maximum time to wait.
     pub within: Duration,
-    pub unchecked: UncheckedArgs,
+    pub unchecked: Override<'static>,
 }
 
 impl SpareRack {
@@ -35,7 +35,7 @@ impl Step for SpareRack {
 
     /// A run that could never restart its last rack does not begin with the first.
     fn check(&self, host: &mut HostContext<'_>) -> Result<(), Failure> {
-        host.call_interruptible(&CheckSpare(self.request(host)))?.enforce(&Silent, self.unchecked.as_override())
+        host.call_interruptible(&CheckSpare(self.request(host)))?.enforce(&Silent, self.unchecked)
     }
 
     fn done(&self, _: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
@@ -47,9 +47,13 @@ impl Step for SpareRack {
     }
 
     fn apply(&self, host: &mut HostContext<'_>) -> Result<String, Failure> {
-        Ok(match host.call_interruptible(&self.request(host))? {
-            None => "safe to stop".to_owned(),
-            Some(partitions) => format!("without another replica, {partitions} will be offline"),
-        })
+        match host.call_interruptible(&self.request(host))? {
+            Spared::Safely => Ok("safe to stop".to_owned()),
+            Spared::WithoutPartitions(names) => Ok(format!("without another replica, {names} will be offline")),
+            Spared::Unchecked(failure) if self.unchecked.is_given => {
+                Ok(format!("not checked: {}", failure.causes.join("; ")))
+            }
+            Spared::Unchecked(failure) => Err(failure),
+        }
     }
 }

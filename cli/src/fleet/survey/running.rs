@@ -10,7 +10,7 @@ use crate::fleet::topology::{Node, Role};
 /// is not listed among the brokers, and may vote while its broker is fenced.
 ///
 /// # Errors
-/// The agent fails.
+/// The agent fails, or neither the host nor the cluster says that the node is down.
 pub fn is_seen_running(node: &Node, cluster: Option<&HealthReport>, agent: &mut Agent) -> Result<bool, Failure> {
     if cluster.is_some_and(|report| report.is_active(node.id)) {
         return Ok(true);
@@ -22,5 +22,18 @@ pub fn is_seen_running(node: &Node, cluster: Option<&HealthReport>, agent: &mut 
     if node.is(Role::Broker) && cluster.is_none() {
         ports.push((node.address.clone(), node.client_port()));
     }
-    Ok(agent.call(&TryConnect(ports))?.contains(&None))
+    let attempts = agent.call(&TryConnect(ports))?;
+    if attempts.contains(&None) {
+        return Ok(true);
+    }
+
+    // A port that does not answer may be closed only to this host.
+    let is_down_voter = cluster.is_some_and(|report| report.down_voters.contains(&node.id));
+    match attempts.into_iter().flatten().find(|attempt| !attempt.is_refused) {
+        Some(attempt) if !is_down_voter => {
+            let message = format!("{} does not answer, and the cluster does not report it as down", node.address);
+            Err(Failure::new("UNREACHABLE", message).because(attempt.reason))
+        }
+        _ => Ok(false),
+    }
 }

@@ -130,13 +130,15 @@ impl Concerns {
         }
 
         let Some(limit) = settings.size_limit() else { return };
-        if size::estimate(source, found, ranges).is_none_or(|bytes| bytes > limit) {
-            self.expects_deletion = true;
-            self.risks.push(format!(
-                "the retention.bytes of {name} may delete records at once, because it is only {limit}, and a copy can be \
-                 larger than its source"
-            ));
-        }
+        let reason = match size::estimate(source, found, ranges) {
+            Some(bytes) if bytes <= limit => return,
+            Some(_) => format!("it is only {limit}, and a copy can be larger than its source"),
+            None => format!(
+                "it is {limit}, and the sizes of the topics cannot be read, which needs DESCRIBE on the cluster"
+            ),
+        };
+        self.expects_deletion = true;
+        self.risks.push(format!("the retention.bytes of {name} may delete records at once, because {reason}"));
     }
 }
 

@@ -9,32 +9,46 @@ use crate::client::procedures::mirror::verify::fetch;
 use crate::client::records::consumer::range::Point;
 use crate::client::records::producer::config::ProducerConfig;
 use crate::failure::Failure;
+use kq::collections::{CollectSet, SharedSort};
 use kq::record::batch::UNPACKED_BYTES_MAX;
 use kq::record::{Builder, batches, decode};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// The number of partitions whose first and middle batches are compressed for the estimate, and the size of each sample.
+/// This many partitions with the most bytes are sampled, and as many with the most records.
 const SAMPLED_PARTITIONS_MAX: usize = 4;
 const SAMPLE_BYTES: i32 = 512 << 10;
 
 /// Estimates the largest partition of the target after the copy. `None` if a size cannot be read.
 pub(super) fn estimate(source: &mut Side, found: &Target, ranges: &Ranges) -> Option<i64> {
-    let partitions: Vec<i32> = ranges.keys().copied().collect();
-    let largest = largest_partition(source, &partitions)?;
+    let stored = partition_sizes(source, &Vec::from_iter(ranges.keys().copied()))?;
+    let mut partitions: Vec<i32> = ranges.keys().copied().filter(|index| !ranges[index].is_empty()).collect();
+    partitions.shared_sort_by(|a, b| stored.get(b).cmp(&stored.get(a)));
+    let mut sampled = partitions.iter().copied().take(SAMPLED_PARTITIONS_MAX).collect_set();
+    let records = |index: &i32| ranges[index].end - ranges[index].start;
+    partitions.shared_sort_by(|a, b| records(b).cmp(&records(a)));
+    sampled.extend(partitions.into_iter().take(SAMPLED_PARTITIONS_MAX));
 
+    let mut largest = 0;
+    for index in sampled {
+        let bytes = *stored.get(&index)? as f64 * growth(source, index, &ranges[&index])?;
+        largest = largest.max(bytes as i64);
+    }
+    let merged = found.source_partitions.div_ceil(found.partitions);
+    Some(largest * merged as i64 + found.earlier_bytes?)
+}
+
+/// The factor by which a copy enlarges the first and the middle batches of a range.
+fn growth(source: &mut Side, index: i32, range: &Range<i64>) -> Option<f64> {
     let mut stored = 0;
     let mut copied = 0;
-    for (index, range) in ranges.iter().filter(|(_, range)| !range.is_empty()).take(SAMPLED_PARTITIONS_MAX) {
-        for offset in [range.start, range.start.midpoint(range.end)] {
-            let (before, after) =
-                recompress(&fetch(&mut source.kafka, &(source.topic.clone(), *index), offset, SAMPLE_BYTES).ok()?)?;
-            stored += before;
-            copied += after;
-        }
+    for offset in [range.start, range.start.midpoint(range.end)] {
+        let batches = fetch(&mut source.kafka, &(source.topic.clone(), index), offset, SAMPLE_BYTES).ok()?;
+        let (before, after) = recompress(&batches)?;
+        stored += before;
+        copied += after;
     }
-    let growth = copied as f64 / stored.max(1) as f64;
-    let merged = found.source_partitions.div_ceil(found.partitions);
-    Some((largest as f64 * growth * merged as f64) as i64 + found.earlier_bytes?)
+    Some(copied as f64 / stored.max(1) as f64)
 }
 
 /// The size of the whole batches in `bytes`, and that of their records as a copy writes them.
@@ -62,9 +76,19 @@ fn recompress(bytes: &[u8]) -> Option<(usize, usize)> {
 
 /// `None` if the brokers do not show the sizes.
 pub(super) fn largest_partition(side: &mut Side, partitions: &[i32]) -> Option<i64> {
+    partition_sizes(side, partitions)?.into_values().max()
+}
+
+/// The bytes of each partition's largest replica.
+fn partition_sizes(side: &mut Side, partitions: &[i32]) -> Option<BTreeMap<i32, i64>> {
     let keys: Vec<TopicPartition> = partitions.iter().map(|index| side.key(*index)).collect();
     side.kafka.reset_deadline();
-    sizes(&mut side.kafka, &keys).ok()?.iter().map(|size| size.bytes).max()
+    let mut largest = BTreeMap::new();
+    for size in sizes(&mut side.kafka, &keys).ok()? {
+        let bytes = largest.entry(size.key.1).or_insert(0);
+        *bytes = size.bytes.max(*bytes);
+    }
+    Some(largest)
 }
 
 /// Finds out whether the target's retention has deleted copied records, or is going to because of their size.

@@ -80,6 +80,7 @@ impl Sender {
         let unanswered = self.connections.remove(&leader).into_iter().flat_map(|wire| wire.in_flight).flatten();
         self.to_retry.extend(unanswered);
         self.disconnected = Some(leader);
+        let failure = self.suspect_request_limit(leader, failure);
         let is_interrupted = failure.kind == Kind::Interrupted;
         let expired = |batch: &Batch| is_interrupted || batch.sealed_at.elapsed() >= self.config.delivery_timeout;
         let again = std::mem::take(&mut self.to_retry);
