@@ -1,5 +1,30 @@
 //! The core of kq: a Kafka-compatible broker as a state machine that performs no I/O itself.
 //!
+//! The core holds every decision: the wire protocol, the logs, replication, the coordinators and the controller. The daemon
+//! `kqd` gives it the time, requests and completions, and executes the effects that it returns. The simulator in `tests/sim`
+//! does the same with a virtual clock, network and disks, so a seed reproduces any run.
+//!
+//! # Where to begin
+//!
+//! Follow one record. `api/produce.rs` reads the request, `broker/replica_manager/append.rs` checks the batch, and
+//! [`replica::Leader`] gives it offsets and decides when it is committed. [`storage`] writes and syncs it. `engine` joins these
+//! into one step, and docs/architecture.md has the whole picture.
+//!
+//! The formats work on their own, as they do in the CLI:
+//!
+//! ```
+//! use kq::record::{Builder, Codec, decode};
+//!
+//! let mut builder = Builder::new(Codec::Lz4, None);
+//! builder.push(1_700_000_000_000, Some(b"order-1"), Some(b"paid"), &[]);
+//! let batch = builder.finish();
+//!
+//! let records = decode(&batch, 1 << 20)?;
+//! let record = records.iter().next().expect("the batch has a record")?;
+//! assert_eq!(record.value, Some(&b"paid"[..]));
+//! # Ok::<(), kq::record::RecordError>(())
+//! ```
+//!
 //! # Layers
 //!
 //! A module never imports from a higher layer (`tests/tidy` checks this):

@@ -1,5 +1,19 @@
 //! Bugs that tests can inject to verify that the simulator detects them. Only tests enable the `flaws`
 //! feature. Without it, [`Flaw::is_planted`] is a constant `false` and the code is compiled out.
+//!
+//! To plant a flaw for a new safety rule:
+//!
+//! 1. Add a variant to `Flaw` in `src/planted.rs`, and break the rule when the variant's `is_planted()` is true.
+//! 2. Add a test to `tests/sim/flaws.rs`, and name a preset that reaches the flaw.
+//! 3. Count the runs that detect it, with the command below. If fewer than a quarter fail, a change of timing could hide the
+//!    flaw. Then write a script in `tests/sim/scenario/scripts` that waits for the state which the flaw needs.
+//!
+//! ```sh
+//! KQ_FLAW=TooFewCommit KQ_SIM_PRESET=below-min-isr KQ_SIM_SEEDS=20 cargo test --profile ci --test sim seeds
+//! ```
+//!
+//! If the soak takes long to catch a flaw, lower its preset's `one_in` in `tests/sim/scenario/presets.rs`. That also makes
+//! the gate longer.
 
 macro_rules! flaws {
     ($($(#[$doc:meta])* $name:ident,)*) => {

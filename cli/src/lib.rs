@@ -1,5 +1,16 @@
 //! kq, the command-line tool for operators. Data goes to stdout, messages go to stderr, and the exit code reports the
 //! result.
+//!
+//! Begin in `cmd`, which has one file for each subcommand. Like `scripts` (Kafka's scripts) and `web` (the web console), it only
+//! parses and formats. The work is done by libraries that know no terminal: `client` talks to the brokers, `fleet` runs plans on
+//! hosts over SSH, and `resources` compares files with a cluster.
+//!
+//! The crate is a program, and has no interface for other crates. To follow one command, start a broker and list its topics:
+//!
+//! ```sh
+//! cargo run --profile quick --bin kq -- playground     # in one terminal
+//! target/quick/kq topic list -v                        # in another: cmd/topic/list.rs
+//! ```
 
 mod args;
 mod client;

@@ -1,5 +1,16 @@
 //! kqd, the I/O layer around the core. It owns the sockets, files, threads and clock, and the core makes all decisions.
 //!
+//! Begin with `startup.rs`, which goes from the settings to a running broker, and then read `event_loop`. The program is
+//! [`main`], which takes the arguments of the command line:
+//!
+//! ```
+//! let folder = tempfile::tempdir()?;
+//! let file = folder.path().join("server.properties");
+//! std::fs::write(&file, "node.id=1\nnum.partitions=3\n")?;
+//! assert_eq!(kqd::main(["--check-config".into(), file.into()]), std::process::ExitCode::SUCCESS);
+//! # Ok::<(), std::io::Error>(())
+//! ```
+//!
 //! # Layers
 //!
 //! A module never imports from a higher layer, and the imports within a layer form no cycle (`tests/tidy` checks this):

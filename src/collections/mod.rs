@@ -1,8 +1,20 @@
 //! Alternatives to the generic code of the standard library that takes longest to compile or to run.
 //!
 //! Each `BTreeMap` type, each call of a sort with a closure, and each `collect` into a `BTreeMap` or a `BTreeSet` gets its
-//! own copy of a large algorithm. docs/contributing.md says how to measure that. This module is public only for kq's other
-//! crates, and is no interface.
+//! own copy of a large algorithm. This module is public only for kq's other crates, and is no interface.
+//!
+//! | Instead of | Use | Where |
+//! |---|---|---|
+//! | `BTreeMap` | `SmallMap`, a sorted vector | Only if the number of keys is bounded by nodes or log directories |
+//! | `collect` into a `BTreeMap` or a `BTreeSet` | `collect_map`, `collect_set` | Outside the path of a record |
+//! | `sort_by`, `sort_by_key` | `shared_sort_by`, `shared_sort_by_key` | Outside the path of a record |
+//!
+//! To find the largest sources, add up the sizes of the functions by name:
+//!
+//! ```sh
+//! nm -SC -td "$(ls -t target/ci/deps/libkq-*.rlib | head -n 1)" |
+//!   awk '$3 ~ /[tT]/ { size = $2; $1 = $2 = $3 = ""; sum[$0] += size } END { for (name in sum) print sum[name], name }' | sort -n | tail
+//! ```
 
 mod collect;
 mod lookup_map;

@@ -1,4 +1,9 @@
 //! A leader's periodic task: retention, uploads, one write of the manifest, and the deletions that follow from it.
+//!
+//! An upload starts at the manifest's end offset, wherever the leader's own segments end, so no record is stored twice.
+//!
+//! A leader of a tiered partition that may lack committed records compares its log with the manifest before it serves
+//! clients. If the bucket has more records, the local log restarts at the manifest's end.
 
 use super::cache::Cache;
 use super::claim::{Claim, delete_orphans, discard, object_name};

@@ -3,6 +3,16 @@
 BINARIES is a directory with the release's kqd. Each layout becomes fixtures/NAME/<layout>.tar.xz, which holds `data/`
 (the log directories, and ZooKeeper's) and `expected.json` (the broker settings and the state that clients must see).
 It needs the Debian package libfaketime, and Kafka's jars in KAFKA_JARS.
+
+After a release, add its commit to `RELEASES` in `tests/run`, and add a story to `tests/hosts/fleet/upgrade.rs`. If the release
+stores something new, add a scenario for it to `generate_scenarios.py` and `test_scenarios.py`. Then generate its fixtures,
+which needs Debian's `libfaketime`. Never change the fixtures of an earlier release.
+
+tests/run build upgrade && tests/run rolling-upgrade    # installs the clients and builds the release
+cache=~/.cache/kq-tests
+for script in generate generate_services generate_scenarios; do
+  KAFKA_JARS=$cache/kafka-4.4.0/lib $cache/venv/bin/python tests/upgrade/$script.py $cache/release-COMMIT COMMIT
+done
 """
 
 import argparse

@@ -1,5 +1,13 @@
 //! Drop-in replacements for Apache Kafka's shell scripts. Each runs as `kq --script NAME`, or as a link to `kq` with
 //! that name. Other scripts parse their output, so flags, stdout and exit codes are those of Kafka 4.4.
+//!
+//! To add a script:
+//!
+//! 1. Create a module in `cli/src/scripts`, following `get_offsets.rs`. Match Kafka's flags, stdout and exit codes.
+//! 2. Add it to `SCRIPTS` in `cli/src/scripts/mod.rs`, to `cli/src/fleet/release/scripts.rs` and to
+//!    `config/container/install.sh`.
+//! 3. Add Kafka's main class to `run_class.rs` and `tests/clients/scripts.py`, and compare the two tools in a test.
+//! 4. List the script and its differences in docs/kafka-scripts.md.
 
 mod acls;
 mod add_scram;

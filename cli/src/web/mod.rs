@@ -2,6 +2,13 @@
 //!
 //! Every URL is `/TOKEN/PAGE?QUERY`, or `ROOT/PAGE?QUERY` with a login. Pages are one level deep, so relative links
 //! keep that prefix. Names travel in the query, because a browser would rewrite a group named `..` in a path.
+//!
+//! To add a page:
+//!
+//! 1. Write a handler in `cli/src/web/pages` and a template. The content security policy forbids inline styles and scripts.
+//! 2. List them in `ROUTES` and `TEMPLATES`. A change must use POST, because `--read-only` allows every GET. A destructive
+//!    change also calls `Request::confirm`.
+//! 3. Test the page in `tests/clients/test_ui.py`, list it in `test_compare_ui.py`, and describe it in docs/ui.md.
 
 mod chart;
 mod clients;

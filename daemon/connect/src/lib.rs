@@ -11,6 +11,14 @@
 //! logging           a rate limit for log messages
 //! clock, random     the wall clock; random numbers and ids
 //! ```
+//!
+//! Begin with [`client`], which uses most of the others. Each module also works alone:
+//!
+//! ```
+//! let mut random = kq_connect::random::Random::open()?;
+//! assert_ne!(random.id()?, random.id()?);
+//! # Ok::<(), String>(())
+//! ```
 
 pub mod client;
 pub mod clock;

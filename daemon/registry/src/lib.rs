@@ -11,7 +11,14 @@
 //! ```
 //!
 //! kqd serves [`api`] over HTTP and keeps a [`store::Registry`] up to date with the topic. kq uses [`Parsed`] and
-//! [`frame`] to decode and encode records.
+//! [`frame`] to decode and encode records. Begin with [`api`], or with the frame of a record:
+//!
+//! ```
+//! use kq_registry::frame::{Framed, SchemaId};
+//!
+//! let value = [0, 0, 0, 0, 7, 2, b'a'];
+//! assert_eq!(Framed::parse(&value, None).map(|framed| framed.id), Some(SchemaId::Id(7)));
+//! ```
 
 pub mod api;
 mod error;
