@@ -20,6 +20,8 @@ fn settings_table(title: &str, rows: &[Setting], show_dynamic: bool) -> String {
     let mut lines = String::new();
     for row in rows.iter().filter(|row| row.usage == Use::Effective) {
         let default = match (row.default, row.unit()) {
+            // The metadata has this default. The table's is that of a cluster without such a record.
+            _ if row.name.ends_with("flush.replicas") => "`all-but-one`".to_owned(),
             (None | Some(""), _) => String::new(),
             (Some(value), "") => format!("`{value}`"),
             (Some(value), unit) => format!("`{value}` {unit}"),
