@@ -133,12 +133,12 @@ pub struct OutputArgs {
     )]
     pub format: Format,
     #[command(flatten)]
-    pub story: VerbosityArgs,
+    pub verbosity: VerbosityArgs,
 }
 
 impl OutputArgs {
     pub fn settings(&self) -> Settings {
-        self.story.settings(self.format)
+        self.verbosity.settings(self.format)
     }
 }
 

@@ -66,7 +66,7 @@ pub struct DumpArgs {
     #[arg(long, conflicts_with_all = ["cluster_metadata_decoder", "transaction_log_decoder"])]
     pub share_group_state_decoder: bool,
     #[command(flatten)]
-    pub story: VerbosityArgs,
+    pub verbosity: VerbosityArgs,
 }
 
 /// Runs the command.

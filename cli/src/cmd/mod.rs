@@ -258,17 +258,17 @@ impl Cli {
         match self.command {
             Command::Topic { verb } => verb.run(ctx),
             Command::ConsoleProducer(args) => {
-                perform("console-producer", args.story.settings(Format::Table), OutputSchema::None, |ui| {
+                perform("console-producer", args.verbosity.settings(Format::Table), OutputSchema::None, |ui| {
                     console_producer::run(ui, ctx, &args).map_err(without_timeout_flag)
                 })
             }
             Command::DumpLog(args) => {
-                perform("dump-log", args.story.settings(Format::Table), OutputSchema::None, |ui| {
+                perform("dump-log", args.verbosity.settings(Format::Table), OutputSchema::None, |ui| {
                     dump_log::run(ui, ctx, &args)
                 })
             }
             Command::ConsoleConsumer(args) => {
-                perform("console-consumer", args.story.settings(Format::Table), OutputSchema::None, |ui| {
+                perform("console-consumer", args.verbosity.settings(Format::Table), OutputSchema::None, |ui| {
                     console_consumer::run(ui, ctx, &args).map_err(without_timeout_flag)
                 })
             }
@@ -310,7 +310,7 @@ impl Cli {
                 perform("install", args.output.settings(), install::schema(&args), |ui| install::run(ui, &args))
             }
             Command::Uninstall(args) => {
-                perform("uninstall", args.story.settings(Format::Table), OutputSchema::None, |ui| {
+                perform("uninstall", args.verbosity.settings(Format::Table), OutputSchema::None, |ui| {
                     uninstall::run(ui, &args)
                 })
             }
@@ -330,7 +330,7 @@ impl Cli {
                 perform("xcall", args.output.settings(), xcall::schema(), |ui| xcall::run(ui, &args))
             }
             Command::Logs(args) => {
-                perform("logs", args.story.settings(Format::Table), OutputSchema::None, |ui| logs::run(ui, &args))
+                perform("logs", args.verbosity.settings(Format::Table), OutputSchema::None, |ui| logs::run(ui, &args))
             }
             Command::Top(args) => perform("top", args.output.settings(), top::schema(), |ui| top::run(ui, ctx, &args)),
             Command::Restore(args) => {

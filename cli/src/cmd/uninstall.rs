@@ -19,7 +19,7 @@ pub struct Args {
     #[command(flatten)]
     change: ChangeArgs,
     #[command(flatten)]
-    pub story: VerbosityArgs,
+    pub verbosity: VerbosityArgs,
 }
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {

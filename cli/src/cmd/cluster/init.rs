@@ -84,20 +84,20 @@ pub struct Args {
     #[arg(long, value_name = "FILE", default_value = FILE)]
     file: PathBuf,
     #[command(flatten)]
-    pub story: InitOutputArgs,
+    pub output: InitOutputArgs,
 }
 
 /// Output flags. The command writes nothing to stdout.
 #[derive(clap::Args, Debug)]
 pub struct InitOutputArgs {
     #[command(flatten)]
-    story: VerbosityArgs,
+    verbosity: VerbosityArgs,
 }
 
 impl InitOutputArgs {
     /// Returns the output settings.
     pub fn settings(&self) -> Settings {
-        self.story.settings(Format::Table)
+        self.verbosity.settings(Format::Table)
     }
 }
 

@@ -67,7 +67,7 @@ impl Verb {
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::Init(args) => {
-                perform("cluster.init", args.story.settings(), OutputSchema::None, |ui| init::run(ui, &args))
+                perform("cluster.init", args.output.settings(), OutputSchema::None, |ui| init::run(ui, &args))
             }
             Verb::List(args) => perform("cluster.list", args.output.settings(), list::schema(), list::run),
             Verb::Pull(args) => {

@@ -217,7 +217,7 @@ pub struct ConsumerArgs {
     #[command(flatten)]
     pub connect: ConnectArgs,
     #[command(flatten)]
-    pub story: VerbosityArgs,
+    pub verbosity: VerbosityArgs,
 }
 
 impl ConsumerArgs {

@@ -237,7 +237,7 @@ pub struct ProducerArgs {
     #[command(flatten)]
     pub connect: ConnectArgs,
     #[command(flatten)]
-    pub story: VerbosityArgs,
+    pub verbosity: VerbosityArgs,
 }
 
 impl ProducerArgs {

@@ -17,7 +17,7 @@ pub struct BrokerArgs {
     #[arg(value_name = "ID")]
     id: usize,
     #[command(flatten)]
-    pub story: VerbosityArgs,
+    pub verbosity: VerbosityArgs,
 }
 
 pub fn kill(ui: &mut Ui, args: &BrokerArgs) -> Result<(), Failure> {

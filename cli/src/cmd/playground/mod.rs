@@ -58,7 +58,7 @@ pub struct Args {
     #[arg(long = "override", value_name = "K=V")]
     overrides: Vec<String>,
     #[command(flatten)]
-    pub story: VerbosityArgs,
+    pub verbosity: VerbosityArgs,
 }
 
 /// Subcommands that act on a running playground.
@@ -77,16 +77,18 @@ impl Args {
     pub fn run(self) -> u8 {
         match &self.verb {
             Some(Verb::Kill(args)) => {
-                perform("playground.kill", args.story.settings(Format::Table), OutputSchema::None, |ui| {
+                perform("playground.kill", args.verbosity.settings(Format::Table), OutputSchema::None, |ui| {
                     faults::kill(ui, args)
                 })
             }
             Some(Verb::Restart(args)) => {
-                perform("playground.restart", args.story.settings(Format::Table), OutputSchema::None, |ui| {
+                perform("playground.restart", args.verbosity.settings(Format::Table), OutputSchema::None, |ui| {
                     faults::restart(ui, args)
                 })
             }
-            None => perform("playground", self.story.settings(Format::Table), OutputSchema::None, |ui| run(ui, &self)),
+            None => {
+                perform("playground", self.verbosity.settings(Format::Table), OutputSchema::None, |ui| run(ui, &self))
+            }
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::output::Ui;
 #[command(after_help = "Examples:\n  kq release key\n  kq release trust $(ssh build kq release key)")]
 pub struct Args {
     #[command(flatten)]
-    pub story: VerbosityArgs,
+    pub verbosity: VerbosityArgs,
 }
 
 pub fn run(ui: &mut Ui) -> Result<(), Failure> {

@@ -23,7 +23,9 @@ impl Verb {
             Verb::Pack(args) => {
                 perform("release.pack", args.output.settings(), pack::schema(), |ui| pack::run(ui, tree, &args))
             }
-            Verb::Key(args) => perform("release.key", args.story.settings(Format::Table), OutputSchema::None, key::run),
+            Verb::Key(args) => {
+                perform("release.key", args.verbosity.settings(Format::Table), OutputSchema::None, key::run)
+            }
             Verb::Trust(args) => {
                 perform("release.trust", args.output.settings(), trust::schema(), |ui| trust::run(ui, &args))
             }
