@@ -90,7 +90,7 @@ impl Delayed<QueryResult> for DelayedMoves {
                         ErrorCode::NotLeaderOrFollower => ErrorCode::ReplicaNotAvailable,
                         code => code,
                     })?;
-                    if broker.replicas.is_cordoned(&broker.state.settings, &path)
+                    if broker.replicas.dirs().is_cordoned(&broker.state.settings, &path)
                         && broker.replicas.hosted(log).is_some_and(|hosted| hosted.dir != Some(dir))
                     {
                         return Err(ErrorCode::InvalidReplicaAssignment);

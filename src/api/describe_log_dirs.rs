@@ -123,7 +123,7 @@ fn describe(broker: &Broker, dir: DirUse, wanted: &PartitionFilter) -> DescribeL
     }
     DescribeLogDirsResult {
         error_code: 0,
-        is_cordoned: broker.replicas.is_cordoned(&broker.state.settings, &dir.path),
+        is_cordoned: broker.replicas.dirs().is_cordoned(&broker.state.settings, &dir.path),
         log_dir: dir.path.into(),
         topics,
         total_bytes: dir.total_bytes,

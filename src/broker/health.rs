@@ -150,7 +150,7 @@ impl HealthView<'_> {
             self.state
                 .dir_health
                 .iter()
-                .filter(|(index, _)| dirs.is_for_partitions(**index) && !dirs.offline.contains(*index))
+                .filter(|(index, _)| dirs.is_for_partitions(**index) && !dirs.offline().contains(*index))
         };
         let cannot_write = self.online_dirs().any(|dir| dir.has_metadata && is_stalled(dir))
             || (serving().next().is_some() && serving().all(|(_, dir)| is_stalled(dir)));
@@ -188,7 +188,7 @@ impl HealthView<'_> {
     }
 
     fn online_dirs(&self) -> impl Iterator<Item = &DirHealth> {
-        let offline = &self.replicas.dirs().offline;
+        let offline = self.replicas.dirs().offline();
         self.state.dir_health.iter().filter(move |(index, _)| !offline.contains(*index)).map(|(_, dir)| dir)
     }
 
@@ -201,11 +201,11 @@ impl HealthView<'_> {
         let dirs = self.replicas.dirs();
         let mut problems = Vec::new();
         let repair = "`kq logs --level warn` shows the error; repair the disk and restart kqd";
-        if dirs.incomplete {
+        if dirs.is_incomplete() {
             let cause = "a log directory has been offline since startup".to_owned();
             problems.push(self.problem("disk_offline", cause, repair));
         }
-        for index in &dirs.offline {
+        for index in dirs.offline() {
             let name = state.dir_health.get(index).map_or_else(|| index.to_string(), |dir| dir.path.clone());
             problems.push(self.problem("disk_offline", format!("log directory {name} is offline"), repair));
         }
@@ -216,11 +216,11 @@ impl HealthView<'_> {
             ),
             false => ("check the disk with `dmesg`".to_owned(), "add space, or see what uses it with `du`"),
         };
-        for (&index, dir) in state.dir_health.iter().filter(|(index, _)| !dirs.offline.contains(*index)) {
+        for (&index, dir) in state.dir_health.iter().filter(|(index, _)| !dirs.offline().contains(*index)) {
             let found =
                 DirProblem::of(dir, self.synced_age_ms(dir), state.internal.healing.stall_timeout_ms, &state.tuning);
             if found.is_none_or(|found| found == DirProblem::NearlyFull) {
-                problems.extend(self.replicas.backlog_warning(state, index, &dir.path));
+                problems.extend(self.replicas.flow().backlog_warning(state, index, &dir.path));
             }
             let internal = if dir.is_nearly_full() { self.replicas.internal_topics_hint(state, index) } else { None };
             let free = internal.as_deref().unwrap_or(free);

@@ -39,7 +39,7 @@ impl SetAside {
     /// Whether every configured log directory is online and listed.
     pub fn is_complete(&self, state: &NodeState, replicas: &ReplicaManager) -> bool {
         let dirs = replicas.dirs();
-        !dirs.incomplete && dirs.offline.is_empty() && self.strays.len() == state.dir_health.len()
+        !dirs.is_incomplete() && dirs.offline().is_empty() && self.strays.len() == state.dir_health.len()
     }
 
     pub fn expires_at(state: &NodeState, stray: &Stray) -> Option<Millis> {

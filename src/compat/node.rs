@@ -87,12 +87,12 @@ impl Node {
     /// Sets the log directory ids, by index, before startup. A broker that restarts with the same ids is assumed to
     /// have its data (KIP-858).
     pub fn set_log_dirs(&mut self, ids: Vec<Uuid>) {
-        self.engine.broker.replicas.set_log_dirs(ids);
+        self.engine.broker.replicas.dirs_mut().set_ids(ids);
     }
 
     /// The real path of each entry of `log.dirs`, in that order: storage reports directories by these paths.
     pub fn set_real_paths(&mut self, paths: Vec<String>) {
-        self.engine.broker.replicas.set_real_paths(paths);
+        self.engine.broker.replicas.dirs_mut().set_real_paths(paths);
     }
 
     /// The lowest level that is to be logged. Clients change it through the broker's `root` logger.
@@ -107,12 +107,12 @@ impl Node {
 
     /// Records that some configured log directories are unusable. Their partitions stay offline.
     pub fn mark_log_dirs_incomplete(&mut self) {
-        self.engine.broker.replicas.mark_log_dirs_incomplete();
+        self.engine.broker.replicas.dirs_mut().mark_incomplete();
     }
 
     /// Allows logs in missing directories to be recreated empty, even without another replica. Call before startup.
     pub fn accept_lost_logs(&mut self) {
-        self.engine.broker.replicas.accept_lost_logs();
+        self.engine.broker.replicas.dirs_mut().accept_lost_logs();
     }
 
     /// Accepts the remains of a damaged metadata log, although other nodes may have had more of it. Call before

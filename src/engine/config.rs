@@ -126,16 +126,16 @@ impl EngineConfig {
             metadata.accept_damaged_metadata();
         }
         if !self.log_dirs.ids.is_empty() {
-            replicas.set_log_dirs(self.log_dirs.ids);
+            replicas.dirs_mut().set_ids(self.log_dirs.ids);
         }
         replicas.set_dir_epochs(self.log_dirs.epochs);
-        replicas.set_metadata_only_dir(self.log_dirs.metadata_only);
-        replicas.set_real_paths(self.log_dirs.real_paths);
+        replicas.dirs_mut().set_metadata_only(self.log_dirs.metadata_only);
+        replicas.dirs_mut().set_real_paths(self.log_dirs.real_paths);
         if self.log_dirs.is_incomplete {
-            replicas.mark_log_dirs_incomplete();
+            replicas.dirs_mut().mark_incomplete();
         }
         if self.accepts_lost_logs {
-            replicas.accept_lost_logs();
+            replicas.dirs_mut().accept_lost_logs();
         }
         broker.metadata.set_stopped_epoch(self.log_dirs.stopped_epoch);
         broker.cluster.lifecycle.set_lost_usage(self.log_dirs.has_lost_usage);

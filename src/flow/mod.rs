@@ -6,7 +6,7 @@
 //! share through a pace.
 //!
 //! Within the window, the flusher makes its rounds cheap. It bypasses the write-ahead log and gathers syncs under a heavy
-//! load, and spaces out its rounds under a light one. docs/flow-control.md has an example of each loop.
+//! load, and spaces out its rounds under a light one. docs/flow-control.md describes each loop.
 
 mod backlog;
 mod bypass;

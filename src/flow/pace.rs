@@ -178,8 +178,8 @@ impl Pace {
 
         self.stored.add(found.stored, now - self.progressed_at, tuning.period_ms, tuning);
         self.progressed_at = now;
-        // Its next sync covers its lag at most, which it must store at half of the producers' rate. A broker that has a credit
-        // is known to have long rounds.
+        // The broker's next sync covers its lag at most, which it must store at half of the producers' rate. A broker that
+        // has a credit is known to have long rounds.
         let lag_ms = found.lag.saturating_mul(tuning.period_ms as u64) / self.offered.bytes.max(1);
         let round_ms = if self.credit_since.is_some() { tuning.lasting_ms / 2 } else { tuning.slow_ms };
         let needed_ms = round_ms + 2 * lag_ms.min(tuning.lasting_ms as u64) as Millis;

@@ -84,7 +84,7 @@ pub struct BypassTuning {
     /// A period spans several slices of a throttled volume. A bypass may lose two against the write-ahead log, so that one
     /// slow round does not end it.
     pub period_us: u64,
-    /// It takes this many costly periods in a row. A stall of the disk causes two at most.
+    /// A bypass begins after this many costly periods in a row. A stall of the disk causes two at most.
     pub begin_periods: usize,
     /// A bypass begins when copying takes this part of the time, and ends when it would take less than the second.
     pub begin_percent: u64,

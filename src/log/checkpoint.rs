@@ -94,7 +94,7 @@ fn body(text: &str) -> Option<Vec<&str>> {
     }
     let count: usize = lines.next()?.trim().parse().ok()?;
     let lines: Vec<&str> = lines.map(str::trim_end).filter(|line| !line.is_empty()).collect();
-    (lines.len() == count).then_some(lines)
+    if lines.len() == count { Some(lines) } else { None }
 }
 
 /// Reads an offset checkpoint. A missing file reads as empty.

@@ -17,7 +17,7 @@ const WRITE_BYTES_MAX: usize = 8 << 10;
 /// The number of writes that a log remembers.
 const WRITES_MAX: usize = 16;
 
-/// Its positions only grow, so a copy that has been overwritten is never found.
+/// Positions in the ring only grow, so a copy that has been overwritten is never found.
 #[derive(Default)]
 pub(crate) struct CopyRing {
     /// The buffer grows to [`RING_BYTES`] as it is used.
@@ -51,7 +51,7 @@ impl CopyRing {
 
     fn get(&self, write: &CopiedWrite) -> Option<&[u8]> {
         let at = (write.start % RING_BYTES) as usize;
-        self.held.contains(&write.start).then(|| &self.bytes[at..at + write.positions.len()])
+        if self.held.contains(&write.start) { Some(&self.bytes[at..at + write.positions.len()]) } else { None }
     }
 }
 
@@ -82,7 +82,7 @@ impl CopiedWrites {
     fn covering(&self, ring: &CopyRing, base: Offset, positions: &Range<u32>) -> Option<usize> {
         let first = self.writes.iter().position(|write| write.positions.contains(&positions.start))?;
         let reaches_end = self.writes.back().is_some_and(|last| last.positions.end >= positions.end);
-        (self.base == base && reaches_end && ring.get(&self.writes[first]).is_some()).then_some(first)
+        if self.base == base && reaches_end && ring.get(&self.writes[first]).is_some() { Some(first) } else { None }
     }
 }
 

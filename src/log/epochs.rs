@@ -84,8 +84,10 @@ impl<D: Disk> Log<D> {
     /// The recovery point for the checkpoint file. Recovery takes an unknown epoch below it for damage, so it waits for
     /// the leader epochs, which a full disk can hold up.
     pub(crate) fn recordable_recovery_point(&self) -> Offset {
-        let limit = self.epochs.unrecorded_from.filter(|_| self.epochs.is_due());
-        self.recovery_point.min(limit.unwrap_or(Offset::MAX))
+        match self.epochs.unrecorded_from {
+            Some(limit) if self.epochs.is_due() => self.recovery_point.min(limit),
+            _ => self.recovery_point,
+        }
     }
 
     /// The leader epochs as last set or recovered.

@@ -33,7 +33,7 @@ impl<const W: usize> Index<W> {
     /// Creates an index for a file of length `bytes`. Returns `None` if that is not a multiple of the entry size.
     pub(super) fn stored(bytes: u64) -> Option<Self> {
         let stored = u32::try_from(bytes / W as u64).ok()?;
-        bytes.is_multiple_of(W as u64).then_some(Index { stored, tail: Vec::new() })
+        if bytes.is_multiple_of(W as u64) { Some(Index { stored, tail: Vec::new() }) } else { None }
     }
 
     /// Number of entries.
@@ -129,7 +129,7 @@ impl<const W: usize> Index<W> {
         let Some(last) = self.stored.checked_sub(1) else { return Ok(None) };
         let mut entry = [0; W];
         let read = read_or_zeros(&open()?, &mut entry, u64::from(last) * W as u64)?;
-        Ok((read == W).then_some(entry))
+        Ok(if read == W { Some(entry) } else { None })
     }
 
     /// Up to `count` entries from number `first` on. Those that the file has lost are zeros.

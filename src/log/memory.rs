@@ -281,7 +281,7 @@ impl State {
         let Some(guard) = &self.guard else { return Ok(works) };
         guard.check()?;
         Ok(guard
-            .run(path, || works.then_some(()).ok_or_else(|| error(DiskErrorKind::Io, "sync: injected failure")))
+            .run(path, || if works { Ok(()) } else { Err(error(DiskErrorKind::Io, "sync: injected failure")) })
             .is_ok())
     }
 

@@ -89,13 +89,14 @@ impl<D: Disk> Log<D> {
     /// The first segment whose timestamps retention or compaction needs at `clock`, and whose indexes are not loaded.
     pub(crate) fn unindexed_for_cleanup(&self, clock: Millis) -> Option<usize> {
         let config = &self.config;
-        let retention_ms = (config.delete && config.retention_ms >= 0).then_some(config.retention_ms);
-        let lag_ms = (config.compact && config.min_compaction_lag_ms > 0).then_some(config.min_compaction_lag_ms);
+        let retention_ms = if config.delete && config.retention_ms >= 0 { Some(config.retention_ms) } else { None };
+        let lag_ms =
+            if config.compact && config.min_compaction_lag_ms > 0 { Some(config.min_compaction_lag_ms) } else { None };
         let age_ms = retention_ms.into_iter().chain(lag_ms).min()?;
         // Both stop at the first segment that is too young.
         let is_young = |(timestamp, _): (Millis, Offset)| clock.saturating_sub(timestamp) < age_ms;
         let i = self.segments.iter().position(|segment| !segment.indexed || segment.max.is_some_and(is_young))?;
-        (!self.segments[i].indexed).then_some(i)
+        if !self.segments[i].indexed { Some(i) } else { None }
     }
 
     /// Loads the indexes that retention and compaction need at `clock`. Blocks.

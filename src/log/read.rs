@@ -42,9 +42,11 @@ impl<D: Disk> Log<D> {
             return self.next_intact_run(read);
         };
         match self.next_intact_run(&Read { upto, at_least_one: true, ..*read })? {
-            Some(run) => {
-                Ok((read.at_least_one || run.len <= read.max_bytes).then_some(FileRange { more: true, ..run }))
-            }
+            Some(run) => Ok(if read.at_least_one || run.len <= read.max_bytes {
+                Some(FileRange { more: true, ..run })
+            } else {
+                None
+            }),
             None => self.check_readable(read.offset..read.upto).map(|()| None),
         }
     }
@@ -213,7 +215,7 @@ impl<D: Disk> Log<D> {
                     self.corruption_error(&format!("the batch at offset {} is corrupt: {why}", head.base_offset))
                 })?;
                 if let Some((offset, timestamp)) = found {
-                    return Ok((offset < upto).then_some((offset, timestamp)));
+                    return Ok(if offset < upto { Some((offset, timestamp)) } else { None });
                 }
             }
             self.check_readable(from.max(self.segments[i].base)..self.segment_end(i).min(upto))?;

@@ -81,7 +81,7 @@ impl ReadPositionCache {
         let ages = self.entries.iter().map(|entry| self.reads.wrapping_sub(entry.stored_at));
         let (at, age) = ages.enumerate().max_by_key(|(_, age)| *age)?;
         let length_max = if age > STALE_READS { READ_POSITIONS_MIN } else { READ_POSITIONS_MAX };
-        (self.entries.len() >= length_max).then_some(at)
+        if self.entries.len() >= length_max { Some(at) } else { None }
     }
 
     /// Clears the cache after segments were modified.

@@ -43,9 +43,12 @@ impl RecentBatches {
     /// Records a batch that is appended at `position` in the segment `base`.
     pub(super) fn push(&mut self, base: Offset, position: u32, head: &BatchSummary) {
         // Reads may have to skip an empty batch, so it is left to the scan of the file.
-        let Some(next) = u32::try_from(head.last_offset + 1 - base).ok().filter(|_| !head.is_empty()) else {
-            *self = RecentBatches::default();
-            return;
+        let next = match u32::try_from(head.last_offset + 1 - base) {
+            Ok(next) if !head.is_empty() => next,
+            _ => {
+                *self = RecentBatches::default();
+                return;
+            }
         };
         let start = Boundary { relative: (head.base_offset - base) as u32, position };
         if (base, start) != (self.base, self.end) {

@@ -152,9 +152,9 @@ impl<D: Disk> Log<D> {
         }
         log.start = log.start.max(opening.log_start);
         let known: Vec<_> = log.damaged_ranges().collect();
-        match end.filter(|_| !checks.reads_all) {
-            Some(end) => log.end = end,
-            None => {
+        match end {
+            Some(end) if !checks.reads_all => log.end = end,
+            _ => {
                 found.scanned = true;
                 log.scan(opening.recovery_point, checkpointed, checks, now, &mut found)?;
             }

@@ -211,7 +211,9 @@ impl<D: Disk> Log<D> {
     pub(super) fn newest_time(&mut self, i: usize, now: Millis) -> DiskResult<Millis> {
         let segment = &self.segments[i];
         let stamped = segment.max.map(|(timestamp, _)| timestamp);
-        if let Some(timestamp) = stamped.filter(|_| !segment.has_untimed) {
+        if let Some(timestamp) = stamped
+            && !segment.has_untimed
+        {
             return Ok(timestamp);
         }
         let written = match segment.last_write {

@@ -14,7 +14,7 @@ struct LatestBatches {
     data: VecDeque<Offset>,
     /// The last offset of its latest batch of any kind.
     last_offset: Offset,
-    /// It has a transactional batch, possibly an empty one, after its last marker.
+    /// The producer has a transactional batch, possibly an empty one, after its last marker.
     in_transaction: bool,
 }
 

@@ -18,8 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 /// Minimum time since a segment was created or opened before the periodic check rolls it for record age.
 const ROLL_AGAIN_MS: Millis = 3_600_000;
 
-/// The blocking part of a roll.
-/// It has no files if it was postponed.
+/// The blocking part of a roll. A postponed roll has no files.
 pub(crate) type PendingRoll<D> = Arc<Deferred<DiskResult<Option<RollFiles<<D as Disk>::File>>>>>;
 
 /// What the log and the worker know of each other during a roll.
@@ -129,7 +128,7 @@ impl<D: Disk> Log<D> {
         let old_base = self.active_segment().base;
         let old_size = self.active_segment().size;
         assert_ne!(old_base, base, "a roll must not replace the active segment's file");
-        let oversized = self.preallocated.then(|| self.active.clone());
+        let oversized = if self.preallocated { Some(self.active.clone()) } else { None };
         let disk = self.disk.clone();
         let dir = self.dir.clone();
         let config = Arc::clone(&self.config);
@@ -166,9 +165,12 @@ impl<D: Disk> Log<D> {
 
     /// Gives up the pending roll, unless its files are being created. Returns whether so.
     pub(crate) fn postpone_roll(&mut self) -> bool {
-        let race = self.roll_race.as_ref().filter(|_| self.pending_roll.is_some());
-        let is_postponed = race.is_some_and(|race| !race.is_decided.swap(true, SeqCst));
-        self.pending_roll.take_if(|_| is_postponed).is_some()
+        let is_postponed = self.pending_roll.is_some()
+            && self.roll_race.as_ref().is_some_and(|race| !race.is_decided.swap(true, SeqCst));
+        if is_postponed {
+            self.pending_roll = None;
+        }
+        is_postponed
     }
 
     /// Whether a roll would still have to wait for the sync that has made the last one too slow.

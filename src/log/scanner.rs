@@ -203,7 +203,7 @@ impl<'a, F: DiskFile> BatchScanner<'a, F> {
     }
 
     /// The header of the batch last returned by [`BatchScanner::next`], with the whole batch if it is a control batch.
-    /// That is all that producer state needs.
+    /// Producer state needs no more.
     pub(super) fn header_and_control_batch(
         &mut self,
         at: u64,

@@ -106,7 +106,9 @@ fn perform<D: Disk>(write: SideWrite<D::File>, disk: &D, dir: &str, done: &mut S
             let stored = (file.len()? as usize / AbortedTxn::BYTES).min(first + entries.len() / AbortedTxn::BYTES);
             // An earlier write has failed. The next one starts with the first entry.
             let Some(skipped) = stored.checked_sub(first) else { return Ok(()) };
-            changes.extend((stored == 0).then_some(Change::Created));
+            if stored == 0 {
+                changes.push(Change::Created);
+            }
             changes.push(Change::DirtyTxnIndex(base, file.clone()));
             file.write_at(&[&entries[skipped * AbortedTxn::BYTES..]], (stored * AbortedTxn::BYTES) as u64)
         }
@@ -148,11 +150,15 @@ impl<D: Disk> Log<D> {
 
     /// Takes the queued writes. Their result must be committed before any more are taken.
     pub(crate) fn take_side_writes(&mut self) -> Option<SideWrites<D>> {
-        self.has_side_writes().then(|| SideWrites {
-            disk: self.disk.clone(),
-            dir: self.dir.clone(),
-            writes: std::mem::take(&mut self.side_writes),
-        })
+        if self.has_side_writes() {
+            Some(SideWrites {
+                disk: self.disk.clone(),
+                dir: self.dir.clone(),
+                writes: std::mem::take(&mut self.side_writes),
+            })
+        } else {
+            None
+        }
     }
 
     /// Records what was written, so that the next sync makes it durable.

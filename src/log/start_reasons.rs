@@ -23,8 +23,8 @@ pub(crate) fn read<D: Disk>(disk: &D, log_starts: &Offsets, lacks_reasons: bool)
     let bytes = read_optional(disk, FILE, CHECKPOINT_BYTES_MAX)?;
 
     let mut reasons = String::from_utf8_lossy(&bytes.unwrap_or_default()).lines().filter_map(parse_line).collect_map();
-    for (key, offset) in log_starts.iter().filter(|_| lacks_reasons) {
-        if *offset > reasons.get(key).map_or(0, |known| known.offset()) {
+    for (key, offset) in log_starts {
+        if lacks_reasons && *offset > reasons.get(key).map_or(0, |known| known.offset()) {
             reasons.insert(key.clone(), LogStart::new(*offset, StartReason::EarlierRelease));
         }
     }

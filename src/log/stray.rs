@@ -86,7 +86,9 @@ impl Stray {
         for &base in &bases {
             let size = disk.open(&segment_path(folder, base, LOG))?.len()?;
             bytes += size;
-            last = (size > 0).then_some((base, size)).or(last);
+            if size > 0 {
+                last = Some((base, size));
+            }
         }
         let first = number("first").or(bases.first().copied()).unwrap_or(0);
         let end = match (number("end"), last) {
@@ -299,8 +301,10 @@ impl<D: Disk> Log<D> {
         let warning = WholeLog { cause, start: self.start, now }.set_aside(&self.disk, &self.name)?;
 
         // The restart empties these files in place, which would also empty their links.
-        let reused = self.segments.iter().filter(|segment| [self.start, new_start].contains(&segment.base));
-        for segment in reused.filter(|_| warning.is_some()) {
+        let is_linked = warning.is_some();
+        for segment in
+            self.segments.iter().filter(|segment| is_linked && [self.start, new_start].contains(&segment.base))
+        {
             let path = segment_path(&self.dir, segment.base, LOG);
             let staged = format!("{path}{CLEANED}");
             self.disk.create(&staged)?;

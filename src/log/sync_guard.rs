@@ -19,7 +19,7 @@ impl SyncGuard {
     /// Runs the sync of the file or directory at `path`.
     ///
     /// # Errors
-    /// That of `sync`, or of an earlier one.
+    /// This sync or an earlier one has failed.
     pub fn run(&self, path: &str, sync: impl FnOnce() -> DiskResult<()>) -> DiskResult<()> {
         let running = || self.running.lock().unwrap_or_else(PoisonError::into_inner);
         let lock = Arc::clone(running().entry(path.to_owned()).or_default());

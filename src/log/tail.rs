@@ -1,7 +1,7 @@
 //! The end of the active segment, which a write-ahead log may make durable in place of a sync.
 //!
-//! That is possible only while nothing else in the log has changed since its last sync. A roll syncs the segment before
-//! it creates the next one, so a write-ahead log never holds the only copy of anything in a closed segment. Compaction
+//! The write-ahead log serves only while nothing else in the log has changed since its last sync. A roll syncs the segment
+//! before it creates the next one, so a write-ahead log never holds the only copy of anything in a closed segment. Compaction
 //! and retention can therefore ignore it.
 
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};

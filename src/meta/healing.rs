@@ -55,7 +55,7 @@ pub(crate) struct HealthReport {
     pub unreachable: Vec<NodeId>,
     pub reachable: Vec<NodeId>,
     /// The time for which commits wait for each follower.
-    pub round_trips_ms: BTreeMap<NodeId, Millis>,
+    pub follower_waits_ms: BTreeMap<NodeId, Millis>,
     /// The same for this broker's own disk, in the partitions that it leads.
     pub own_wait_ms: Option<Millis>,
     /// The longest that records have recently waited for their disk, in all replicated partitions.

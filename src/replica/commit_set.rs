@@ -65,7 +65,7 @@ impl Leader {
         // A new leader's high watermark may be stale.
         let committed = self.local.high_watermark.max(self.epoch_start);
         let is_synced = self.local.synced() >= committed && self.isr.have_members_synced(committed);
-        (is_synced || Flaw::CommitSetDroppedEarly.is_planted()).then(|| self.wants_commit_set())
+        if is_synced || Flaw::CommitSetDroppedEarly.is_planted() { Some(self.wants_commit_set()) } else { None }
     }
 
     /// The positions of all replicas. `node` is this one.
@@ -126,6 +126,11 @@ impl Leader {
                 limit = limit.min(follower.synced);
             }
         }
-        Some(second.min(limit))
+        let committable = second.min(limit);
+
+        let members = self.isr.followers().iter().filter(|follower| self.commit_set.members.contains(&follower.node));
+        let unsynced = members.map(|member| member.synced).chain([own]).filter(|synced| *synced < committable).count();
+        assert!(unsynced <= 1, "at most one member of the commit set has not synced a committed record");
+        Some(committable)
     }
 }

@@ -102,7 +102,7 @@ pub struct Follower {
     not_before: Millis,
     /// Whether fetched data had gaps because the leader compacted its log first.
     saw_gap: bool,
-    /// Its fetches go beyond the synced offset, and so does its high watermark.
+    /// Fetches go beyond the synced offset, and so does the high watermark.
     fetches_ahead: bool,
 }
 
@@ -215,7 +215,10 @@ impl Follower {
 
     /// Like [`Follower::position`] as soon as everything is written, with the offset that meets the durability setting.
     pub(crate) fn position_ahead(&self, now: Millis) -> Option<(Position, Offset)> {
-        self.written_position().filter(|_| now >= self.not_before).map(|position| (position, self.local.synced()))
+        if now < self.not_before {
+            return None;
+        }
+        Some((self.written_position()?, self.local.synced()))
     }
 
     /// Makes the leader answer the next fetch even if it has no records, by forgetting its high watermark.
@@ -239,7 +242,10 @@ impl Follower {
 
     fn written_position(&self) -> Option<Position> {
         let local = &self.local;
-        (local.appended == local.end).then(|| Position {
+        if local.appended != local.end {
+            return None;
+        }
+        Some(Position {
             offset: local.end,
             last_epoch: local.epochs.latest(),
             epoch: self.epoch,
@@ -322,11 +328,11 @@ impl Follower {
     /// returned once.
     pub fn trim_due(&mut self) -> Option<Offset> {
         let start = self.leader_log_start.min(self.local.durable_high_watermark());
-        let due = start > self.trim_requested.max(self.local.start);
-        due.then(|| {
-            self.trim_requested = start;
-            start
-        })
+        if start <= self.trim_requested.max(self.local.start) {
+            return None;
+        }
+        self.trim_requested = start;
+        Some(start)
     }
 
     /// Takes the leader's report of what every member has synced.
@@ -388,11 +394,8 @@ impl Follower {
 
     fn commit(&mut self) -> bool {
         let is_ahead = self.fetches_ahead && self.local.durability == Durability::Disk;
-        self.local.commit(self.leader_high_watermark.min(if is_ahead {
-            self.local.appended
-        } else {
-            self.local.synced()
-        }))
+        let stored = if is_ahead { self.local.appended } else { self.local.synced() };
+        self.local.commit(self.leader_high_watermark.min(stored))
     }
 
     /// Notes the leader epoch of the batch at `offset`, before the batch is applied. Returns whether it is new.
@@ -449,8 +452,11 @@ impl Follower {
     fn begins_within_a_batch(&self, bytes: &[u8]) -> Option<Offset> {
         let (header, _) = batch::batches(bytes).next()?.ok()?;
         let empty = self.local.start == self.local.end;
-        (empty && header.base_offset < self.local.end && header.next_offset() > self.local.end)
-            .then_some(header.base_offset.max(0))
+        if empty && header.base_offset < self.local.end && header.next_offset() > self.local.end {
+            Some(header.base_offset.max(0))
+        } else {
+            None
+        }
     }
 
     /// Validates fetched batches and advances the log end. Gaps left by compaction are filled with empty batches, so

@@ -101,7 +101,7 @@ impl Isr {
         let has_reported_range =
             |follower: &&Progress| follower.node == node && follower.synced >= 0 && follower.start >= 0;
         let follower = self.followers.iter().find(has_reported_range)?;
-        self.members.contains(&node).then_some((follower.start, follower.appended))
+        if self.members.contains(&node) { Some((follower.start, follower.appended)) } else { None }
     }
 
     /// The pending proposal.
@@ -327,8 +327,8 @@ impl Isr {
             }
             if members.contains(&follower.node) && !self.members.contains(&follower.node) {
                 follower.end_backoff();
-                // It may have removed itself from the ISR, so its earlier progress must not hold back the high
-                // watermark.
+                // The follower may have removed itself from the ISR, so its earlier progress must not hold back the
+                // high watermark.
                 follower.unconfirmed = None;
                 follower.nearly_caught_up = false;
                 follower.leader_end_at_fetch = (-1, Millis::MIN);

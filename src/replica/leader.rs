@@ -528,6 +528,12 @@ impl Leader {
     fn advance(&mut self) -> Moved {
         let upto = if self.isr.has_no_followers() { Some(self.local.synced()) } else { self.committable() };
         let high_watermark = upto.is_some_and(|upto| self.local.commit(upto));
+        if high_watermark && !self.spares_sync {
+            assert!(
+                self.local.high_watermark <= self.local.synced(),
+                "only a commit set commits without the leader's sync"
+            );
+        }
         self.local.synced_by_all = self.local.synced_by_all.max(self.lowest_synced());
         Moved { high_watermark, sync: false }
     }

@@ -112,11 +112,17 @@ impl Local {
     /// Where a log that ends at `offset` with last epoch `last_epoch` diverges from this one, if it does.
     pub(super) fn diverging(&self, last_epoch: Epoch, offset: Offset) -> Option<(Epoch, Offset)> {
         match self.epochs.end_of(last_epoch, self.end) {
-            Some((epoch, end)) => (epoch < last_epoch || end < offset).then_some((epoch, end)),
+            Some((epoch, end)) => {
+                if epoch < last_epoch || end < offset {
+                    Some((epoch, end))
+                } else {
+                    None
+                }
+            }
             // All local records are from later epochs.
             None => {
                 let first = self.epochs.entries().first().map_or(self.end, |(_, first)| *first);
-                (first < offset).then_some((last_epoch, first))
+                if first < offset { Some((last_epoch, first)) } else { None }
             }
         }
     }
@@ -145,7 +151,7 @@ impl Local {
         self.on_disk = self.on_disk.max(end.min(self.appended));
         self.unsynced_markers.retain(|marker| *marker >= self.on_disk);
         self.dirty_from = self.on_disk;
-        self.dirty_since = (self.on_disk < self.appended).then_some(now);
+        self.dirty_since = if self.on_disk < self.appended { Some(now) } else { None };
     }
 
     /// Advances the high watermark to `upto`, capped at the appended offset. Returns whether it moved.

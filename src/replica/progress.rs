@@ -16,7 +16,7 @@ pub(super) struct Progress {
     pub synced: Offset,
     /// The first fetch offset with which it would have caught up if it were synced, and the time that it then stands for.
     pub unconfirmed: Option<(Offset, Millis)>,
-    /// Its log start offset. -1 before its first fetch.
+    /// The follower's log start offset. -1 before its first fetch.
     pub start: Offset,
     /// When it was last caught up to the leader's log end.
     pub caught_up_at: Millis,
@@ -59,7 +59,7 @@ impl Progress {
         if offset < self.appended {
             self.unconfirmed = None;
         }
-        // It has reached the leader's log end as of its previous fetch.
+        // The follower has reached the leader's log end as of its previous fetch.
         let reached_previous_end = offset >= self.leader_end_at_fetch.0 && self.leader_end_at_fetch.0 >= 0;
         self.nearly_caught_up = false;
         self.appended = offset;

@@ -13,7 +13,7 @@ impl Local {
     }
 
     fn set_tiered(&mut self, is_tiered: bool) {
-        self.remote_start = is_tiered.then(|| self.remote_start.unwrap_or(0));
+        self.remote_start = if is_tiered { Some(self.remote_start.unwrap_or(0)) } else { None };
     }
 }
 

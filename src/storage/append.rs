@@ -38,7 +38,7 @@ impl<D: Disk> StorageManager<D> {
         self.holds.last_pass = now;
         self.write_appends(now, pass);
         for (log, generation) in pass.syncs.drain(..) {
-            let dir = self.entry(log).filter(|_| log != META_LOG).map(|entry| entry.dir);
+            let dir = if log == META_LOG { None } else { self.entry(log).map(|entry| entry.dir) };
             if !dir.is_some_and(|dir| self.dirs[dir].gathering.hold(now, log, generation)) {
                 self.run_or_hold(now, log, Held::Sync { generation });
             }
@@ -178,7 +178,11 @@ impl<D: Disk> StorageManager<D> {
             Ok((_, open)) if open.recovery_point() == open.end() => Ok(open.end()),
             Ok((dir, open)) => {
                 let Some(mut append) = open.take_tail(bytes_max) else {
-                    let record = (log == META_LOG).then(|| Task::RecordSynced(open.name().dir_name(), open.end()));
+                    let record = if log == META_LOG {
+                        Some(Task::RecordSynced(open.name().dir_name(), open.end()))
+                    } else {
+                        None
+                    };
                     self.dirs[dir].tasks.extend(record);
                     return self.sync_files(log, generation);
                 };

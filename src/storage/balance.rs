@@ -25,7 +25,10 @@ impl<D: Disk> StorageManager<D> {
         let online = || self.dirs.iter().enumerate().filter(|(_, dir)| dir.serves_partitions());
         let has_sizes = online().all(|(_, dir)| dir.health.space.is_some());
         let load = |dir: &LogDir<D>| {
-            let Some(space) = dir.health.space.filter(|_| has_sizes) else { return dir.log_count as u128 };
+            let space = match dir.health.space {
+                Some(space) if has_sizes => space,
+                _ => return dir.log_count as u128,
+            };
             let sharing = online().filter(|(_, other)| other.health.file_system == dir.health.file_system).count();
             (((dir.log_count * sharing) as u128) << 64) / u128::from(space.total_bytes.max(1))
         };

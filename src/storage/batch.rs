@@ -80,7 +80,7 @@ impl<'a> Buffers<'a> {
         let wanted = addresses(bytes);
         let (at, buffer) = self.list[..self.list.partition_point(|(at, _)| at.start <= wanted.start)].last()?;
         let range = wanted.start - at.start..wanted.end - at.start;
-        (wanted.end <= at.end).then(|| BatchBytes::Shared(Arc::clone(*buffer), range))
+        if wanted.end <= at.end { Some(BatchBytes::Shared(Arc::clone(*buffer), range)) } else { None }
     }
 }
 

@@ -131,7 +131,7 @@ impl<D: Disk> StorageManager<D> {
             let entry = self.entry(log).filter(|entry| entry.generation == generation);
             // A log that has moved away meanwhile was synced in its new directory.
             let has_left = entry.as_ref().is_some_and(|entry| entry.dir != dir);
-            let result = sync_error.clone().filter(|_| !has_left).map_or(Ok(()), Err);
+            let result = if has_left { Ok(()) } else { sync_error.clone().map_or(Ok(()), Err) };
             let input = match entry.and_then(|entry| entry.unsynced_recovery.take()) {
                 Some(opened) => {
                     self.awaiting_sync -= 1;
@@ -184,7 +184,9 @@ impl<D: Disk> StorageManager<D> {
                 self.timers.retry_at.get_or_insert(now + RETRY_MS);
                 continue;
             }
-            if let Some(emptied) = self.emptied.remove(&name).filter(|_| checkpoint_error.is_none()) {
+            if let Some(emptied) = self.emptied.remove(&name)
+                && checkpoint_error.is_none()
+            {
                 let removal = DirRemoval::with_directory(self.dirs[dir].disk.clone(), emptied);
                 self.spawn(Worker::Recovery(dir), Work::Remove(removal));
             }

@@ -174,7 +174,7 @@ impl<D: Disk> Cleaner<D> {
 
     /// When the throttle lets a paused round continue.
     pub fn deadline(&self) -> Option<Millis> {
-        (!self.paused.is_empty()).then(|| self.throttle.deadline())
+        if self.paused.is_empty() { None } else { Some(self.throttle.deadline()) }
     }
 
     /// When each queued or running compaction was queued.
@@ -283,8 +283,11 @@ impl<D: Disk> StorageManager<D> {
         while self.cleaner.running.len() < self.cleaner.limits.threads && self.start_next_round(now) {}
         for _ in 0..self.cleaner.paused.len() {
             let (log, round) = self.cleaner.paused.pop_front().expect("each pass takes one paused round");
-            let step_bytes =
-                (!round.is_discarded() && !self.must_cancel(log)).then(|| self.cleaner.throttle.step_bytes());
+            let step_bytes = if !round.is_discarded() && !self.must_cancel(log) {
+                Some(self.cleaner.throttle.step_bytes())
+            } else {
+                None
+            };
             if step_bytes.is_some() && now < self.cleaner.throttle.deadline() {
                 self.cleaner.paused.push_back((log, round));
             } else {
@@ -303,7 +306,9 @@ impl<D: Disk> StorageManager<D> {
         awaiting.retain(|log, (request, offset)| {
             let Ok((_, open)) = self.open_log(*log, request.generation) else { return false };
             let is_synced = open.recovery_point() >= *offset;
-            synced.extend(is_synced.then_some((*log, *request)));
+            if is_synced {
+                synced.push((*log, *request));
+            }
             !is_synced
         });
         self.cleaner.awaiting_sync = awaiting;
@@ -474,7 +479,9 @@ impl<D: Disk> StorageManager<D> {
             let may_continue = outcome.is_none_or(|outcome| self.swap_ended(now, log, &swap, outcome));
             swap.held.into_iter().for_each(|lookup| self.start_lookup(lookup));
             let is_installed = self.open_log(log, generation).is_ok_and(|(_, open)| !open.has_unfinished_swap());
-            if let Some(round) = self.cleaner.installing.remove(&log).filter(|_| is_installed) {
+            if let Some(round) = self.cleaner.installing.remove(&log)
+                && is_installed
+            {
                 self.cleaner.paused.push_back((log, round));
             } else if self.cleaner.running.contains_key(&log) {
                 self.end_round(now, log, may_continue);

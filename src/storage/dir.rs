@@ -289,7 +289,7 @@ impl<D: Disk> LogDir<D> {
 fn remove_old_evidence<D: Disk>(disk: &D, latest: Option<&DirEpoch>) -> DiskResult<()> {
     // Release 0.5.0 records its epoch only there.
     let is_shutdown_later = read_last_run(disk).broker_epoch > latest.map(|latest| latest.epoch);
-    let shutdown = (!is_shutdown_later).then_some(CLEAN_SHUTDOWN);
+    let shutdown = if is_shutdown_later { None } else { Some(CLEAN_SHUTDOWN) };
     for name in [CACHE_TRUSTED, start_reasons::FILE].into_iter().chain(shutdown) {
         match disk.remove(name) {
             Err(error) if error.kind != DiskErrorKind::NotFound => return Err(error),

@@ -189,7 +189,7 @@ impl<D: Disk> StorageManager<D> {
             Effect::SaveProducers { log, generation, offset, bytes } => {
                 (log, Effect::SaveProducers { log, generation, offset, bytes })
             }
-            // These hand the log to another job, which must not meet a write or a half-created segment.
+            // These effects hand the log to another job, which must not meet a write or a half-created segment.
             Effect::Open { log, .. } | Effect::Truncate { log, .. } | Effect::Restart { log, .. }
                 if !self.uses_writers =>
             {
@@ -205,7 +205,7 @@ impl<D: Disk> StorageManager<D> {
             Effect::Restart { log, generation, start, seed, removal } => {
                 (log, Effect::Restart { log, generation, start, seed, removal })
             }
-            // These may have the generation of one that is held.
+            // A move may have the generation of an effect that is held.
             Effect::Carry { log, generation, dir } if self.uses_writers => {
                 (log, Effect::Carry { log, generation, dir })
             }
@@ -226,7 +226,7 @@ impl<D: Disk> StorageManager<D> {
                 self.dirs[dir].tasks.push(Task::CancelWrite(write));
             }
         }
-        // It would create the log again.
+        // A held `Open` would create the log again.
         held.retain(|operation| !matches!(operation, Held::Effect(effect) if matches!(**effect, Effect::Open { .. })));
         self.finish_promotion(now, log);
         self.delete(log);

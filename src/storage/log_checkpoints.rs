@@ -31,7 +31,11 @@ pub(super) struct CheckpointQueue {
 
 impl CheckpointQueue {
     pub fn deadline(&self) -> Option<Millis> {
-        (!self.logs.is_empty() && !self.is_writing && !self.awaits_recovery_points).then_some(self.pause_end)
+        if !self.logs.is_empty() && !self.is_writing && !self.awaits_recovery_points {
+            Some(self.pause_end)
+        } else {
+            None
+        }
     }
 }
 
@@ -49,8 +53,10 @@ impl<D: Disk> StorageManager<D> {
     }
 
     pub(super) fn request_checkpoint_if_due(&mut self, log: LogId, generation: u32) {
-        let Some(interval_bytes) = self.checkpoint_interval_bytes.filter(|_| log != META_LOG) else { return };
-        if self.log_mut(log).is_some_and(|open| open.take_checkpoint_turn(interval_bytes)) {
+        if log != META_LOG
+            && let Some(interval_bytes) = self.checkpoint_interval_bytes
+            && self.log_mut(log).is_some_and(|open| open.take_checkpoint_turn(interval_bytes))
+        {
             self.out.inputs.push(Input::CheckpointDue { log, generation });
         }
     }

@@ -63,7 +63,7 @@ impl<D: Disk> Lookup<D> {
         match self {
             Lookup::Locate { cold, .. } => {
                 let dir = cold.first()?.1.dir;
-                cold.iter().all(|(_, snapshot)| snapshot.dir == dir).then_some(dir)
+                if cold.iter().all(|(_, snapshot)| snapshot.dir == dir) { Some(dir) } else { None }
             }
             Lookup::Content { snapshot, .. } | Lookup::Cleanup { snapshot, .. } => Some(snapshot.dir),
             _ => None,

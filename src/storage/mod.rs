@@ -166,7 +166,7 @@ struct Entry<D: Disk> {
     /// For a log that lost flushed data: its end offset, and the recovery point that proves the loss. The checkpoint
     /// keeps that recovery point until the log is written to.
     missing_range: Option<(Offset, Offset)>,
-    /// That loss is neither repaired nor accepted.
+    /// The loss of `missing_range` is neither repaired nor accepted.
     keeps_loss: bool,
     /// The result of recovery, withheld from the node until the recovered data is on disk.
     unsynced_recovery: Option<Box<Opened>>,
@@ -506,7 +506,7 @@ impl<D: Disk> StorageManager<D> {
         }
         // The last directory of a standalone node stays online: its other records can still be read.
         let may_fail = !self.is_standalone || self.dirs.iter().filter(|dir| dir.serves_partitions()).count() > 1;
-        if let Some(dir) = self.dirs.iter().position(|dir| path.starts_with(&dir.path)).filter(|_| may_fail) {
+        if may_fail && let Some(dir) = self.dirs.iter().position(|dir| path.starts_with(&dir.path)) {
             self.disk_failed(dir, error);
         }
     }

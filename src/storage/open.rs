@@ -317,7 +317,8 @@ impl<D: Disk> StorageManager<D> {
         if findings != Findings::default() {
             self.out.inputs.push(Input::Recovered { log, generation, findings });
         }
-        entry.missing_range = opened.damaged.then(|| (opened.end, recovery_point.max(opened.end + 1)));
+        entry.missing_range =
+            if opened.damaged { Some((opened.end, recovery_point.max(opened.end + 1))) } else { None };
         entry.start = Some(opened.start);
         entry.log = Some(open);
         if must_wait {

@@ -203,7 +203,9 @@ impl<D: Disk> StorageManager<D> {
             if needed.is_none() && !query.skipped.contains(&read.log) {
                 return self.locate(read);
             }
-            needed = needed.or(read.at_least_one.then_some(*read));
+            if needed.is_none() && read.at_least_one {
+                needed = Some(*read);
+            }
             Ok(None)
         });
         let Some(read) = needed else { return self.answer(query.token, QueryResult::Located(located)) };

@@ -129,7 +129,8 @@ impl<D: Disk> OpenJob<D> {
             None => !opening.clean && opening.recovery_point == 0,
         };
         if is_present && is_foreign {
-            match id.filter(|_| !metadata_is_current) {
+            let id = if metadata_is_current { None } else { id };
+            match id {
                 _ if has_candidates || request.must_exist => return Ok(None),
                 Some(id) => set_aside(&disk, name, id, (opening, high_watermark))?,
                 None if has_entries => return Ok(None),
@@ -171,7 +172,7 @@ impl<D: Disk> OpenJob<D> {
             drop_cached_segments(&disk, &dir_name, opening.recovery_point)?;
         }
         // A replay needs every batch.
-        let suspects = (request.log != META_LOG && !request.replay).then(BTreeSet::new);
+        let suspects = if request.log != META_LOG && !request.replay { Some(BTreeSet::new()) } else { None };
         let (mut log, mut found) = Log::open_with_marks(
             disk,
             name,

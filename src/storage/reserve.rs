@@ -68,7 +68,7 @@ impl<D: Disk> SpaceJob<D> {
         if let Some(bytes) = space.and_then(|space| due_file_bytes(space, self.reserve_bytes, file_bytes)) {
             let resized = if bytes == 0 { release_file(&self.disk) } else { allocate_file(&self.disk, bytes) };
             space = sample(&self.disk);
-            file_bytes = resized.is_ok().then_some(bytes);
+            file_bytes = if resized.is_ok() { Some(bytes) } else { None };
         }
         SpaceSample { dir: self.dir, space, file_bytes }
     }
@@ -87,9 +87,13 @@ fn default_file_bytes(space: DiskSpace) -> u64 {
 fn due_file_bytes(space: DiskSpace, reserve_bytes: u64, current: Option<u64>) -> Option<u64> {
     let bytes = default_file_bytes(space).min(reserve_bytes / 2);
     if bytes == 0 {
-        (current != Some(0)).then_some(0)
+        if current != Some(0) { Some(0) } else { None }
     } else {
-        (space.usable_bytes >= 4 * bytes && current.is_none_or(|current| current < bytes)).then_some(bytes)
+        if space.usable_bytes >= 4 * bytes && current.is_none_or(|current| current < bytes) {
+            Some(bytes)
+        } else {
+            None
+        }
     }
 }
 
@@ -199,7 +203,10 @@ impl<D: Disk> StorageManager<D> {
 
     pub(super) fn sample_space(&mut self, dir: usize) {
         let state = &mut self.dirs[dir];
-        let Some(space) = state.health.space.filter(|_| state.online) else { return };
+        if !state.online {
+            return;
+        }
+        let Some(space) = state.health.space else { return };
         state.reserve.samples_again = std::mem::replace(&mut state.reserve.is_sampling, true);
         if !state.reserve.samples_again {
             let reserve_bytes = self.healing.reserve_of(space.total_bytes);
@@ -253,7 +260,7 @@ impl<D: Disk> StorageManager<D> {
         state.health.is_full = is_full;
         state.reserve.budget = Some(budget);
         state.reserve.is_low = is_low;
-        state.reserve.sample_at = is_full.then_some(now + pause_ms);
+        state.reserve.sample_at = if is_full { Some(now + pause_ms) } else { None };
         let path = self.dirs[dir].path.display();
         if is_full && !was_full {
             let message = format!(

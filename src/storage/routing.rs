@@ -54,7 +54,7 @@ impl<D: Disk> StorageManager<D> {
         // The move may have been cancelled, or a later checkpoint may have replaced this one.
         let Some((generation, dir, start)) = self.moves.checkpointed(log, id) else { return };
         let offline = || DiskError { kind: DiskErrorKind::Io, what: self.dirs[dir].offline_error().message };
-        let error = error.or_else(|| (!self.dirs[dir].online).then(offline));
+        let error = if error.is_none() && !self.dirs[dir].online { Some(offline()) } else { error };
         // The job must not meet a half-created segment. With writers, this call was held until the log had no job.
         self.wait_for_jobs(now, log);
         match self.open_log(log, generation).map(|(_, open)| open.start()) {

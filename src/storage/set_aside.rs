@@ -121,7 +121,10 @@ impl<D: Disk> StorageManager<D> {
     /// Call this when the directory may have gained or lost a stray.
     pub(super) fn list_strays(&mut self, dir: usize) {
         let state = &mut self.dirs[dir];
-        let Some(known) = state.strays.known.as_ref().filter(|_| state.online) else { return };
+        if !state.online {
+            return;
+        }
+        let Some(known) = &state.strays.known else { return };
         state.strays.is_outdated = std::mem::replace(&mut state.strays.is_listing, true);
         if !state.strays.is_outdated {
             let discards = std::mem::take(&mut state.strays.discards);
@@ -156,12 +159,17 @@ impl<D: Disk> StorageManager<D> {
 
     fn discard_stray(&mut self, now: Millis, dir: usize, folder: &str, removal: Removal) {
         let state = &mut self.dirs[dir];
+        if !state.online {
+            return;
+        }
         let known = state.strays.known.iter().flatten().find(|stray| stray.folder == folder);
         // The broker decides from a listing, which may be outdated.
-        let Some(stray) = known.filter(|_| state.online).cloned() else { return };
+        let Some(stray) = known.cloned() else { return };
         let deletes = removal.cause().is_none();
         if is_stray_dir(folder) {
-            state.strays.discards.extend(deletes.then_some((stray, removal)));
+            if deletes {
+                state.strays.discards.push((stray, removal));
+            }
         } else if !state.unopened.contains(folder) {
             return;
         } else if self.discard_unopened(now, dir, stray.name.clone(), removal) {
@@ -182,7 +190,7 @@ impl<D: Disk> StorageManager<D> {
         for entry in self.entries.iter_mut().flatten().filter(|entry| entry.name.topic == topic) {
             let Some(open) = &mut entry.log else { continue };
             let is_checkpointed = entry.start >= Some(open.start());
-            let sweep = is_checkpointed.then(|| open.defer_sweep(Millis::MAX, Some(open.start()))).flatten();
+            let sweep = if is_checkpointed { open.defer_sweep(Millis::MAX, Some(open.start())) } else { None };
             self.dirs[entry.dir].tasks.extend(sweep.into_iter().chain([open.defer_erase_lost()]).map(Task::Deferred));
         }
         self.copies.clear();

@@ -37,8 +37,12 @@ impl<D: Disk> StorageManager<D> {
     }
 
     fn update_start_reason(&mut self, log: LogId, change: impl FnOnce(LogStart) -> LogStart) {
-        // The metadata log has no reasons, and an effect may follow the deletion of its log.
-        let Some(Some(entry)) = self.entries.get_mut(log.0 as usize).filter(|_| log != META_LOG) else { return };
+        // The metadata log has no reasons.
+        if log == META_LOG {
+            return;
+        }
+        // An effect may follow the deletion of its log.
+        let Some(Some(entry)) = self.entries.get_mut(log.0 as usize) else { return };
         let stored = || self.dirs[entry.dir].start_reasons.get(&checkpoint_key(&entry.name)).copied();
         let start = change(entry.start_reason.or_else(stored).unwrap_or_default());
         if entry.start_reason.replace(start).unwrap_or_default() != start {

@@ -105,7 +105,9 @@ impl<D: Disk> LogDir<D> {
         };
         self.disk.rename(name, &stray)?;
         self.disk.sync_dir("")?;
-        if let Some((topic, partition)) = parse_dir_name(name).filter(|_| self.unopened.remove(name)) {
+        if let Some((topic, partition)) = parse_dir_name(name)
+            && self.unopened.remove(name)
+        {
             self.forget(&(topic.to_owned(), partition));
             self.due.recovery_points = true;
             self.due.log_starts = true;

@@ -65,7 +65,8 @@ impl<D: Disk> StorageManager<D> {
         entry.in_job = false;
         let dir = entry.dir;
         let marked = self.dirs[dir].mark_in_use();
-        let Some(open) = entry.log.take().filter(|_| marked.is_ok() && self.dirs[dir].online) else {
+        let is_usable = marked.is_ok() && self.dirs[dir].online;
+        let (Some(open), true) = (entry.log.take(), is_usable) else {
             let not_open = StorageError::new(format!("cannot truncate {}: the log is not open", entry.name.dir_name()));
             if let Err(error) = marked {
                 self.disk_failed(dir, &error);

@@ -164,7 +164,7 @@ impl<'a> Health<'a> {
             damaged: damaged.collect(),
             sizes: sizes.collect(),
             round_trips: report
-                .round_trips_ms
+                .follower_waits_ms
                 .iter()
                 .map(|(&follower_id, &ms)| RoundTrip { follower_id, ms })
                 .collect(),
@@ -231,7 +231,7 @@ impl<'a> Health<'a> {
             dirs: dirs.collect(),
             unreachable: self.unreachable_leaders,
             reachable: self.reachable_leaders,
-            round_trips_ms: self.round_trips.iter().map(|trip| (trip.follower_id, trip.ms)).collect_map(),
+            follower_waits_ms: self.round_trips.iter().map(|trip| (trip.follower_id, trip.ms)).collect_map(),
             damaged: damaged.take(REPORTED_REPLICAS_MAX).collect(),
             sizes: sizes.take(REPORTED_REPLICAS_MAX).collect_map(),
             other_bytes_max: known(self.other_bytes_max),

@@ -87,7 +87,7 @@ pub(super) fn handle(
     let dirs = broker.replicas.dirs();
     let result = match request.step {
         LIST_AT_CONTROLLER => return list::at_controller(broker, topic, request.deleted_id, to, out),
-        _ if request.step != AT_CONTROLLER && (dirs.incomplete || !dirs.offline.is_empty()) => {
+        _ if request.step != AT_CONTROLLER && (dirs.is_incomplete() || !dirs.offline().is_empty()) => {
             Err(Refusal::new(ErrorCode::KafkaStorageError, "A log directory is offline, and may hold such records."))
         }
         LIST => return list::at_broker(broker, topic, request.deleted_id, to, out),

@@ -11,7 +11,7 @@ use crate::types::ConnId;
 #[inline]
 pub(super) fn must_wait(broker: &mut Broker, fetch: &mut DelayedFetch, reads: &[Read]) -> bool {
     let state = &broker.state;
-    if fetch.reads_old_records || !broker.replicas.is_replicating(state) {
+    if fetch.reads_old_records || !broker.replicas.flow().is_replicating(state) {
         return false;
     }
     let threshold = state.tuning.old_read_bytes;
@@ -23,7 +23,7 @@ pub(super) fn must_wait(broker: &mut Broker, fetch: &mut DelayedFetch, reads: &[
     // The largest batch that the consumer allows still fits behind another partition's records.
     let largest_read = reads.iter().map(|read| read.max_bytes).max().unwrap_or(0);
     let first_limit = largest_read.saturating_mul(2).max(threshold as u32);
-    let is_late = broker.replicas.is_replication_late(state);
+    let is_late = broker.replicas.flow().is_replication_late(state);
     let limit =
         if is_late { first_limit } else { broker.fetch.old_reads.grow_limit(state, fetch.to.conn, first_limit) };
     fetch.max_bytes = fetch.max_bytes.min(limit);

@@ -67,12 +67,12 @@ impl HealthReporter {
         let damaged = damaged.take(REPORTED_REPLICAS_MAX).collect();
         let mut report =
             HealthReport { dirs: dir_reports(state, replicas), unreachable, reachable, damaged, ..Default::default() };
-        report.round_trips_ms = replicas.commit_waits(state);
-        report.own_wait_ms = report.round_trips_ms.remove(&state.node);
-        let backlogs = state.dir_health.keys().filter_map(|dir| replicas.backlog(*dir));
+        report.follower_waits_ms = replicas.flow().commit_waits(state);
+        report.own_wait_ms = report.follower_waits_ms.remove(&state.node);
+        let backlogs = state.dir_health.keys().filter_map(|dir| replicas.flow().backlog(*dir));
         report.sync_wait_ms =
             backlogs.map(|backlog| backlog.recent_wait_ms(state.now, &state.tuning)).max().unwrap_or(0);
-        let (written, sent) = replicas.network_bytes();
+        let (written, sent) = replicas.traffic().network_bytes();
         report.moved = MovedBytes { written, sent, disk: self.count_disk_bytes(state, replicas) };
         let recipient = (cx.status.controller, cx.status.broker_epoch);
         let knows_sizes = !state.log_sizes.all().is_empty() || replicas.all_hosted().next().is_none();
@@ -90,7 +90,7 @@ impl HealthReporter {
         let slowest_ms = state.dir_health.values().map(|health| health.probe_ms).max().unwrap_or(0);
         let has_slow_dir = slowest_ms > state.tuning.slow_ms;
         for (index, health) in state.dir_health.iter() {
-            let total = replicas.appended_bytes(*index) + health.loaded_bytes;
+            let total = replicas.flow().appended_bytes(*index) + health.loaded_bytes;
             let before = self.dir_bytes.insert(*index, total).unwrap_or(0);
             if !has_slow_dir || health.probe_ms.saturating_mul(state.tuning.slow_factor) > slowest_ms {
                 self.disk_bytes += total.saturating_sub(before);
@@ -116,10 +116,10 @@ fn dir_reports(state: &NodeState, replicas: &ReplicaManager) -> Vec<DirReport> {
             id: replicas.dirs().id_if_online(*index)?,
             path: health.path.clone(),
             is_stalled: health.stalled_since.is_some(),
-            is_lagging: replicas.backlog(*index).is_some_and(Backlog::is_at_limit),
+            is_lagging: replicas.flow().backlog(*index).is_some_and(Backlog::is_at_limit),
             is_full: health.is_full,
             is_cordoned: !replicas.dirs().is_for_partitions(*index)
-                || replicas.is_cordoned(&state.settings, &health.path),
+                || replicas.dirs().is_cordoned(&state.settings, &health.path),
             has_metadata: health.has_metadata,
             probe_ms: health.probe_ms,
             space: health.space,

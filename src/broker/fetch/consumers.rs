@@ -49,7 +49,7 @@ struct Session {
     epoch: i32,
     owner: Option<Principal>,
     used_at: Millis,
-    /// Its memory after its last fetch.
+    /// The session's memory after its last fetch.
     bytes: usize,
 }
 

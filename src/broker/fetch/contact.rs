@@ -41,7 +41,7 @@ pub(super) struct LeaderContact {
     silent_checks: u32,
     /// The leader's broker epoch, unless it is fenced or stopping.
     epoch: Option<i64>,
-    /// It was unreachable, and has not answered as a leader since.
+    /// The broker was unreachable, and has not answered as a leader since.
     is_suspect: bool,
     /// A call has failed since the last response to a fetch.
     is_in_doubt: bool,

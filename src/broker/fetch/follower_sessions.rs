@@ -66,7 +66,7 @@ pub struct PendingFetch {
     pub(crate) known_synced_by_all: Option<Offset>,
     synced: Offset,
     order: u64,
-    /// It is in its session's `due`.
+    /// The partition is in its session's `due`.
     is_due: bool,
 }
 
@@ -387,9 +387,10 @@ pub fn diverging_epoch(leader: &Leader, position: &FetchPosition) -> Option<(Epo
     let is_unverifiable = position.offset == leader.start()
         && position.known_offsets.0 < position.offset
         && leader.epochs().end_of(position.last_epoch, leader.end()).is_none();
-    leader
-        .diverging(position.last_epoch, position.offset)
-        .or(is_unverifiable.then_some((position.last_epoch, position.offset)))
+    match leader.diverging(position.last_epoch, position.offset) {
+        None if is_unverifiable => Some((position.last_epoch, position.offset)),
+        diverging => diverging,
+    }
 }
 
 /// Whether a follower's log is a prefix of the leader's.

@@ -1,7 +1,7 @@
 //! Limits the backlog that is on its way to each follower, so that a partition with little to send does not wait long
 //! for the follower's link and disk.
 //!
-//! It applies to the replicas that no directory's window covers: those outside the ISR, and those whose commits are overdue.
+//! The limit is for the replicas that no directory's window covers: those outside the ISR, and those whose commits are overdue.
 
 use crate::broker::context::NodeState;
 use crate::collections::SmallMap;
@@ -26,7 +26,7 @@ struct Sent {
     at: Millis,
     /// Where the records end, which the follower's next fetch shows.
     end: Option<Offset>,
-    /// They take up the follower's disk. If commits go on without that, they count only until they arrive.
+    /// The records take up the follower's disk. If commits go on without its sync, they count only until they arrive.
     awaits_sync: bool,
 }
 

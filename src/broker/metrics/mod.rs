@@ -164,7 +164,7 @@ fn collect_totals(sources: &Sources<'_>, slice: &mut Slice<'_>) {
     let state = sources.state;
     let is_controller = sources.is_controller;
     let brokers = |fenced: bool| state.image.brokers().filter(|b| is_controller && b.fenced == fenced).count() as u64;
-    let (bytes_in, bytes_out) = sources.replicas.replication_bytes();
+    let (bytes_in, bytes_out) = sources.replicas.traffic().replication_bytes();
     let (failed_logins, denials) = state.audit.borrow().failure_counts();
     let stored = StoredFeatures::of(&state.image);
     for (metric, value) in [

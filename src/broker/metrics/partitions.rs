@@ -95,7 +95,7 @@ impl PartitionScan {
     }
 
     fn report_traffic(&mut self, sources: &Sources<'_>, topic: &TopicImage, slice: &mut Slice<'_>) {
-        let Some(traffic) = sources.replicas.traffic(topic.id) else { return };
+        let Some(traffic) = sources.replicas.traffic().of_topic(topic.id) else { return };
         if self.topics_reported >= SERIES_MAX {
             self.topics_omitted += 1;
             return;

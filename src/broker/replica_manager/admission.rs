@@ -24,7 +24,7 @@ impl ReplicaManager {
     /// Whether any request may have to wait.
     #[inline]
     pub(crate) fn may_delay_appends(&self) -> bool {
-        self.flow.is_congested || self.handovers.is_active()
+        self.flow.is_congested() || self.handovers.is_active()
     }
 
     /// `batches` has the log and the size of each batch of the request.

@@ -1,6 +1,6 @@
 //! The one append path of a leader, for producers' batches and coordinators' batches alike.
 
-use super::flow::Appender;
+use super::flow::AppendOrigin;
 use super::space::lacks_space;
 use super::{ReplicaManager, SequenceRange};
 use crate::broker::backup::is_being_restored;
@@ -59,14 +59,14 @@ impl ReplicaManager {
     /// Appends a marker or a coordinator's batch, which have no sequence to check. Returns the offset after it.
     pub fn append_internal(&mut self, cx: &mut Cx<'_, '_>, log: LogId, batch: Vec<u8>) -> Result<Offset, ErrorCode> {
         let header = BatchHeader::peek(&batch).expect("the broker builds valid batches");
-        let hosted = self.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let hosted = self.hosted.get_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let topic = hosted.name.topic_id;
         let size = batch.len();
         let leader = hosted.leader_mut()?;
         let accepted = leader.accept_internal(cx.now, &header, &batch);
         let end = append(cx, leader, accepted, &header, batch.into()).end;
-        self.count_accepted(cx, (topic, log), accepted, size, Appender::Coordinator);
-        self.full_dirs.internal_bytes += size as u64;
+        self.count_accepted(cx, (topic, log), accepted, size, AppendOrigin::Coordinator);
+        self.full_dirs.count_internal(size);
         Ok(end)
     }
 
@@ -84,7 +84,7 @@ impl ReplicaManager {
     }
 
     /// Like [`ReplicaManager::append_produced`], for a batch whose checksum and header were checked for its summary.
-    /// Its records are not read if the summary shows that they meet the topic's rules.
+    /// The records are not read if the summary shows that they meet the topic's rules.
     pub(crate) fn append_summarized<'a>(
         &mut self,
         cx: &mut Cx<'_, 'a>,
@@ -110,7 +110,7 @@ impl ReplicaManager {
         let next_producer_id = cx.image.next_producer_id();
         let (earliest, latest) = cx.state.clocks();
         let wall_time = cx.state.wall_time();
-        let hosted = self.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let hosted = self.hosted.get_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let settings = hosted.settings.clone();
         if hosted.is_suspended() && hosted.leader().is_ok() {
             hosted.record_retriable_rejection(cx.state, batch.as_deref().unwrap_or_default());
@@ -152,7 +152,7 @@ impl ReplicaManager {
         }
         let rules = validation_rules(&settings, &header, (earliest, latest));
         let is_covered = summary.is_some_and(|summary| summary.satisfies(&rules, &header));
-        let validation = validation.or(is_covered.then_some(Ok(None)));
+        let validation = if validation.is_none() && is_covered { Some(Ok(None)) } else { validation };
         if validation.is_none() && rules.need_codec(&header) {
             hosted.record_retriable_rejection(cx.state, &bytes);
             return Err(BatchRejection::new(
@@ -194,8 +194,9 @@ impl ReplicaManager {
         if is_new_producer {
             cx.state.memory.note_created(StateKind::Producers);
         }
-        let appender = if acks < 0 || leader.has_followers() { Appender::Producer } else { Appender::LoneProducer };
-        self.count_accepted(cx, (topic, log), accepted, size, appender);
+        let origin =
+            if acks < 0 || leader.has_followers() { AppendOrigin::Producer } else { AppendOrigin::LoneProducer };
+        self.count_accepted(cx, (topic, log), accepted, size, origin);
         if settings.timestamp_type != TimestampType::LogAppendTime {
             info.timestamp = -1;
         }
@@ -209,11 +210,11 @@ impl ReplicaManager {
         (topic, log): (TopicId, LogId),
         accepted: Accepted,
         bytes: usize,
-        appender: Appender,
+        origin: AppendOrigin,
     ) {
         self.traffic.count_accepted(topic, accepted, bytes);
         if let Accepted::Append { base, end, .. } = accepted {
-            self.count_appended(cx.state, log, (base, end), bytes as u64, appender);
+            self.flow.count_appended(cx.state, log, self.hosted.expect_mut(log), (base, end), bytes as u64, origin);
         }
     }
 
@@ -252,6 +253,8 @@ pub(super) fn append<'a>(
         Accepted::Duplicate { base, end, timestamp } => (Some(base), end, timestamp),
         Accepted::Past { end } => (None, end, -1),
         Accepted::Append { base, end, new_epoch } => {
+            assert_eq!(end, leader.end(), "batches are written in the order in which they got their offsets");
+            assert!(base >= leader.appended(), "a batch never replaces written records");
             if new_epoch {
                 cx.out.push(Effect::SaveEpochs { log, generation, epochs: leader.epochs().entries().to_vec() });
             }

@@ -3,6 +3,8 @@
 //! Storage repeats rounds by itself while there is work. A check skips the logs that cannot have gained any, so idle
 //! partitions cost almost nothing. The retention pass covers every log, and so retries a round that failed.
 
+use super::hosted::HostedReplicas;
+use super::retention::RetentionPass;
 use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::Cx;
 use crate::config::guard_rails::is_protected;
@@ -34,49 +36,32 @@ pub(super) struct CompactionChecks {
 }
 
 impl CompactionChecks {
-    pub(super) fn deadline(&self) -> Option<Millis> {
+    pub fn deadline(&self) -> Option<Millis> {
         self.next_at
     }
-}
 
-impl CommittedLog for HostedReplica {
-    fn durable_high_watermark(&self) -> Offset {
-        self.open_replica().map_or(self.high_watermark, |(replica, _)| replica.durable_high_watermark())
-    }
-}
-
-impl ReplicaManager {
     /// Includes a log that was opened or reconfigured in the next check, if it is compacted.
-    pub(super) fn watch_for_compaction(&mut self, cx: &Cx<'_, '_>, log: LogId) {
-        if self.hosted(log).is_some_and(|hosted| hosted.settings.compact) {
-            self.compaction.logs.insert(log, None);
-            self.compaction.next_at = self.compaction.next_at.or(Some(next_check(cx)));
+    pub fn watch(&mut self, cx: &Cx<'_, '_>, log: LogId, hosted: &HostedReplica) {
+        if hosted.settings.compact {
+            self.logs.insert(log, None);
+            self.next_at = self.next_at.or(Some(next_check(cx)));
         }
     }
 
-    /// Applies changed broker settings: checks every compacted log again, without waiting out a longer backoff.
-    pub fn reschedule_compaction(&mut self, cx: &Cx<'_, '_>) {
-        self.compaction.logs.values_mut().for_each(|requested| *requested = None);
-        self.compaction.next_at = self.compaction.next_at.map(|at| at.min(next_check(cx)));
-    }
-
-    pub(super) fn check_compaction(&mut self, cx: &mut Cx<'_, '_>) {
-        // Like retention, compaction does not begin during startup.
-        if self.retention_at.is_none() {
-            self.compaction.next_at = Some(next_check(cx));
+    pub fn run(&mut self, cx: &mut Cx<'_, '_>, replicas: &HostedReplicas, retention: &RetentionPass) {
+        if !retention.has_begun() {
+            self.next_at = Some(next_check(cx));
             return;
         }
-        let checks = &mut self.compaction;
         let mut requests = 0;
         let mut removed = Vec::new();
         let mut resume_at = None;
-        for (visits, (&log, requested)) in checks.logs.range_mut(LogId(checks.cursor)..).enumerate() {
+        for (visits, (&log, requested)) in self.logs.range_mut(LogId(self.cursor)..).enumerate() {
             if visits == VISITS_PER_STEP || requests == REQUESTS_PER_STEP {
                 resume_at = Some(log.0);
                 break;
             }
-            let hosted = self.hosted.get(log.0 as usize).and_then(Option::as_deref);
-            let Some(hosted) = hosted.filter(|hosted| hosted.settings.compact) else {
+            let Some(hosted) = replicas.get(log).filter(|hosted| hosted.settings.compact) else {
                 removed.push(log);
                 continue;
             };
@@ -90,13 +75,28 @@ impl ReplicaManager {
             }
         }
         for log in removed {
-            checks.logs.remove(&log);
+            self.logs.remove(&log);
         }
-        checks.cursor = resume_at.unwrap_or(0);
-        checks.next_at = match resume_at {
+        self.cursor = resume_at.unwrap_or(0);
+        self.next_at = match resume_at {
             Some(_) => Some(cx.now.saturating_add(STEP_PAUSE_MS)),
-            None => (!checks.logs.is_empty()).then(|| next_check(cx)),
+            None if self.logs.is_empty() => None,
+            None => Some(next_check(cx)),
         };
+    }
+}
+
+impl CommittedLog for HostedReplica {
+    fn durable_high_watermark(&self) -> Offset {
+        self.open_replica().map_or(self.high_watermark, |(replica, _)| replica.durable_high_watermark())
+    }
+}
+
+impl ReplicaManager {
+    /// Applies changed broker settings: checks every compacted log again, without waiting out a longer backoff.
+    pub fn reschedule_compaction(&mut self, cx: &Cx<'_, '_>) {
+        self.compaction.logs.values_mut().for_each(|requested| *requested = None);
+        self.compaction.next_at = self.compaction.next_at.map(|at| at.min(next_check(cx)));
     }
 }
 

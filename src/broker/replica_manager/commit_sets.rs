@@ -11,17 +11,28 @@ use crate::meta::controller::selects_page_cache;
 use crate::meta::{NO_LEADER, PartitionImage, directory};
 use crate::planted::Flaw;
 use crate::replica::{CommitSet, Durability, ReplicaView, can_spare_sync};
-use crate::types::{LogId, NodeId, Offset};
+use crate::types::{LogId, Millis, NodeId, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
 pub(super) struct CommitSets {
     /// The logs whose set may have to change.
-    pub due: BTreeSet<LogId>,
-    /// They outlast a reopened log, because the controller may still accept them.
+    due: BTreeSet<LogId>,
+    /// Proposed changes outlast a reopened log, because the controller may still accept them.
     changes: BTreeMap<LogId, CommitSetChange>,
     /// Every node supports commit sets.
     is_supported: bool,
+}
+
+impl CommitSets {
+    pub fn review(&mut self, log: LogId) {
+        self.due.insert(log);
+    }
+
+    /// Reviews are due at once.
+    pub fn deadline(&self) -> Option<Millis> {
+        if self.due.is_empty() { None } else { Some(Millis::MIN) }
+    }
 }
 
 impl HostedReplica {
@@ -42,12 +53,12 @@ impl ReplicaManager {
     /// Call when the brokers or the cluster's default rule have changed.
     pub(crate) fn check_all_commit_sets(&mut self, state: &NodeState) {
         self.commit_sets.is_supported = state.image.supports_commit_sets();
-        self.commit_sets.due.extend(&self.replication.led);
+        self.commit_sets.due.extend(self.roles.led());
     }
 
     /// What a leader of this log has to go by.
     pub(super) fn commit_set_of(&self, state: &NodeState, log: LogId) -> CommitSet {
-        let hosted = self.expect_hosted(log);
+        let hosted = self.hosted.expect(log);
         let Some(known) = partition_of(state, hosted) else { return CommitSet::default() };
         CommitSet {
             members: state.image.commit_set(hosted.name.topic_id, hosted.name.partition).to_vec(),
@@ -89,21 +100,21 @@ impl ReplicaManager {
             if self.commit_sets.changes.get(&log).is_some_and(|change| !is_pending(cx.state, change)) {
                 self.commit_sets.changes.remove(&log);
             }
-            has_new_change |= self.review_commit_set(cx, log).is_some();
+            has_new_change |= self.review_commit_set(cx, log);
         }
         if has_new_change {
             cx.emit(Event::HeartbeatDue);
         }
     }
 
-    /// Returns `None` unless it proposes a change.
-    fn review_commit_set(&mut self, cx: &mut Cx<'_, '_>, log: LogId) -> Option<()> {
-        let hosted = self.hosted(log).filter(|hosted| hosted.leader().is_ok())?;
+    /// Returns whether it has proposed a change. Only a leader does.
+    fn review_commit_set(&mut self, cx: &mut Cx<'_, '_>, log: LogId) -> bool {
+        let Some(hosted) = self.hosted(log).filter(|hosted| hosted.leader().is_ok()) else { return false };
         let topic = hosted.name.topic_id;
         let partition = hosted.name.partition;
-        let known = partition_of(cx.state, hosted)?;
+        let Some(known) = partition_of(cx.state, hosted) else { return false };
         let commit_set = self.commit_set_of(cx.state, log);
-        let leader = self.expect_hosted_mut(log).leader_mut().ok()?;
+        let leader = self.hosted.expect_mut(log).leader_mut().expect("the role was checked");
         leader.set_commit_set(commit_set.clone());
         let moved = leader.recount();
 
@@ -118,7 +129,7 @@ impl ReplicaManager {
         if moved.high_watermark {
             self.on_leader_progress(cx, log, moved);
         }
-        change.map(drop)
+        change.is_some()
     }
 
     /// The changes for the next heartbeat.

@@ -44,8 +44,8 @@ pub(super) fn early_roll(state: &NodeState, hosted: &HostedReplica) -> Option<Ea
 impl ReplicaManager {
     /// The open logs of a topic in one directory.
     fn logs_in(&self, state: &NodeState, topic: &str, dir: usize) -> impl Iterator<Item = (LogId, &HostedReplica)> {
-        let logs = state.image.topic(topic).and_then(|topic| self.by_topic.get(&topic.id));
-        let hosted = logs.into_iter().flatten().flatten().filter_map(|log| Some((*log, self.hosted(*log)?)));
+        let logs = state.image.topic(topic).into_iter().flat_map(|topic| self.hosted.of_topic(topic.id));
+        let hosted = logs.map(|log| (log, self.hosted.expect(log)));
         hosted.filter(move |(_, hosted)| hosted.dir == Some(dir) && hosted.open_replica().is_some())
     }
 
@@ -71,7 +71,7 @@ impl ReplicaManager {
         let Some(space) = hosted.and_then(|hosted| super::space::full_dir(cx, hosted)?.space) else { return false };
         // A compaction that needs more cannot be helped by refusing commits.
         let kept_bytes_max = cx.state.internal.healing.reserve_of(space.total_bytes) / 2;
-        let usable_bytes = space.usable_bytes.saturating_sub(self.full_dirs.internal_bytes);
+        let usable_bytes = space.usable_bytes.saturating_sub(self.full_dirs.internal_bytes());
         usable_bytes < (live_bytes() as u64 + WORKING_BYTES).min(kept_bytes_max)
     }
 

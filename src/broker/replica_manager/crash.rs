@@ -24,9 +24,9 @@ impl HostedReplica {
 impl ReplicaManager {
     /// Call when this process has registered. After a crash, even a log that was not found may have had records.
     pub(super) fn judge_earlier_replicas(&mut self, cx: &Cx<'_, '_>, has_crashed: bool) {
-        for log in (0..self.hosted.len()).map(|index| LogId(index as u32)) {
-            if let Some(hosted) = self.hosted_mut(log).filter(|_| has_crashed) {
-                hosted.integrity.crashed();
+        for log in self.hosted.logs() {
+            if has_crashed {
+                self.hosted.expect_mut(log).integrity.crashed();
             }
             self.update_completeness(cx, log);
         }
@@ -34,16 +34,17 @@ impl ReplicaManager {
 
     /// Call after a log is opened or its partition changes.
     pub(super) fn update_completeness(&mut self, cx: &Cx<'_, '_>, log: LogId) {
-        let is_current = self.replication.registered;
-        let Some(hosted) = self.hosted_mut(log).filter(|it| is_current && it.integrity.is_unverified()) else {
-            return;
-        };
-        let Some(known) = cx.image.partition(hosted.name.topic_id, hosted.name.partition) else { return };
-        hosted.integrity.standing_changed(match hosted.state {
-            State::Online(_) => Standing::Leader,
-            _ if known.isr.contains(&cx.node) => Standing::InSync,
-            _ => Standing::OutOfSync,
-        });
+        let hosted = self.hosted.expect_mut(log);
+        if self.startup.is_registered()
+            && hosted.integrity.is_unverified()
+            && let Some(known) = partition_of(cx.state, hosted)
+        {
+            hosted.integrity.standing_changed(match hosted.state {
+                State::Online(_) => Standing::Leader,
+                _ if known.isr.contains(&cx.node) => Standing::InSync,
+                _ => Standing::OutOfSync,
+            });
+        }
     }
 
     /// Whether a replica that may be elected has crashed, and has neither led nor caught up since.

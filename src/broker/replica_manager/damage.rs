@@ -25,7 +25,8 @@ impl ReplicaManager {
     /// Updates the damage state after a log is opened or its partition changes.
     pub(super) fn update_damage_state(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         self.repair_loss(cx, log);
-        let Some(hosted) = self.hosted(log) else { return };
+        let hosted = self.hosted.expect(log);
+        // The image lacks a topic that is being deleted.
         let Some(known) = cx.image.partition(hosted.name.topic_id, hosted.name.partition) else { return };
         let is_lost = known.directory(cx.node) == directory::LOST;
         if !hosted.integrity.is_damaged() && !is_lost {
@@ -40,7 +41,7 @@ impl ReplicaManager {
             && let Some(leader_start) = hosted.leader_start()
         {
             let start = follower.log_start();
-            self.expect_hosted_mut(log).integrity.emptied();
+            self.hosted.expect_mut(log).integrity.emptied();
             return self.truncate_follower_log(
                 cx,
                 log,
@@ -49,7 +50,7 @@ impl ReplicaManager {
             );
         }
 
-        let hosted = self.expect_hosted_mut(log);
+        let hosted = self.hosted.expect_mut(log);
         let is_unanswered = hosted.leader_start().is_none();
         let integrity = &mut hosted.integrity;
         if matches!(hosted.state, State::Online(_)) {
@@ -77,8 +78,9 @@ impl ReplicaManager {
     /// Counts a refusal to accept a damaged replica as new: the partition has no leader, and other replicas may have
     /// the missing records.
     pub(super) fn on_damaged_replica_rejected(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        let Some(hosted) = self.hosted_mut(log) else { return };
-        if hosted.integrity.return_refused() == Some(REJECTIONS_BEFORE_ERROR) {
+        if let Some(hosted) = self.hosted.get_mut(log)
+            && hosted.integrity.return_refused() == Some(REJECTIONS_BEFORE_ERROR)
+        {
             let topic = &hosted.name.topic;
             let partition = hosted.name.partition;
             let message = format!(

@@ -42,7 +42,7 @@ impl ReplicaManager {
         let open = waits.len();
         let token = cx.purgatory.put(Waiting::Partitions { parts, open, operation }, Some(deadline));
         for (index, (log, wait)) in waits.enumerate() {
-            let Some(hosted) = self.hosted_mut(log) else { continue };
+            let Some(hosted) = self.hosted.get_mut(log) else { continue };
             let reached = |offset: fn(&Leader) -> Offset| hosted.leader().map_or(-1, offset);
             let (until, reached, queue) = match wait {
                 WaitFor::Open => {
@@ -63,17 +63,17 @@ impl ReplicaManager {
 
     /// Reacts to a leader's progress: requests a flush, and completes produce requests.
     pub(super) fn on_leader_progress(&mut self, cx: &mut Cx<'_, '_>, log: LogId, moved: Moved) {
-        let Some(hosted) = self.hosted(log) else { return };
-        let Ok(leader) = hosted.leader() else { return };
+        let hosted = self.hosted.expect_mut(log);
+        let leader = hosted.leader().expect("only a leader commits");
         let appended = leader.appended();
         let high_watermark = leader.high_watermark();
         if moved.sync {
             cx.out.push(Effect::Sync { log, generation: hosted.generation });
         }
         if leader.has_followers() && leader.has_outdated_commit_set() {
-            self.commit_sets.due.insert(log);
+            self.commit_sets.review(log);
         }
-        self.count_committed(cx.state, log);
+        self.flow.count_committed(cx.state, hosted);
         self.complete_queue(cx, log, |hosted| &mut hosted.until_appended, appended);
         if moved.high_watermark {
             self.complete_queue(cx, log, |hosted| &mut hosted.until_committed, high_watermark);
@@ -84,9 +84,11 @@ impl ReplicaManager {
 
     /// Completes DeleteRecords requests once no in-sync replica has the records.
     pub(super) fn complete_delete_records(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        let Some(hosted) = self.hosted(log).filter(|hosted| !hosted.until_trimmed.is_empty()) else { return };
-        let Ok(start) = hosted.leader().map(Leader::lowest_start) else { return };
-        self.complete_queue(cx, log, |hosted| &mut hosted.until_trimmed, start);
+        let hosted = self.hosted.expect(log);
+        if !hosted.until_trimmed.is_empty() {
+            let start = hosted.leader().expect("DeleteRecords waits only on a leader").lowest_start();
+            self.complete_queue(cx, log, |hosted| &mut hosted.until_trimmed, start);
+        }
     }
 
     pub(super) fn complete_queue(
@@ -96,8 +98,10 @@ impl ReplicaManager {
         queue: fn(&mut HostedReplica) -> &mut partition::OffsetQueue,
         reached: Offset,
     ) {
-        while let Some(hosted) = self.hosted_mut(log) {
-            let Some((_, token, index)) = queue(hosted).pop_front_if(|(until, _, _)| *until <= reached) else { break };
+        let hosted = self.hosted.expect_mut(log);
+        assert!(hosted.leader().is_ok(), "only a leader acknowledges");
+        let queue = queue(hosted);
+        while let Some((_, token, index)) = queue.pop_front_if(|(until, _, _)| *until <= reached) {
             cx.complete_part(token, index, PartitionStatus::Done);
         }
     }
@@ -109,15 +113,14 @@ impl ReplicaManager {
         queue: fn(&mut HostedReplica) -> &mut partition::OffsetQueue,
         code: ErrorCode,
     ) {
-        let Some(hosted) = self.hosted_mut(log) else { return };
-        for (_, token, index) in std::mem::take(queue(hosted)) {
+        for (_, token, index) in std::mem::take(queue(self.hosted.expect_mut(log))) {
             cx.complete_part(token, index, PartitionStatus::Failed(code));
         }
     }
 
     /// Fails all requests that wait on this log.
     pub(super) fn fail_waiters(&mut self, cx: &mut Cx<'_, '_>, log: LogId, code: ErrorCode) {
-        self.state_version += 1;
+        self.hosted.note_change();
         cx.emit(Event::LeaderLost(log));
         self.fail_queue(cx, log, |hosted| &mut hosted.until_appended, code);
         self.fail_queue(cx, log, |hosted| &mut hosted.until_committed, code);

@@ -85,6 +85,7 @@ pub(super) fn have_former_leaders_answered(state: &NodeState, leader: &Leader) -
 /// Records a producer's first batch that is rejected because this node is not the leader yet, so that later in-flight
 /// batches are not accepted ahead of it after the election.
 pub(crate) fn record_rejected_batch(rejected: &mut Producers, state: &State, now: Millis, batch: &[u8]) {
+    // Bytes that are no batch name no producer.
     let Ok(header) = BatchHeader::peek(batch) else { return };
     if header.base_sequence != 0 || !matches!(state, State::Opening | State::Following(_)) {
         return;

@@ -1,14 +1,11 @@
 //! Follower replicas: applies the leader's fetch responses to the local logs.
 
-use super::flow::Appender;
+use super::flow::AppendOrigin;
 use super::{ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
-use crate::removal::LogStart;
-
 use crate::error::ErrorCode;
-
 use crate::log::Truncation;
-
+use crate::removal::LogStart;
 use crate::replica::{FOLLOW_BACKOFF_MS, FetchPartitionResponse, Position, ReplicatedBatch, Step};
 use crate::step::Effect;
 use crate::types::{Epoch, LogId, Offset};
@@ -31,12 +28,10 @@ impl ReplicaManager {
             response.batches = &[];
             self.pause_follower(log, cx.now + FOLLOW_BACKOFF_MS);
         }
-        let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
-        self.traffic.replication_bytes_in += response.batches.len() as u64;
-        if !response.batches.is_empty() && Self::is_follower_throttled(cx.image, cx.node, hosted) {
-            let rate = cx.settings.cluster.replica.follower_throttled_rate;
-            self.replication.follower_throttle.charge(cx.now, rate, response.batches.len() as u64);
-        }
+        // The replica may have been removed, or have another role, since its position was sent.
+        let Some(hosted) = self.hosted.get_mut(log) else { return };
+        self.traffic.count_fetched(response.batches.len());
+        self.throttles.charge_follower(cx, hosted, response.batches.len());
         let State::Following(follower) = &mut hosted.state else { return };
         let epoch = follower.epoch;
         let known = follower.high_watermark();
@@ -58,7 +53,7 @@ impl ReplicaManager {
                 return self.follow_truncation(cx, log, Truncation::All(start));
             }
             Step::Backoff(ms) => {
-                self.replication.follow_at.insert((cx.now.saturating_add(ms), log));
+                self.roles.back_off(log, cx.now.saturating_add(ms));
                 if is_accepted {
                     cx.emit(Event::BadBatchFetched { log, leader: follower.leader, offset: position.offset });
                 }
@@ -68,11 +63,11 @@ impl ReplicaManager {
             }
             Step::Nothing => {}
         }
-        self.charge_healing(cx, log, position.offset, &response);
-        let is_committed = self.expect_hosted(log).known_high_watermark() > known;
+        self.throttles.charge_healing(cx, self.hosted.expect(log), position.offset, &response);
+        let is_committed = self.hosted.expect(log).known_high_watermark() > known;
         self.follow_log_start(cx, log);
         if ends_loss {
-            self.expect_hosted_mut(log).integrity.emptied_log_seen_by_leader();
+            self.hosted.expect_mut(log).integrity.emptied_log_seen_by_leader();
         }
         if ends_loss || is_first_answer {
             self.update_damage_state(cx, log);
@@ -84,7 +79,7 @@ impl ReplicaManager {
 
     /// Takes the report of the leader of `epoch` that every member has synced the records below `offset`.
     pub(crate) fn set_synced_by_all(&mut self, log: LogId, epoch: Epoch, offset: Offset) {
-        if let Some(State::Following(follower)) = self.hosted_mut(log).map(|hosted| &mut hosted.state)
+        if let Some(State::Following(follower)) = self.hosted.get_mut(log).map(|hosted| &mut hosted.state)
             && follower.epoch == epoch
         {
             follower.set_synced_by_all(offset);
@@ -93,13 +88,13 @@ impl ReplicaManager {
 
     /// Appends the batches that were stashed while the log was being fully truncated.
     pub(super) fn append_stashed_batches(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        let hosted = self.expect_hosted_mut(log);
-        let Some((epoch, batches)) = hosted.stash.take() else { return };
-        let State::Following(follower) = &mut hosted.state else { return };
-        if follower.epoch != epoch {
-            return;
-        }
-        if let Step::Append { batches, new_epoch } = follower.resume(cx.now, &batches) {
+        let hosted = self.hosted.expect_mut(log);
+        // A change of role or leader during the truncation voids the batches.
+        if let Some((epoch, batches)) = hosted.stash.take()
+            && let State::Following(follower) = &mut hosted.state
+            && follower.epoch == epoch
+            && let Step::Append { batches, new_epoch } = follower.resume(cx.now, &batches)
+        {
             let owned =
                 |batch: ReplicatedBatch<'_>| ReplicatedBatch { bytes: Cow::Owned(batch.bytes.into_owned()), ..batch };
             let batches = batches.into_iter().map(owned).collect();
@@ -115,7 +110,7 @@ impl ReplicaManager {
         new_epoch: bool,
     ) {
         let next_producer_id = cx.image.next_producer_id();
-        let hosted = self.expect_hosted_mut(log);
+        let hosted = self.hosted.expect_mut(log);
         let State::Following(follower) = &mut hosted.state else { unreachable!("the role was checked") };
         if follower.take_missed() {
             // The skipped range may have held batches of any existing producer.
@@ -128,7 +123,7 @@ impl ReplicaManager {
         if let Some(first) = batches.first() {
             let offsets = (first.base, follower.end());
             let bytes = batches.iter().map(|batch| batch.bytes.len() as u64).sum();
-            self.count_appended(cx.state, log, offsets, bytes, Appender::Leader);
+            self.flow.count_appended(cx.state, log, hosted, offsets, bytes, AppendOrigin::Leader);
         }
         cx.out.extend(batches.into_iter().map(|ReplicatedBatch { base, epoch, bytes }| Effect::Append {
             log,

@@ -51,10 +51,10 @@ impl HostedReplica {
     pub(super) fn cleanable_end(&self, state: &NodeState) -> Offset {
         let end = self.durable_high_watermark();
         let holds = &self.remote.holds;
-        let Some((at, hold_ms)) = holds.began.filter(|_| !holds.is_released.load(Relaxed) && self.may_roll_back())
-        else {
+        let Some((at, hold_ms)) = holds.began else { return end };
+        if holds.is_released.load(Relaxed) || !self.may_roll_back() {
             return end;
-        };
+        }
         let hold_ms = if self.is_short_of_space(state) { COMPACTION_HOLD_MS_MIN } else { hold_ms };
         holds.is_released.store(state.now - at >= hold_ms, Relaxed);
         if holds.is_released.load(Relaxed) { end } else { end.min(holds.latest.compaction) }
@@ -73,13 +73,14 @@ impl HostedReplica {
     /// How far the log may be compacted when it replaces its backup. Followers compact freely, so a new leader must
     /// complete a point of its own first.
     pub(crate) fn rewrite_limit(&self) -> Option<Offset> {
-        self.may_roll_back().then_some(self.remote.holds.complete.compaction)
+        if self.may_roll_back() { Some(self.remote.holds.complete.compaction) } else { None }
     }
 }
 
 impl ReplicaManager {
     pub(crate) fn hold_for_point(&mut self, now: Millis, log: LogId, max_age_ms: Millis) {
-        let Some(hosted) = self.hosted_mut(log) else { return };
+        // A replica that no longer leads holds nothing. Its successor completes a point of its own.
+        let Some(hosted) = self.hosted.get_mut(log) else { return };
         let Ok(compaction) = hosted.leader().map(|leader| leader.last_stable_offset()) else { return };
         let holds = &mut hosted.remote.holds;
         holds.latest = Limits { compaction, deletion: holds.requested_start };
@@ -88,7 +89,7 @@ impl ReplicaManager {
     }
 
     pub(crate) fn on_point_complete(&mut self, now: Millis, log: LogId) {
-        if let Some(holds) = self.hosted_mut(log).map(|hosted| &mut hosted.remote.holds) {
+        if let Some(holds) = self.hosted.get_mut(log).map(|hosted| &mut hosted.remote.holds) {
             holds.complete = holds.latest;
             holds.deletion_until = Some(now + DELETION_HOLD_MS_MAX);
         }
@@ -96,7 +97,7 @@ impl ReplicaManager {
 
     /// The log start offset that DeleteRecords may set in place of `start`. Kafka Streams repeats its request.
     pub(crate) fn limit_deletion(&mut self, state: &NodeState, log: LogId, start: Offset) -> Offset {
-        let hosted = self.hosted_mut(log).filter(|hosted| hosted.remote.settings.is_backed_up);
+        let hosted = self.hosted.get_mut(log).filter(|hosted| hosted.remote.settings.is_backed_up);
         let Some(hosted) = hosted.filter(|hosted| hosted.name.topic.ends_with(REPARTITION_SUFFIX)) else {
             return start;
         };

@@ -41,9 +41,9 @@ pub(super) enum Loss {
 pub(super) enum IfMissing {
     #[default]
     Create,
-    /// It may be the only copy of the records. That ends when the partition gets another replica.
+    /// The missing log may be the only copy of the records, until the partition gets another replica.
     FailWhileSole,
-    /// Before a crash, it may have moved to a directory that is now missing, without the controller knowing.
+    /// Before a crash, the log may have moved to a directory that is now missing, without the controller knowing.
     Fail,
 }
 
@@ -54,7 +54,7 @@ enum Completeness {
     Known,
     /// The log was recovered from a crash.
     Unknown,
-    /// It has also left the ISR, to which it returns only by catching up.
+    /// The crashed replica has also left the ISR, to which it returns only by catching up.
     KnownOnReturn,
 }
 

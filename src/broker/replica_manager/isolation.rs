@@ -6,7 +6,7 @@ use super::{ReplicaManager, State};
 use crate::broker::context::Cx;
 use crate::broker::fetch::{Fetch, contact_timeout_ms};
 use crate::event::Level;
-use crate::types::{LogId, Millis, NodeId};
+use crate::types::{Millis, NodeId};
 
 #[derive(Debug, Default)]
 pub(super) struct Isolation {
@@ -42,8 +42,8 @@ impl ReplicaManager {
         let is_isolated = contact == MetadataContact::Lost && !fetch.has_contact() && self.has_peers();
         let since = cx.now.saturating_sub(contact_timeout_ms(cx.settings));
         let mut leaders = 0_usize;
-        for log in (0..self.hosted.len() as u32).map(LogId) {
-            let Some(hosted) = self.hosted(log) else { continue };
+        for log in self.hosted.logs() {
+            let hosted = self.hosted.expect(log);
             // A follower does not repeat its position in an idle partition.
             let is_fetching = |(node, at): (NodeId, Millis)| {
                 fetch.followers.is_fetching(node) && (at >= since || fetch.followers.is_pending(node, log))
@@ -73,7 +73,7 @@ impl ReplicaManager {
 
     /// Whether this broker should exchange fetches with any other.
     fn has_peers(&self) -> bool {
-        !self.replication.followed.is_empty()
+        self.roles.follows_any()
             || self.all_hosted().any(|(_, hosted)| hosted.leader().is_ok_and(|leader| leader.isr().len() > 1))
     }
 }

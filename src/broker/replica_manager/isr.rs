@@ -1,7 +1,9 @@
 //! ISR changes that local leaders propose to the controller, and the handling of its responses (AlterPartition,
 //! KIP-497). Expansion is triggered by a follower's fetch, and shrinking by a periodic check.
 
+use super::hosted::HostedReplicas;
 use super::metadata_delta::effective_min_isr;
+use super::roles::Roles;
 use super::{HostedReplica, ReplicaManager};
 use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
@@ -11,7 +13,7 @@ use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::healing::isr_size_without_slow;
 use crate::meta::{self, BrokerImage, Command, Reply, directory::is_online};
-use crate::replica::{IsrChange, Refused};
+use crate::replica::{IsrChange, Leader, Moved, Refused};
 use crate::types::{Epoch, LogId, Millis, NodeId, Uuid};
 use std::collections::BTreeSet;
 
@@ -25,7 +27,7 @@ const LAST_FOLLOWERS_TIMEOUTS: i64 = 3;
 #[derive(Debug, Default)]
 pub(super) struct IsrProposals {
     /// Logs whose ISR must be checked.
-    pub due: BTreeSet<LogId>,
+    due: BTreeSet<LogId>,
     /// One AlterPartition request is in flight at a time. Proposals made meanwhile go in the next.
     in_flight: bool,
     retries: BTreeSet<(Millis, LogId)>,
@@ -36,78 +38,52 @@ pub(super) struct IsrProposals {
 }
 
 impl IsrProposals {
-    pub(super) fn deadline(&self) -> Option<Millis> {
+    pub fn deadline(&self) -> Option<Millis> {
         [self.retries.first().map(|(at, _)| *at), self.scan_at].into_iter().flatten().min()
     }
-}
 
-impl ReplicaManager {
-    /// Schedules an ISR check, because a follower may have caught up or may have to be removed.
-    pub(super) fn schedule_isr_check(&mut self, log: LogId) {
-        self.proposals.due.insert(log);
-    }
-
-    /// Schedules the ISR checks for followers that fetch again. They do not repeat their positions in idle partitions.
-    pub(crate) fn schedule_rejoins(&mut self, image: &meta::Image, nodes: &[NodeId]) {
-        if nodes.is_empty() {
-            return;
-        }
-        let lacks_one = |hosted: &HostedReplica| {
-            let known = image.partition(hosted.name.topic_id, hosted.name.partition);
-            known.is_some_and(|known| known.replicas.iter().any(|id| nodes.contains(id) && !known.isr.contains(id)))
-        };
-        let logs: Vec<LogId> = self.all_hosted().filter(|(_, hosted)| lacks_one(hosted)).map(|(log, _)| log).collect();
-        self.proposals.due.extend(logs);
-    }
-
-    /// Takes the directories that a follower reports as lagging. Those that no longer are may rejoin.
-    #[inline]
-    pub(crate) fn set_lagging_dirs(&mut self, image: &meta::Image, node: NodeId, dirs: &[Uuid]) {
-        let known = &mut self.proposals.lagging_dirs;
-        if known.get(&node).map_or(&[][..], Vec::as_slice) == dirs || image.broker(node).is_none() {
-            return;
-        }
-        known.insert(node, dirs.to_vec());
-        self.schedule_rejoins(image, &[node]);
+    /// Schedules ISR checks, because a follower may have caught up or may have to be removed.
+    pub fn check(&mut self, logs: impl IntoIterator<Item = LogId>) {
+        self.due.extend(logs);
     }
 
     /// Checks for lagging followers and for proposals that are due for a retry.
-    pub(super) fn poll_isr_checks(&mut self, cx: &mut Cx<'_, '_>) {
-        while let Some((_, log)) = self.proposals.retries.first().copied().filter(|(at, _)| *at <= cx.now) {
-            self.proposals.retries.pop_first();
-            self.proposals.due.insert(log);
+    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, replicas: &HostedReplicas, roles: &Roles) {
+        while let Some((_, log)) = self.retries.first().copied().filter(|(at, _)| *at <= cx.now) {
+            self.retries.pop_first();
+            self.due.insert(log);
             cx.emit(Event::FollowerPositionsLost(log));
         }
         let lag_max_ms = cx.settings.cluster.replica.lag_time_max_ms;
-        if !self.has_followers() {
-            self.proposals.scan_at = None;
+        if roles.led().is_empty() {
+            self.scan_at = None;
             return;
         }
-        if self.proposals.scan_at.is_some_and(|at| at > cx.now) {
+        if self.scan_at.is_some_and(|at| at > cx.now) {
             return;
         }
-        if self.proposals.scan_at.is_some() {
-            let behind = |(log, hosted): (LogId, &HostedReplica)| {
-                let leader = hosted.leader().ok()?;
-                leader.wants_isr_change(cx.now, lag_max_ms).then_some(log)
-            };
-            let due: Vec<LogId> = self.all_hosted().filter_map(behind).collect();
-            self.proposals.due.extend(due);
+        if self.scan_at.is_some() {
+            let is_behind = |leader: &Leader| leader.wants_isr_change(cx.now, lag_max_ms);
+            self.due.extend(replicas.select(|hosted| hosted.leader().is_ok_and(is_behind)));
         }
-        self.proposals.scan_at = Some(cx.now.saturating_add((lag_max_ms / 2).max(1)));
+        self.scan_at = Some(cx.now.saturating_add((lag_max_ms / 2).max(1)));
     }
 
     /// The ISR changes to propose. Each stays pending until its result is passed to [`ReplicaManager::on_isr_change_result`],
-    /// so the caller must send it or report a failure.
-    fn isr_changes(&mut self, cx: &mut Cx<'_, '_>, followers: &FollowerFetchSessions) -> Vec<(LogId, IsrChange)> {
-        let due = std::mem::take(&mut self.proposals.due);
-        let mut freed = Vec::new();
+    /// so the caller must send it or report a failure. `freed` gets the leaders whose high watermark has advanced.
+    fn take_changes(
+        &mut self,
+        cx: &Cx<'_, '_>,
+        replicas: &mut HostedReplicas,
+        followers: &FollowerFetchSessions,
+        freed: &mut Vec<(LogId, Moved)>,
+    ) -> Vec<(LogId, IsrChange)> {
+        let due = std::mem::take(&mut self.due);
         let lag_max_ms = cx.settings.cluster.replica.lag_time_max_ms;
         let image = cx.image;
-        let hosted = &mut self.hosted;
-        let lagging_dirs = &self.proposals.lagging_dirs;
+        let lagging_dirs = &self.lagging_dirs;
         let change = |log: LogId| {
-            let hosted = hosted.get_mut(log.0 as usize)?.as_mut()?;
+            let hosted = replicas.get_mut(log)?;
             let known = image.partition(hosted.name.topic_id, hosted.name.partition)?;
             // Registered, neither fenced nor shutting down (KIP-841), not restarted since its fetch (KIP-903), and its
             // log directory is online (KIP-858). In an idle partition, an old position may be that of a silent follower.
@@ -138,9 +114,32 @@ impl ReplicaManager {
             }
             Some((log, change?))
         };
-        let changes = due.into_iter().filter_map(change).collect();
-        freed.into_iter().for_each(|(log, moved)| self.on_leader_progress(cx, log, moved));
-        changes
+        due.into_iter().filter_map(change).collect()
+    }
+}
+
+impl ReplicaManager {
+    /// Schedules the ISR checks for followers that fetch again. They do not repeat their positions in idle partitions.
+    pub(crate) fn schedule_rejoins(&mut self, image: &meta::Image, nodes: &[NodeId]) {
+        if nodes.is_empty() {
+            return;
+        }
+        let lacks_one = |hosted: &HostedReplica| {
+            let known = image.partition(hosted.name.topic_id, hosted.name.partition);
+            known.is_some_and(|known| known.replicas.iter().any(|id| nodes.contains(id) && !known.isr.contains(id)))
+        };
+        self.proposals.check(self.hosted.select(lacks_one));
+    }
+
+    /// Takes the directories that a follower reports as lagging. Those that no longer are may rejoin.
+    #[inline]
+    pub(crate) fn set_lagging_dirs(&mut self, image: &meta::Image, node: NodeId, dirs: &[Uuid]) {
+        let known = &mut self.proposals.lagging_dirs;
+        if known.get(&node).map_or(&[][..], Vec::as_slice) == dirs || image.broker(node).is_none() {
+            return;
+        }
+        known.insert(node, dirs.to_vec());
+        self.schedule_rejoins(image, &[node]);
     }
 
     /// Applies the result of a proposal: the current leader epoch, partition epoch and ISR, or an error from the
@@ -152,7 +151,8 @@ impl ReplicaManager {
         proposed: &IsrChange,
         result: Result<(Epoch, Epoch, Vec<NodeId>), ErrorCode>,
     ) {
-        let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
+        // The replica may have been removed or deposed since the proposal.
+        let Some(hosted) = self.hosted.get_mut(log) else { return };
         let name = hosted.name.dir_name();
         let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
         let known_epoch = known.map_or(-1, |known| known.partition_epoch);
@@ -198,7 +198,11 @@ impl ReplicaManager {
         if self.proposals.in_flight || cx.status.is_shut_down || cx.status.broker_epoch < 0 {
             return;
         }
-        let proposed = self.isr_changes(cx, followers);
+        let mut freed = Vec::new();
+        let proposed = self.proposals.take_changes(cx, &mut self.hosted, followers, &mut freed);
+        for (log, moved) in freed {
+            self.on_leader_progress(cx, log, moved);
+        }
         if proposed.is_empty() {
             return;
         }

@@ -72,7 +72,7 @@ impl Resignations {
 impl ReplicaManager {
     /// Keeps a follower's log as it is, and asks the controller to elect it. The next fetch repeats that.
     pub(super) fn report_leader(&mut self, cx: &mut Cx<'_, '_>, log: LogId, from: Offset) {
-        let hosted = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut).expect("the partition is hosted");
+        let hosted = self.hosted.expect_mut(log);
         let State::Following(follower) = &mut hosted.state else { unreachable!("the role was checked") };
 
         hosted.stash = None;
@@ -118,6 +118,7 @@ impl ReplicaManager {
 
     pub fn on_resignation_response(&mut self, cx: &mut Cx<'_, '_>, logs: Vec<LogId>, reply: Option<Reply>) {
         self.resignations.in_flight = false;
+        // Without a result, the next failed write asks again.
         let Some(Reply::Altered(results)) = reply else { return };
         for (log, result) in logs.into_iter().zip(results) {
             let Some(name) = self.hosted(log).map(|hosted| hosted.name.dir_name()) else { continue };
@@ -173,11 +174,11 @@ impl ReplicaManager {
         });
         let is_removable = known.isr.contains(&cx.node) && known.isr.len() > remaining_min;
 
-        let isr = if self.is_reporting(log) {
-            let is_eligible = known.isr.contains(&cx.node) || known.elr.contains(&cx.node);
-            is_eligible.then(|| isr_to_depose_leader(cx.node))?
-        } else {
-            (is_removable && !keeps_leading).then(|| isr_to_resign(cx.node, known))?
+        let is_eligible = known.isr.contains(&cx.node) || known.elr.contains(&cx.node);
+        let isr = match self.is_reporting(log) {
+            true if is_eligible => isr_to_depose_leader(cx.node),
+            false if is_removable && !keeps_leading => isr_to_resign(cx.node, known),
+            _ => return None,
         };
         Some(IsrChange {
             topic: hosted.name.topic_id,

@@ -30,11 +30,11 @@ pub struct LogDirs {
     /// The index of a `metadata.log.dir` that is not in `log.dirs`.
     metadata_only: Option<usize>,
     /// The operator allows logs in missing directories to be recreated empty, and incomplete logs to be served.
-    pub(super) accept_lost: bool,
+    accept_lost: bool,
     /// Some configured directories were unusable at startup.
-    pub(crate) incomplete: bool,
+    incomplete: bool,
     /// Directories that have failed since startup.
-    pub(crate) offline: BTreeSet<usize>,
+    offline: BTreeSet<usize>,
     /// Whether the metadata at startup has a sole replica in a missing directory, once that is known.
     has_stranded_replica: Option<bool>,
     /// Logs whose directory assignment the controller may not know.
@@ -54,11 +54,53 @@ pub(super) enum LogLocation {
     In(usize),
     /// Wherever it exists. Storage chooses the directory for a new log.
     Anywhere,
-    /// Its directory is offline.
+    /// The directory is offline.
     Offline,
 }
 
 impl LogDirs {
+    /// Sets the log directory ids, by index, before startup. A broker that restarts with the same ids is assumed to
+    /// have its data.
+    pub fn set_ids(&mut self, ids: Vec<Uuid>) {
+        self.ids = ids;
+    }
+
+    pub(crate) fn set_metadata_only(&mut self, index: Option<usize>) {
+        self.metadata_only = index;
+    }
+
+    pub(crate) fn set_real_paths(&mut self, paths: Vec<String>) {
+        self.real_paths = paths;
+    }
+
+    /// Whether the log directory with this real path is cordoned.
+    pub fn is_cordoned(&self, settings: &BrokerSettings, path: &str) -> bool {
+        let mut dirs = settings.log_dirs.iter().zip(&self.real_paths);
+        dirs.any(|(entry, real)| real == path && settings.is_cordoned(entry))
+    }
+
+    /// Records that some configured log directories are unusable.
+    pub fn mark_incomplete(&mut self) {
+        self.incomplete = true;
+    }
+
+    /// Treats missing directories as permanently lost, along with data that only they held.
+    pub fn accept_lost_logs(&mut self) {
+        self.accept_lost = true;
+    }
+
+    pub(super) fn accepts_lost_logs(&self) -> bool {
+        self.accept_lost
+    }
+
+    pub(crate) fn is_incomplete(&self) -> bool {
+        self.incomplete
+    }
+
+    pub(crate) fn offline(&self) -> &BTreeSet<usize> {
+        &self.offline
+    }
+
     /// Whether the directories have ids, without which nothing is reported to the controller.
     pub fn have_ids(&self) -> bool {
         !self.ids.is_empty()
@@ -77,7 +119,7 @@ impl LogDirs {
 
     /// The id of a directory that has not failed.
     pub(crate) fn id_if_online(&self, index: usize) -> Option<Uuid> {
-        (!self.offline.contains(&index)).then(|| self.ids.get(index).copied().unwrap_or_default())
+        if !self.offline.contains(&index) { Some(self.ids.get(index).copied().unwrap_or_default()) } else { None }
     }
 
     /// The id of the directory that holds the metadata log.
@@ -121,48 +163,21 @@ impl LogDirs {
     }
 
     pub fn deadline(&self) -> Option<Millis> {
-        (!self.unreported.is_empty() && !self.request_in_flight && self.not_before > 0).then_some(self.not_before)
+        if !self.unreported.is_empty() && !self.request_in_flight && self.not_before > 0 {
+            Some(self.not_before)
+        } else {
+            None
+        }
     }
 }
 
 impl ReplicaManager {
-    /// Sets the log directory ids, by index, before startup. A broker that restarts with the same ids is assumed to
-    /// have its data.
-    pub fn set_log_dirs(&mut self, ids: Vec<Uuid>) {
-        self.dirs.ids = ids;
-    }
-
-    pub(crate) fn set_metadata_only_dir(&mut self, index: Option<usize>) {
-        self.dirs.metadata_only = index;
-    }
-
-    pub(crate) fn set_real_paths(&mut self, paths: Vec<String>) {
-        self.dirs.real_paths = paths;
-    }
-
-    /// Whether the log directory with this real path is cordoned.
-    pub fn is_cordoned(&self, settings: &BrokerSettings, path: &str) -> bool {
-        let mut dirs = settings.log_dirs.iter().zip(&self.dirs.real_paths);
-        dirs.any(|(entry, real)| real == path && settings.is_cordoned(entry))
-    }
-
-    /// Records that some configured log directories are unusable.
-    pub fn mark_log_dirs_incomplete(&mut self) {
-        self.dirs.incomplete = true;
-    }
-
-    /// Treats missing directories as permanently lost, along with data that only they held.
-    pub fn accept_lost_logs(&mut self) {
-        self.dirs.accept_lost = true;
-    }
-
     /// Takes a log directory and all its partitions offline.
     pub fn dir_failed(&mut self, cx: &mut Cx<'_, '_>, dir: usize) {
         if !self.dirs.offline.insert(dir) {
             return;
         }
-        let logs: Vec<LogId> = self.all_hosted().filter(|(_, h)| h.dir == Some(dir)).map(|(log, _)| log).collect();
-        for log in logs {
+        for log in self.hosted.select(|hosted| hosted.dir == Some(dir)) {
             self.take_offline(cx, log, offline_dir_error());
         }
         cx.emit(Event::HeartbeatDue);
@@ -194,8 +209,11 @@ impl ReplicaManager {
     /// The future log has nearly caught up: has it promoted. The partition keeps its state and accepts writes, which
     /// storage holds while it switches directories.
     pub fn on_future_log_caught_up(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32, dir: usize) {
+        // The replica may have been removed during the copy.
         let Some(hosted) = self.hosted(log) else { return };
-        if let Some(dir) = hosted.dir.filter(|_| hosted.integrity.loss().is_some()) {
+        if let Some(dir) = hosted.dir
+            && hosted.integrity.loss().is_some()
+        {
             // The evidence of the loss would stay behind, so the move is cancelled.
             return cx.out.push(Effect::Carry { log, generation: hosted.generation, dir });
         }
@@ -215,7 +233,7 @@ impl ReplicaManager {
         result: Result<Opened, StorageError>,
     ) {
         if let Ok(opened) = &result {
-            self.expect_hosted_mut(log).dir = Some(opened.dir);
+            self.hosted.expect_mut(log).dir = Some(opened.dir);
             if !opened.damaged {
                 return self.queue_dir_assignment(log);
             }
@@ -321,7 +339,7 @@ impl ReplicaManager {
         };
         let assignment =
             DirectoryAssignment { topic: hosted.name.topic_id, partition: hosted.name.partition, directory };
-        (known.replicas.contains(&cx.node) && known.directory(cx.node) != directory).then_some(assignment)
+        if known.replicas.contains(&cx.node) && known.directory(cx.node) != directory { Some(assignment) } else { None }
     }
 }
 

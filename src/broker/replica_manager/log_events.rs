@@ -12,26 +12,13 @@ use crate::record::producer::Producers;
 use crate::removal::Trim;
 use crate::replica::{FOLLOW_BACKOFF_MS, Moved};
 use crate::step::{Effect, Findings};
-use crate::types::{LogId, Millis, Offset, ProducerId, promotion_offset};
-
-/// Maximum delay between the broker becoming ready and the first retention pass, in milliseconds (as in Kafka).
-const RETENTION_DELAY_MS: i64 = 30_000;
-/// Delay before retrying a log that failed to open for lack of space, in milliseconds.
-const REOPEN_MS: Millis = 3_000;
-/// Number of logs checked for retention in one step.
-const RETENTION_LOGS_PER_STEP: usize = 100;
-/// Pause between those steps, in milliseconds.
-const RETENTION_PAUSE_MS: Millis = 10;
+use crate::types::{LogId, Offset, ProducerId, promotion_offset};
 
 impl ReplicaManager {
     /// Handles the completion of [`Effect::Open`], [`Effect::Truncate`], [`Effect::Restart`] or [`Effect::Settle`].
     pub fn opened(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32, result: Result<Opened, StorageError>) {
         let issued = cx.image.next_producer_id();
-        let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
-        // A stale completion: the log is being reopened.
-        if hosted.generation != generation {
-            return;
-        }
+        let Some(hosted) = self.hosted.in_generation(log, generation) else { return };
         match hosted.state {
             State::Online(_) | State::Following(_) => return self.on_future_log_promoted(cx, log, result),
             // The source directory failed during a promotion, and the controller takes the replica for offline.
@@ -57,7 +44,7 @@ impl ReplicaManager {
                         known.filter(|known| known.leader == cx.node).map(|known| known.leader_epoch);
                 }
                 if opened.unclean || (findings.is_new && hosted.judge_new_log(cx)) {
-                    self.stopped_cleanly = false;
+                    self.startup.unclean_log_found();
                 }
                 if std::mem::take(&mut hosted.reconfigured) {
                     let config = hosted.log_config(cx.settings.producer_id_expiration_ms);
@@ -68,7 +55,7 @@ impl ReplicaManager {
                 }
                 self.hold_if_outdated(cx, log);
                 self.take_role(cx, log, opened);
-                self.watch_for_compaction(cx, log);
+                self.compaction.watch(cx, log, self.hosted.expect(log));
                 self.update_damage_state(cx, log);
                 self.update_completeness(cx, log);
                 cx.emit(Event::FollowerPositionsLost(log));
@@ -78,15 +65,15 @@ impl ReplicaManager {
                 let message = format!("{} is offline: {}", hosted.name.dir_name(), fault.message);
                 cx.log(Level::Error, message);
                 if fault.passes {
-                    self.reopen_at.get_or_insert(cx.now.saturating_add(REOPEN_MS));
+                    self.full_dirs.schedule_reopen(cx.now);
                     self.resignations.failed(cx.now, log);
                 }
                 hosted.state = State::Offline(fault);
                 PartitionStatus::Failed(ErrorCode::KafkaStorageError)
             }
         };
-        self.state_version += 1;
-        let waiting = std::mem::take(&mut self.expect_hosted_mut(log).until_open);
+        self.hosted.note_change();
+        let waiting = std::mem::take(&mut self.hosted.expect_mut(log).until_open);
         self.queue_dir_assignment(log);
         cx.emit(Event::LeaderReady(log));
         for (token, index) in waiting {
@@ -98,7 +85,7 @@ impl ReplicaManager {
 
     pub(crate) fn set_findings(&mut self, log: LogId, generation: u32, findings: Findings) {
         // The producer state outlives a move to another log directory.
-        if let Some(hosted) = self.hosted_mut(log).filter(|hosted| hosted.open_replica().is_none()) {
+        if let Some(hosted) = self.hosted.get_mut(log).filter(|hosted| hosted.open_replica().is_none()) {
             hosted.integrity.inspected(generation, findings);
         }
     }
@@ -111,10 +98,7 @@ impl ReplicaManager {
         generation: u32,
         result: Result<Appended, StorageError>,
     ) {
-        let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
-        if hosted.generation != generation {
-            return;
-        }
+        let Some(hosted) = self.hosted.in_generation(log, generation) else { return };
         // Already offline or being reopened. Opening it again would lose the saved state.
         if matches!(hosted.state, State::Opening | State::Offline(_)) {
             return;
@@ -152,16 +136,15 @@ impl ReplicaManager {
 
     /// Reacts to a log's appended or flushed offset advancing.
     fn on_log_progress(&mut self, cx: &mut Cx<'_, '_>, log: LogId, mut moved: Moved) {
-        moved.sync = moved.sync || self.request_sync_for_window(log);
-        let hosted = self.expect_hosted(log);
-        let flush_at = hosted.flush_deadline();
+        let hosted = self.hosted.expect_mut(log);
+        moved.sync = moved.sync || hosted.request_sync_for_window();
+        self.flush_timers.watch(log, hosted);
         let (leads, written) = match &hosted.state {
             State::Online(_) => (true, None),
             State::Following(follower) => (false, follower.position_ahead(cx.now).map(|at| (follower.leader, at))),
             State::Opening | State::Offline(_) => unreachable!("only an open log makes progress"),
         };
         let generation = hosted.generation;
-        self.flush_watch.extend(flush_at.map(|at| (at, log)));
         if leads {
             return self.on_leader_progress(cx, log, moved);
         }
@@ -178,10 +161,7 @@ impl ReplicaManager {
 
     /// Handles the completion of [`Effect::Sync`].
     pub fn synced(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32, result: Result<Offset, StorageError>) {
-        let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
-        if hosted.generation != generation {
-            return;
-        }
+        let Some(hosted) = self.hosted.in_generation(log, generation) else { return };
         let synced = *result.as_ref().unwrap_or(&0);
         let moved = match (result, &mut hosted.state) {
             (Ok(end), State::Online(leader)) => leader.synced_to(cx.now, end),
@@ -190,16 +170,13 @@ impl ReplicaManager {
             // A failed fsync is never retried: unflushed data may be lost even if the next one succeeds.
             (Err(fault), _) => return self.take_offline(cx, log, fault),
         };
-        self.count_synced(cx.state, log, synced);
+        self.flow.count_synced(cx.state, hosted, synced);
         self.on_log_progress(cx, log, moved);
     }
 
     /// Handles a change of the log start offset.
     pub fn trimmed(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32, result: Result<Offset, StorageError>) {
-        let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
-        if hosted.generation != generation {
-            return;
-        }
+        let Some(hosted) = self.hosted.in_generation(log, generation) else { return };
         let moved = result.as_ref().ok().copied();
         match (result, &mut hosted.state) {
             (Ok(start), State::Online(leader)) => {
@@ -243,7 +220,7 @@ impl ReplicaManager {
 
     /// Stops reporting the aborted transactions with these marker offsets, whose batches compaction has removed.
     pub fn aborts_removed(&mut self, log: LogId, generation: u32, markers: &[Offset]) {
-        let Some(hosted) = self.hosted_mut(log).filter(|hosted| hosted.generation == generation) else { return };
+        let Some(hosted) = self.hosted.in_generation(log, generation) else { return };
         match &mut hosted.state {
             State::Online(leader) => leader.forget_aborts(markers),
             State::Following(follower) => follower.forget_aborts(markers),
@@ -253,7 +230,7 @@ impl ReplicaManager {
 
     /// Advances the log start offset.
     pub fn trim(&mut self, cx: &mut Cx<'_, '_>, log: LogId, trim: Trim) {
-        let Some(generation) = self.hosted(log).map(|hosted| hosted.generation) else { return };
+        let generation = self.hosted.expect(log).generation;
         // Save producer state first: a deleted batch may be retried after a power failure.
         self.save_producers_below(cx, log, trim.start());
         cx.out.push(Effect::Trim { log, generation, trim });
@@ -261,7 +238,7 @@ impl ReplicaManager {
 
     /// Writes a producer snapshot if the records from `start` on are not enough to rebuild the producer state.
     fn save_producers_below(&self, cx: &mut Cx<'_, '_>, log: LogId, start: Offset) {
-        let hosted = self.expect_hosted(log);
+        let hosted = self.hosted.expect(log);
         // A busy log always has an append in progress. Storage writes the snapshot after that.
         let (end, producers, epochs) = match &hosted.state {
             State::Online(leader) => (leader.end(), leader.producers(), leader.epochs()),
@@ -273,27 +250,6 @@ impl ReplicaManager {
         if drops_promotion || producers.have_sent_below(start) {
             let generation = hosted.generation;
             cx.out.push(Effect::SaveProducers { log, generation, offset: end, bytes: producers.encode() });
-        }
-    }
-
-    /// Requests the time-based flushes that are due.
-    pub(super) fn flush_due(&mut self, cx: &mut Cx<'_, '_>) {
-        while let Some(&(at, log)) = self.flush_watch.first() {
-            if at > cx.now {
-                break;
-            }
-            self.flush_watch.pop_first();
-            let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { continue };
-            let (due, later) = match &mut hosted.state {
-                State::Online(leader) => (leader.flush_due(cx.now), leader.flush_deadline()),
-                State::Following(follower) => (follower.flush_due(cx.now), follower.flush_deadline()),
-                State::Opening | State::Offline(_) => continue,
-            };
-            if due {
-                cx.out.push(Effect::Sync { log, generation: hosted.generation });
-            } else if let Some(later) = later {
-                self.flush_watch.insert((later, log));
-            }
         }
     }
 
@@ -312,14 +268,14 @@ impl ReplicaManager {
                 cx.out.push(Effect::SaveProducers { log, generation, offset: end, bytes });
             }
         }
-        self.save_high_watermarks(cx);
+        self.checkpoints.save(cx, &self.hosted);
     }
 
     /// Handles a failed append, for example on a full disk. Offsets assigned after it are void, so the log is reopened
     /// to restore its actual state.
     fn append_failed(&mut self, cx: &mut Cx<'_, '_>, log: LogId, fault: StorageError) {
         let until = cx.now.saturating_add(FOLLOW_BACKOFF_MS);
-        let hosted = self.expect_hosted_mut(log);
+        let hosted = self.hosted.expect_mut(log);
         if matches!(hosted.state, State::Following(_)) {
             hosted.backoff_until = until;
         }
@@ -333,7 +289,7 @@ impl ReplicaManager {
     }
 
     pub(super) fn request_open(&self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32) {
-        let Some(hosted) = self.hosted(log) else { return };
+        let hosted = self.hosted.expect(log);
         let config = hosted.log_config(cx.settings.producer_id_expiration_ms);
         let name = hosted.name.clone();
         let dir = hosted.dir;
@@ -350,43 +306,37 @@ impl ReplicaManager {
 
     /// Retries the logs that failed to open for lack of space.
     pub(super) fn retry_failed_opens(&mut self, cx: &mut Cx<'_, '_>) {
-        self.reopen_at = None;
+        self.full_dirs.cancel_reopen();
         if !cx.status.logs_loaded() {
             // Startup is counting the logs that it waits for.
-            self.reopen_at = Some(cx.now.saturating_add(REOPEN_MS));
-            return;
+            return self.full_dirs.schedule_reopen(cx.now);
         }
-        let waits = |hosted: &HostedReplica| matches!(&hosted.state, State::Offline(fault) if fault.passes);
-        let logs: Vec<LogId> = self.all_hosted().filter(|(_, hosted)| waits(hosted)).map(|(log, _)| log).collect();
-        logs.into_iter().for_each(|log| self.reopen_offline_log(cx, log));
+        for log in self.hosted.select(|hosted| matches!(&hosted.state, State::Offline(fault) if fault.passes)) {
+            self.reopen_offline_log(cx, log);
+        }
     }
 
     /// Retries opening an offline log.
     pub(super) fn reopen_offline_log(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        self.generations += 1;
-        let generation = self.generations;
-        if let Some(hosted) = self.hosted_mut(log) {
-            hosted.generation = generation;
-            hosted.state = State::Opening;
-        }
+        let generation = self.hosted.next_generation();
+        let hosted = self.hosted.expect_mut(log);
+        hosted.generation = generation;
+        hosted.state = State::Opening;
         self.request_open(cx, log, generation);
     }
 
     /// Prepares a log for reopening and returns its new generation. Producer state is saved for batches still in
     /// flight.
     pub(super) fn prepare_reopen(&mut self, log: LogId) -> u32 {
-        self.state_version += 1;
-        self.generations += 1;
-        let generation = self.generations;
-        let hosted = self.expect_hosted_mut(log);
+        self.hosted.note_change();
+        let generation = self.hosted.next_generation();
+        let hosted = self.hosted.expect_mut(log);
         hosted.generation = generation;
-        // A source's producers send nothing here.
-        hosted.rejected_producers = hosted
-            .leader()
-            .ok()
-            .filter(|_| !hosted.is_read_only())
-            .map(|leader| leader.producers().without_transactions())
-            .unwrap_or_default();
+        hosted.rejected_producers = match hosted.leader() {
+            // A source's producers send nothing here.
+            Ok(leader) if !hosted.is_read_only() => leader.producers().without_transactions(),
+            _ => Producers::default(),
+        };
         hosted.high_watermark = hosted.known_high_watermark();
         if let State::Online(leader) = &hosted.state {
             // This incarnation was the leader, so it may resume in the same leader epoch.
@@ -398,7 +348,7 @@ impl ReplicaManager {
     }
 
     pub(super) fn take_offline(&mut self, cx: &mut Cx<'_, '_>, log: LogId, fault: StorageError) {
-        let Some(hosted) = self.hosted_mut(log) else { return };
+        let hosted = self.hosted.expect_mut(log);
         if matches!(hosted.state, State::Offline(_)) {
             return;
         }
@@ -408,48 +358,5 @@ impl ReplicaManager {
         hosted.state = State::Offline(fault);
         self.update_role_index(cx, log);
         self.fail_waiters(cx, log, ErrorCode::KafkaStorageError);
-    }
-
-    /// Schedules the first retention pass.
-    pub fn begin_retention(&mut self, cx: &Cx<'_, '_>) {
-        if self.retention_at.is_none() {
-            let delay = cx.settings.log_retention_check_interval_ms.clamp(1, RETENTION_DELAY_MS);
-            self.schedule_retention(cx, cx.now.saturating_add(delay));
-        }
-    }
-
-    /// Schedules retention for `due`. If idle producers must be checked before then, a pass for them alone comes first.
-    fn schedule_retention(&mut self, cx: &Cx<'_, '_>, due: Millis) {
-        let check = cx.now.saturating_add(cx.settings.transactions.producer_id_check_interval_ms.max(1));
-        self.postponed_retention = (check < due).then_some(due);
-        self.retention_at = Some(due.min(check));
-    }
-
-    /// Applies retention to a limited number of logs per step, because their indexes may have to be read from disk.
-    pub(super) fn apply_retention(&mut self, cx: &mut Cx<'_, '_>) {
-        let expire_ms = super::producer_memory::expiration_ms(cx);
-        let from = std::mem::take(&mut self.retention_cursor);
-        let mut remaining = RETENTION_LOGS_PER_STEP;
-        for (i, hosted) in self.hosted.iter_mut().enumerate().skip(from) {
-            let Some(hosted) = hosted else { continue };
-            if matches!(hosted.state, State::Opening | State::Offline(_)) {
-                continue;
-            }
-            if remaining == 0 {
-                self.retention_cursor = i;
-                self.retention_at = Some(cx.now.saturating_add(RETENTION_PAUSE_MS));
-                return;
-            }
-            remaining -= 1;
-            if hosted.remove_idle_producers(cx.now, expire_ms) {
-                cx.out.extend(hosted.checkpoint(true));
-            }
-            if self.postponed_retention.is_some() {
-                continue;
-            }
-            request_cleanup(cx, LogId(i as u32), hosted);
-        }
-        let next = cx.now.saturating_add(cx.settings.log_retention_check_interval_ms.max(1));
-        self.schedule_retention(cx, self.postponed_retention.unwrap_or(next));
     }
 }

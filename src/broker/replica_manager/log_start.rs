@@ -11,6 +11,16 @@ use crate::step::Effect;
 use crate::types::{LogId, Offset};
 use std::collections::BTreeSet;
 
+/// The logs that have lacked their first records at some time since startup.
+#[derive(Debug, Default)]
+pub(super) struct ShortenedLogs(BTreeSet<LogId>);
+
+impl ShortenedLogs {
+    pub fn forget(&mut self, log: LogId) {
+        self.0.remove(&log);
+    }
+}
+
 impl HostedReplica {
     /// The partition's first offset as this replica has it, if the log is open.
     pub(crate) fn log_start(&self) -> Option<LogStart> {
@@ -39,7 +49,7 @@ impl HostedReplica {
     /// The first of the offsets that have left the local log for no reason that applies to all replicas.
     pub(crate) fn lost_from(&self) -> Option<Offset> {
         let lost = self.start_reason?.lacked_from(0);
-        (!lost.is_empty()).then_some(lost.start)
+        if lost.is_empty() { None } else { Some(lost.start) }
     }
 
     /// `None` unless the log is open.
@@ -49,7 +59,7 @@ impl HostedReplica {
         Some(ShortenedStart {
             topic: self.name.topic_id,
             partition: self.name.partition,
-            offset: is_shortened.then_some(start),
+            offset: if is_shortened { Some(start) } else { None },
         })
     }
 
@@ -99,10 +109,10 @@ impl HostedReplica {
 
 impl ReplicaManager {
     pub(crate) fn set_start_reason(&mut self, log: LogId, start: LogStart) {
-        if let Some(hosted) = self.hosted_mut(log) {
+        if let Some(hosted) = self.hosted.get_mut(log) {
             hosted.start_reason = Some(start);
             if hosted.lost_from().is_some() {
-                self.shortened.insert(log);
+                self.shortened.0.insert(log);
             }
         }
     }
@@ -111,7 +121,7 @@ impl ReplicaManager {
     pub(crate) fn unrecorded_starts(&self, state: &NodeState) -> Vec<ShortenedStart> {
         let recorded = state.image.shortened_replicas(state.node);
         let mut logs: BTreeSet<LogId> = recorded.filter_map(|(topic, partition)| self.find(topic, partition)).collect();
-        logs.extend(&self.shortened);
+        logs.extend(&self.shortened.0);
 
         let starts = logs.into_iter().filter_map(|log| self.hosted(log)?.shortened_start());
         starts.filter(|start| !state.image.has_recorded(state.node, start)).take(REPORTED_REPLICAS_MAX).collect()
@@ -119,7 +129,8 @@ impl ReplicaManager {
 
     /// Deletes what the leader has deleted for all replicas, or takes over its reason for records that are gone already.
     pub(super) fn follow_log_start(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        let hosted = self.expect_hosted_mut(log);
+        let hosted = self.hosted.expect_mut(log);
+        // A response with an error has no log start offset.
         let Some(leader) = hosted.leader_start() else { return };
         let are_kept = hosted.has_older_records();
         if are_kept != hosted.start_reason.is_some_and(LogStart::is_before_leader) {
@@ -129,8 +140,10 @@ impl ReplicaManager {
         let State::Following(follower) = &mut hosted.state else { unreachable!("only a follower has a leader") };
         let explained = leader.agreed().min(follower.start());
         let lacks_reason = hosted.start_reason.is_some_and(|own| own.agreed() < explained);
-        if let Some(start) = follower.trim_due().or(lacks_reason.then_some(explained)) {
+        if let Some(start) = follower.trim_due() {
             self.trim(cx, log, Trim::of_leader(start, leader));
+        } else if lacks_reason {
+            self.trim(cx, log, Trim::of_leader(explained, leader));
         }
     }
 

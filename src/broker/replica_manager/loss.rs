@@ -32,12 +32,12 @@ impl ReplicaManager {
         if loss == Loss::Short {
             cx.out.push(Effect::KeepLoss { log });
         }
-        let hosted = self.expect_hosted_mut(log);
+        let hosted = self.hosted.expect_mut(log);
         if !hosted.integrity.loss_found(loss) {
             return;
         }
         let name = hosted.name.dir_name();
-        if is_sole(cx.state, hosted) && self.dirs.accept_lost && !cx.status.is_ready() {
+        if is_sole(cx.state, hosted) && self.dirs.accepts_lost_logs() && !cx.status.is_ready() {
             return self.accept_loss(cx, log);
         }
 
@@ -46,7 +46,7 @@ impl ReplicaManager {
             loss.describe()
         );
         cx.log(Level::Error, message);
-        let hosted = self.expect_hosted_mut(log);
+        let hosted = self.hosted.expect_mut(log);
         match std::mem::replace(&mut hosted.state, State::Opening) {
             State::Online(leader) => {
                 let epoch = leader.epoch;
@@ -60,7 +60,7 @@ impl ReplicaManager {
 
     /// Applies `--accept-lost-logs` to a sole replica. Among several, only an election can compare the logs.
     pub(super) fn accept_loss_at_startup(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        if self.dirs.accept_lost && is_sole(cx.state, self.expect_hosted(log)) {
+        if self.dirs.accepts_lost_logs() && is_sole(cx.state, self.hosted.expect(log)) {
             self.accept_loss(cx, log);
         }
     }
@@ -75,7 +75,7 @@ impl ReplicaManager {
     /// Begins to copy from the leader, once that has shown with an answer that it is not incomplete too.
     pub(super) fn repair_loss(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         let Some(known) = self.reported_loss(cx, log) else { return };
-        let hosted = self.expect_hosted_mut(log);
+        let hosted = self.hosted.expect_mut(log);
         let State::Following(follower) = &hosted.state else { return };
         if hosted.leader_start().is_none() || known.isr.contains(&cx.node) {
             return;
@@ -114,22 +114,21 @@ impl ReplicaManager {
     /// The partition of an incomplete replica, once the controller counts that as lost.
     fn reported_loss<'s>(&self, cx: &Cx<'s, '_>, log: LogId) -> Option<&'s PartitionImage> {
         let hosted =
-            self.hosted(log).filter(|hosted| hosted.integrity.loss().is_some() && self.outdated_dirs.is_checked)?;
+            self.hosted(log).filter(|hosted| hosted.integrity.loss().is_some() && self.outdated_dirs.is_checked())?;
         partition_of(cx.state, hosted).filter(|known| known.directory(cx.node) == directory::LOST)
     }
 
     fn accept_loss(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        let hosted = self.expect_hosted(log);
-        let Some(loss) = hosted.integrity.loss() else { return };
-        cx.log(
-            Level::Warn,
-            format!("{} {}; the operator has accepted the loss", hosted.name.dir_name(), loss.describe()),
-        );
-        self.end_loss(cx, log);
+        let hosted = self.hosted.expect(log);
+        if let Some(loss) = hosted.integrity.loss() {
+            let message = format!("{} {}; the operator has accepted the loss", hosted.name.dir_name(), loss.describe());
+            cx.log(Level::Warn, message);
+            self.end_loss(cx, log);
+        }
     }
 
     fn end_loss(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        if let Some(Loss::Outdated { .. }) = self.expect_hosted_mut(log).integrity.loss_ended() {
+        if let Some(Loss::Outdated { .. }) = self.hosted.expect_mut(log).integrity.loss_ended() {
             self.outdated_dirs.schedule_save(cx.now);
         }
         cx.out.push(Effect::ForgetLoss { log });
@@ -148,5 +147,9 @@ pub(super) fn is_sole(state: &NodeState, hosted: &HostedReplica) -> bool {
 fn describe_loss(state: &NodeState, hosted: &HostedReplica) -> Option<&'static str> {
     let known = partition_of(state, hosted)?;
     let is_distrusted = known.leader == NO_LEADER && known.directory(state.node) == directory::LOST;
-    hosted.integrity.loss().map(Loss::describe).or(is_distrusted.then_some("has been reported as lost"))
+    match hosted.integrity.loss() {
+        Some(loss) => Some(loss.describe()),
+        None if is_distrusted => Some("has been reported as lost"),
+        None => None,
+    }
 }

@@ -41,7 +41,7 @@ impl ReplicaManager {
         match (self.find(id, partition), is_assigned) {
             (Some(log), true) => {
                 let has_others = cx.image.partition(id, partition).is_some_and(|known| known.replication_factor() > 1);
-                let hosted = self.expect_hosted_mut(log);
+                let hosted = self.hosted.expect_mut(log);
                 if has_others && hosted.integrity.replicated() && matches!(hosted.state, State::Offline(_)) {
                     self.reopen_offline_log(cx, log);
                 }
@@ -50,7 +50,7 @@ impl ReplicaManager {
                 self.queue_dir_assignment(log);
             }
             // Records replayed before this process registered may be outdated: a later one may assign the replica back.
-            (Some(log), false) if self.replication.registered => {
+            (Some(log), false) if self.startup.is_registered() => {
                 self.remove_replica(cx, log, ErrorCode::NotLeaderOrFollower)
             }
             (Some(_), false) => {}
@@ -66,21 +66,18 @@ impl ReplicaManager {
         let index = usize::try_from(partition).ok()?;
         let known = topic.partitions.get(index).filter(|known| known.replicas.contains(&cx.node))?;
         // Only leader epochs after this process's registration belong to this incarnation.
-        let lead_after = if self.replication.registered { -1 } else { known.leader_epoch };
+        let lead_after = if self.startup.is_registered() { -1 } else { known.leader_epoch };
         let name = LogName { topic: topic.name.clone(), topic_id: id, partition };
         let settings = cx.state.topic_settings(&topic.name);
-        self.generations += 1;
-        let generation = self.generations;
-        let log = LogId(self.hosted.len() as u32);
+        let generation = self.hosted.next_generation();
         let location = self.dirs.locate(known.directory(cx.node));
         // A crash can leave the recorded directory out of date, so at startup any missing directory may hold the log.
-
         let may_be_missing = self.dirs.is_missing(known.directory(cx.node))
             || (!cx.status.logs_loaded() && self.dirs.is_any_missing(cx));
         // The controller believes that the replica is intact in an online directory, and may elect it.
         let may_have_moved = may_be_missing && known.replication_factor() > 1 && matches!(location, LogLocation::In(_));
         // A sole replica has no other source for its data.
-        let is_lost = known.directory(cx.node) == directory::LOST && !self.dirs.accept_lost;
+        let is_lost = known.directory(cx.node) == directory::LOST && !self.dirs.accepts_lost_logs();
         let if_missing = if may_have_moved {
             IfMissing::Fail
         } else if known.replication_factor() == 1 && (may_be_missing || is_lost) {
@@ -99,11 +96,8 @@ impl ReplicaManager {
         }
         hosted.mirror_state = cx.image.mirror_state(&topic.name);
         self.pre_leadership_batches.move_to_partition(cx.now, &name, &mut hosted.rejected_producers);
-        self.hosted.push(Some(Box::new(hosted)));
-        self.traffic.topics.entry(id).or_default();
-        let logs = self.by_topic.entry(id).or_default();
-        logs.resize(logs.len().max(index + 1), None);
-        logs[index] = Some(log);
+        let log = self.hosted.insert(hosted);
+        self.traffic.add_topic(id);
         let dir = match location {
             LogLocation::In(dir) => Some(dir),
             LogLocation::Anywhere => None,
@@ -112,9 +106,7 @@ impl ReplicaManager {
                 return None;
             }
         };
-        if let Some(remaining) = &mut self.startup_opens {
-            *remaining += 1;
-        }
+        self.startup.open_requested();
         cx.out.push(Effect::Open { log, generation, name, dir, config, replay: false, must_exist });
         Some(log)
     }
@@ -125,15 +117,14 @@ impl ReplicaManager {
             let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
             known.is_some_and(|known| known.replicas.contains(&cx.node))
         };
-        let others: Vec<LogId> = self.all_hosted().filter(|(_, h)| !is_current(h)).map(|(log, _)| log).collect();
+        let others: Vec<LogId> = self.hosted.select(|hosted| !is_current(hosted));
         others.into_iter().for_each(|log| self.remove_replica(cx, log, ErrorCode::NotLeaderOrFollower));
     }
 
     /// Removes a local replica and its files, after reassignment or topic deletion.
     fn remove_replica(&mut self, cx: &mut Cx<'_, '_>, log: LogId, code: ErrorCode) {
-        let Some(hosted) = self.hosted_mut(log) else { return };
+        let hosted = self.hosted.expect(log);
         let id = hosted.name.topic_id;
-        let index = hosted.name.partition as usize;
         let last_epoch = hosted.open_replica().map_or(-1, |(_, epochs)| epochs.latest());
         let replica = FormerReplica {
             topic: id,
@@ -145,17 +136,13 @@ impl ReplicaManager {
         };
         let removal = Removal::of_replica(cx.image, replica).expect("the replica is no longer assigned");
         let was_opening = matches!(hosted.state, State::Opening);
-        // Woken fetches run again and must not find the log.
-        if let Some(slot) = self.by_topic.get_mut(&id).and_then(|logs| logs.get_mut(index)) {
-            *slot = None;
-        }
         self.fail_waiters(cx, log, code);
-        let opening = std::mem::take(&mut self.expect_hosted_mut(log).until_open);
-        self.close_flow(cx.state, log);
-        self.commit_sets.due.insert(log);
-        self.hosted[log.0 as usize] = None;
+        let opening = std::mem::take(&mut self.hosted.expect_mut(log).until_open);
+        self.flow.close(cx.state, self.hosted.expect_mut(log));
+        self.commit_sets.review(log);
+        self.hosted.remove(log);
         self.resignations.forget(log);
-        self.shortened.remove(&log);
+        self.shortened.forget(log);
         self.update_role_index(cx, log);
         for (token, index) in opening {
             cx.complete_part(token, index, PartitionStatus::Failed(code));
@@ -167,16 +154,16 @@ impl ReplicaManager {
     }
 
     pub fn remove_topic_replicas(&mut self, cx: &mut Cx<'_, '_>, id: TopicId) {
-        self.traffic.topics.remove(&id);
-        for log in self.by_topic.remove(&id).unwrap_or_default().into_iter().flatten() {
+        self.traffic.remove_topic(id);
+        for log in Vec::from_iter(self.hosted.of_topic(id)) {
             self.remove_replica(cx, log, ErrorCode::UnknownTopicOrPartition);
         }
+        self.hosted.forget_topic(id);
     }
 
     /// Opens the logs listed in the metadata at startup.
     pub fn open_logs(&mut self, cx: &mut Cx<'_, '_>) {
-        // The count starts at one, so that it cannot reach zero before all logs are requested.
-        self.startup_opens = Some(1);
+        self.startup.begin_opens();
         for (id, partition) in all_partitions(cx.image) {
             self.add_replica(cx, id, partition);
         }
@@ -185,10 +172,7 @@ impl ReplicaManager {
 
     /// Counts one log that startup waits for as opened or failed.
     pub(super) fn count_startup_log(&mut self, cx: &mut Cx<'_, '_>) {
-        let Some(remaining) = &mut self.startup_opens else { return };
-        *remaining -= 1;
-        if *remaining == 0 {
-            self.startup_opens = None;
+        if self.startup.open_ended() {
             cx.emit(Event::LogsLoaded);
         }
     }
@@ -249,16 +233,16 @@ impl ReplicaManager {
     pub(super) fn take_role(&mut self, cx: &mut Cx<'_, '_>, log: LogId, mut opened: Opened) {
         self.accept_loss_if_elected(cx, log);
         opened.producers.mark_all_active(cx.now);
-        self.close_flow(cx.state, log);
+        self.flow.close(cx.state, self.hosted.expect_mut(log));
         let commit_set = self.commit_set_of(cx.state, log);
-        let hosted = self.expect_hosted(log);
+        let hosted = self.hosted.expect(log);
         let generation = hosted.generation;
         let durability = hosted.durability();
         let known = if hosted.high_watermark >= 0 { hosted.high_watermark } else { opened.high_watermark };
         let (assignment, leader, leads) = self.role_of(cx, hosted);
         let epoch = assignment.leader_epoch;
         let backoff_until = hosted.backoff_until;
-        let is_held = self.expect_hosted_mut(log).hold_for_remote_store(cx, leads == ShouldLead::Yes);
+        let is_held = self.hosted.expect_mut(log).hold_for_remote_store(cx, leads == ShouldLead::Yes);
         let state = match if is_held { ShouldLead::AfterRemoteCheck } else { leads } {
             ShouldLead::Yes => {
                 // With a single replica, everything in the log after recovery is committed.
@@ -270,29 +254,29 @@ impl ReplicaManager {
                 let mut follower = Follower::new(log, generation, epoch, leader, opened, known, durability);
                 if backoff_until > cx.now {
                     follower.pause_until(backoff_until);
-                    self.replication.follow_at.insert((backoff_until, log));
+                    self.roles.back_off(log, backoff_until);
                 }
                 State::Following(Box::new(follower))
             }
         };
-        let hosted = self.expect_hosted_mut(log);
+        let hosted = self.hosted.expect_mut(log);
         hosted.state = state;
         hosted.proposed = None;
         self.update_role_index(cx, log);
-        self.schedule_isr_check(log);
+        self.proposals.check([log]);
         self.forget_source_if_promoted(cx, log, None);
     }
 
     /// Updates a log's role after its partition changes in the image.
     pub(super) fn change_role(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         self.accept_loss_if_elected(cx, log);
-        let Some(hosted) = self.hosted(log) else { return };
+        let hosted = self.hosted.expect(log);
         let (assignment, leader, leads) = self.role_of(cx, hosted);
         let epoch = assignment.leader_epoch;
-        let registered = self.replication.registered;
+        let registered = self.startup.is_registered();
         let earlier = hosted.role_epoch();
         let commit_set = self.commit_set_of(cx.state, log);
-        let hosted = self.expect_hosted_mut(log);
+        let hosted = self.hosted.expect_mut(log);
         if assignment.isr.contains(&cx.node) {
             hosted.in_sync_epoch = epoch;
         }
@@ -321,7 +305,7 @@ impl ReplicaManager {
                 hosted.state = State::Online(known);
                 self.update_role_index(cx, log);
                 // Pending ISR proposals are void, and a follower waiting to join will not send its position again.
-                self.schedule_isr_check(log);
+                self.proposals.check([log]);
                 self.on_leader_progress(cx, log, moved);
             }
             State::Online(known) => {
@@ -351,13 +335,14 @@ impl ReplicaManager {
     }
 
     pub fn reconfigure(&mut self, cx: &mut Cx<'_, '_>, topic: &str) {
+        // Settings may precede their topic in the metadata log, or outlast it.
         let Some(id) = cx.image.topic(topic).map(|topic| topic.id) else { return };
         let settings = cx.state.topic_settings(topic);
         let internal = cx.state.internal_topic_settings(topic, &settings);
-        let registered = self.replication.registered;
-        for (index, log) in self.by_topic.get(&id).cloned().unwrap_or_default().into_iter().enumerate() {
-            let min_isr = effective_min_isr(&settings, cx.image.partition(id, index as Partition));
-            let Some((log, hosted)) = log.and_then(|log| Some((log, self.hosted_mut(log)?))) else { continue };
+        let registered = self.startup.is_registered();
+        for log in Vec::from_iter(self.hosted.of_topic(id)) {
+            let hosted = self.hosted.expect_mut(log);
+            let min_isr = effective_min_isr(&settings, cx.image.partition(id, hosted.name.partition));
             if hosted.settings == settings && hosted.internal == internal {
                 continue;
             }
@@ -369,8 +354,8 @@ impl ReplicaManager {
             hosted.settings = settings.clone();
             hosted.internal = internal;
             self.reconfigure_remote(cx, log, internal.remote);
-            self.commit_sets.due.insert(log);
-            let hosted = self.expect_hosted_mut(log);
+            self.commit_sets.review(log);
+            let hosted = self.hosted.expect_mut(log);
             let durability = hosted.durability();
             // Under the new settings the controller considers the replica complete, although it crashed under weaker
             // ones.
@@ -379,8 +364,8 @@ impl ReplicaManager {
                 hosted.integrity.damage_found();
                 self.update_damage_state(cx, log);
             }
-            self.watch_for_compaction(cx, log);
-            let Some(hosted) = self.hosted_mut(log) else { continue };
+            self.compaction.watch(cx, log, self.hosted.expect(log));
+            let hosted = self.hosted.expect_mut(log);
             cx.out.push(Effect::Configure { log, config: hosted.log_config(cx.settings.producer_id_expiration_ms) });
             let generation = hosted.generation;
             match &mut hosted.state {
@@ -402,8 +387,7 @@ impl ReplicaManager {
                 // The new config is sent to storage once the log is open.
                 State::Opening | State::Offline(_) => hosted.reconfigured = true,
             }
-            let flush_at = self.hosted(log).and_then(HostedReplica::flush_deadline);
-            self.flush_watch.extend(flush_at.map(|at| (at, log)));
+            self.flush_timers.watch(log, self.hosted.expect(log));
         }
     }
 }

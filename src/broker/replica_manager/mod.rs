@@ -3,6 +3,7 @@
 mod admission;
 mod append;
 mod appended_bytes;
+mod checkpoints;
 mod cleanup;
 mod commit_sets;
 mod coordinator_logs;
@@ -11,10 +12,11 @@ mod damage;
 mod delayed;
 mod first_batches;
 mod flow;
+mod flush_timers;
 mod follower;
 mod handover;
-mod healing_throttle;
 mod holds;
+mod hosted;
 mod integrity;
 mod isolation;
 mod isr;
@@ -28,13 +30,16 @@ mod mirrored;
 mod outdated_dirs;
 mod partition;
 mod pre_leadership;
-mod producer_memory;
 mod rejected_sequences;
 mod repair;
 mod replication;
+mod retention;
+mod roles;
 mod space;
 mod stall;
+mod startup;
 mod state;
+mod throttles;
 mod tiered;
 mod traffic;
 mod transactions;
@@ -57,94 +62,105 @@ use super::context::Cx;
 use crate::error::ErrorCode;
 use crate::replica::{Leader, ReplicaView};
 use crate::types::{Epoch, LogId, Millis, NodeId, Partition, TopicId};
-use std::collections::{BTreeMap, BTreeSet};
 
+/// Each part keeps its own state. The manager's methods are the transitions of a replica, which concern several parts.
 #[derive(Debug, Default)]
 pub struct ReplicaManager {
-    /// Indexed by [`LogId`]. The first entry is reserved for the metadata log.
-    hosted: Vec<Option<Box<HostedReplica>>>,
-    /// Logs by topic and partition; `None` if this node has no replica.
-    by_topic: BTreeMap<TopicId, Vec<Option<LogId>>>,
-    /// The last generation given to a log.
-    generations: u32,
-    /// Counts the changes of any replica's role or availability.
-    state_version: u64,
-    /// The number of logs that startup still waits for.
-    startup_opens: Option<usize>,
-    /// All logs found at startup had been closed cleanly.
-    stopped_cleanly: bool,
+    hosted: hosted::HostedReplicas,
+    startup: startup::Startup,
     dirs: log_dirs::LogDirs,
     outdated_dirs: outdated_dirs::OutdatedDirs,
-    /// The logs that have lacked their first records at some time since startup.
-    shortened: BTreeSet<LogId>,
     full_dirs: space::FullDirs,
-    replication: replication::Replication,
+    shortened: log_start::ShortenedLogs,
+
+    roles: roles::Roles,
     isolation: isolation::Isolation,
-    has_stalled_dir: bool,
-    /// The directories whose syncs hang while no client waits for them.
-    tolerated_stalls: BTreeMap<usize, stall::ToleratedStall>,
+    stalls: stall::Stalls,
     proposals: isr::IsrProposals,
     resignations: isr_self_removal::Resignations,
+    commit_sets: commit_sets::CommitSets,
+    handovers: handover::Handovers,
+
     pre_leadership_batches: pre_leadership::PreLeadershipBatches,
     rejected_sequences: RejectedSequences,
     traffic: traffic::Traffic,
+    throttles: throttles::Throttles,
     flow: flow::Flow,
-    commit_sets: commit_sets::CommitSets,
-    handovers: handover::Handovers,
-    flush_watch: BTreeSet<(Millis, LogId)>,
-    retention_at: Option<Millis>,
-    /// When retention is due, if the next pass only expires idle producers.
-    postponed_retention: Option<Millis>,
-    /// Index of the log at which the retention pass resumes.
-    retention_cursor: usize,
+
+    flush_timers: flush_timers::FlushTimers,
+    checkpoints: checkpoints::HighWatermarkCheckpoints,
+    retention: retention::RetentionPass,
     compaction: cleanup::CompactionChecks,
-    /// When to retry logs that failed to open for lack of space.
-    reopen_at: Option<Millis>,
 }
 
 impl ReplicaManager {
     pub fn new() -> Self {
-        ReplicaManager { hosted: vec![None], stopped_cleanly: true, ..ReplicaManager::default() }
+        ReplicaManager::default()
     }
 
     pub fn deadline(&self) -> Option<Millis> {
-        let flush = self.flush_watch.first().map(|(at, _)| *at);
         let timers = [
-            self.replication.deadline(),
+            self.flush_timers.deadline(),
+            self.retention.deadline(),
+            self.compaction.deadline(),
+            self.full_dirs.deadline(),
+            self.roles.deadline(),
+            self.checkpoints.deadline(),
             self.proposals.deadline(),
             self.dirs.deadline(),
-            self.outdated_dirs.save_at,
+            self.outdated_dirs.deadline(),
             self.flow.deadline(),
-            (!self.commit_sets.due.is_empty()).then_some(Millis::MIN),
+            self.commit_sets.deadline(),
             self.handovers.deadline(),
         ];
-        [flush, self.retention_at, self.compaction.deadline(), self.reopen_at].into_iter().chain(timers).flatten().min()
+        timers.into_iter().flatten().min()
     }
 
     /// Runs due timers.
     pub fn tick(&mut self, cx: &mut Cx<'_, '_>) {
-        self.flush_due(cx);
-        if self.retention_at.is_some_and(|at| at <= cx.now) {
-            self.apply_retention(cx);
+        let now = cx.now;
+        let is_due = |deadline: Option<Millis>| deadline.is_some_and(|at| at <= now);
+        self.flush_timers.request_due(cx, &mut self.hosted);
+        if is_due(self.retention.deadline()) {
+            self.retention.run(cx, &mut self.hosted);
         }
-        if self.compaction.deadline().is_some_and(|at| at <= cx.now) {
-            self.check_compaction(cx);
+        if is_due(self.compaction.deadline()) {
+            self.compaction.run(cx, &self.hosted, &self.retention);
         }
-        if self.reopen_at.is_some_and(|at| at <= cx.now) {
+        if is_due(self.full_dirs.deadline()) {
             self.retry_failed_opens(cx);
         }
-        self.tick_flow(cx);
-        if self.handovers.deadline().is_some_and(|at| at <= cx.now) {
+        self.flow.tick(cx, &mut self.hosted);
+        if is_due(self.handovers.deadline()) {
             self.poll_handovers(cx);
         }
-        if !self.outdated_dirs.is_checked || self.outdated_dirs.save_at.is_some() {
+        if self.outdated_dirs.has_work() {
             self.poll_outdated_dirs(cx);
         }
-        self.tick_replication(cx);
-        self.poll_isr_checks(cx);
-        if !self.commit_sets.due.is_empty() {
+        self.roles.end_backoffs(now);
+        if is_due(self.checkpoints.deadline()) {
+            self.checkpoints.run(cx, &self.hosted, &self.roles);
+        }
+        self.proposals.poll(cx, &self.hosted, &self.roles);
+        if is_due(self.commit_sets.deadline()) {
             self.review_commit_sets(cx);
         }
+    }
+
+    pub(crate) fn flow(&self) -> &flow::Flow {
+        &self.flow
+    }
+
+    pub(crate) fn traffic(&self) -> &traffic::Traffic {
+        &self.traffic
+    }
+
+    pub(crate) fn throttles(&self) -> &throttles::Throttles {
+        &self.throttles
+    }
+
+    pub(crate) fn dirs_mut(&mut self) -> &mut log_dirs::LogDirs {
+        &mut self.dirs
     }
 
     pub fn dirs(&self) -> &log_dirs::LogDirs {
@@ -152,37 +168,22 @@ impl ReplicaManager {
     }
 
     pub fn stopped_cleanly(&self) -> bool {
-        self.stopped_cleanly
+        self.startup.stopped_cleanly()
     }
 
     /// Whether any log is being opened, truncated or moved.
     pub fn is_opening_logs(&self) -> bool {
         // Logs open in order, so the search ends at once from this side.
-        self.hosted.iter().rev().flatten().any(|hosted| matches!(hosted.state, State::Opening))
+        self.hosted.iter().rev().any(|(_, hosted)| matches!(hosted.state, State::Opening))
     }
 
     /// The log of a partition, if this node has a replica.
     pub fn find(&self, topic: TopicId, partition: Partition) -> Option<LogId> {
-        *self.by_topic.get(&topic)?.get(usize::try_from(partition).ok()?)?
+        self.hosted.find(topic, partition)
     }
 
     pub fn hosted(&self, log: LogId) -> Option<&HostedReplica> {
-        self.hosted.get(log.0 as usize)?.as_deref()
-    }
-
-    fn hosted_mut(&mut self, log: LogId) -> Option<&mut HostedReplica> {
-        self.hosted.get_mut(log.0 as usize)?.as_deref_mut()
-    }
-
-    /// A partition that the caller has already found in this step. Only a metadata change removes one.
-    #[track_caller]
-    fn expect_hosted(&self, log: LogId) -> &HostedReplica {
-        self.hosted(log).expect("the partition is hosted")
-    }
-
-    #[track_caller]
-    fn expect_hosted_mut(&mut self, log: LogId) -> &mut HostedReplica {
-        self.hosted_mut(log).expect("the partition is hosted")
+        self.hosted.get(log)
     }
 
     pub(crate) fn check_invariants(&self) {
@@ -191,12 +192,24 @@ impl ReplicaManager {
                 assert_eq!(replica.log(), log, "a replica belongs to its log");
                 replica.check_invariants();
             }
+            assert_eq!(self.find(hosted.name.topic_id, hosted.name.partition), Some(log), "a replica can be found");
+
+            let leader = hosted.leader().ok();
+            assert_eq!(
+                self.roles.led().contains(&log),
+                leader.is_some_and(Leader::has_followers),
+                "the role is indexed"
+            );
+            if let Some((until, ..)) = hosted.until_committed.front() {
+                let leader = leader.expect("requests wait for a commit only on a leader");
+                assert!(*until > leader.high_watermark(), "a request is answered once its records are committed");
+            }
         }
     }
 
     /// All partitions hosted here.
     pub fn all_hosted(&self) -> impl Iterator<Item = (LogId, &HostedReplica)> {
-        self.hosted.iter().enumerate().filter_map(|(i, hosted)| Some((LogId(i as u32), hosted.as_deref()?)))
+        self.hosted.iter()
     }
 
     /// The local leader of a partition, validated against the client's leader epoch (KIP-320). -1 skips the validation.
@@ -233,7 +246,7 @@ impl ReplicaManager {
     }
 
     pub(super) fn state_version(&self) -> u64 {
-        self.state_version
+        self.hosted.version()
     }
 
     /// Whether this node follows `leader` in this leader epoch.

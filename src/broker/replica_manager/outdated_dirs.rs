@@ -24,11 +24,23 @@ pub(super) struct OutdatedDirs {
     /// The metadata log shows that its directory is an old copy, possibly from the same broker epoch.
     has_lost_metadata: bool,
     /// All logs have been checked against metadata that is current.
-    pub is_checked: bool,
-    pub save_at: Option<Millis>,
+    is_checked: bool,
+    save_at: Option<Millis>,
 }
 
 impl OutdatedDirs {
+    pub fn deadline(&self) -> Option<Millis> {
+        self.save_at
+    }
+
+    pub fn has_work(&self) -> bool {
+        !self.is_checked || self.save_at.is_some()
+    }
+
+    pub fn is_checked(&self) -> bool {
+        self.is_checked
+    }
+
     pub fn schedule_save(&mut self, now: Millis) {
         if self.is_checked {
             self.save_at.get_or_insert(now + SAVE_DELAY_MS);
@@ -51,15 +63,15 @@ impl ReplicaManager {
         if self.outdated_dirs.save_at.take_if(|at| *at <= cx.now).is_some() {
             self.save_dir_epochs(cx);
         }
-        if self.outdated_dirs.is_checked || !self.replication.registered || self.is_opening_logs() {
+        if self.outdated_dirs.is_checked || !self.startup.is_registered() || self.is_opening_logs() {
             return;
         }
 
-        let mut logs: Vec<LogId> = self.all_hosted().map(|(log, _)| log).collect();
+        let mut logs = self.hosted.logs();
         logs.iter().for_each(|log| self.hold_if_outdated(cx, *log));
         self.outdated_dirs.is_checked = true;
 
-        logs.retain(|log| self.expect_hosted(*log).integrity.is_damaged());
+        logs.retain(|log| self.hosted.expect(*log).integrity.is_damaged());
         for log in logs {
             self.accept_loss_at_startup(cx, log);
             self.change_role(cx, log);
@@ -77,7 +89,7 @@ impl ReplicaManager {
     }
 
     fn outdated_dir_of(&self, cx: &Cx<'_, '_>, log: LogId) -> Option<usize> {
-        let hosted = self.expect_hosted(log);
+        let hosted = self.hosted.expect(log);
         let key = (hosted.name.topic_id, hosted.name.partition);
         let stored = &self.outdated_dirs.stored;
         let listed = stored.iter().position(|dir| dir.as_ref().is_some_and(|dir| dir.outdated_logs.contains(&key)));
@@ -106,9 +118,9 @@ impl ReplicaManager {
         let is_latest = is_offline && recorded.complete.get(&id) == Some(&epoch);
         // The right disk lacks the entries of that time too, so the check needs current metadata.
         let has_lost_metadata =
-            self.replication.registered && self.outdated_dirs.has_lost_metadata && id == self.dirs.metadata_dir_id();
+            self.startup.is_registered() && self.outdated_dirs.has_lost_metadata && id == self.dirs.metadata_dir_id();
         let is_old_copy = has_lost_metadata || recorded.served.get(&id) > Some(&epoch);
-        (is_old_copy && !is_latest).then_some(dir)
+        if is_old_copy && !is_latest { Some(dir) } else { None }
     }
 
     fn save_dir_epochs(&mut self, cx: &mut Cx<'_, '_>) {

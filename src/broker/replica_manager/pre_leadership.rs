@@ -52,6 +52,7 @@ impl PreLeadershipBatches {
 impl ReplicaManager {
     /// Records a batch that was rejected because this node does not host its partition yet.
     pub fn record_unhosted_batch(&mut self, now: Millis, topic: TopicRef, partition: Partition, batch: &[u8]) {
+        // Bytes that are no batch name no producer.
         let Ok(header) = BatchHeader::peek(batch) else { return };
         let is_name_too_long = matches!(&topic, TopicRef::Name(name) if name.len() > NAME_BYTES_MAX);
         if header.base_sequence != 0 || is_name_too_long {

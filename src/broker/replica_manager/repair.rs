@@ -1,7 +1,7 @@
 //! The last resorts for a replica whose damaged ranges cannot be mended in place.
 //!
 //! To copy its whole log again, a follower reports itself as lost, and discards the log only once it is out of the ISR.
-//! It stays lost until the leader has seen its new position, because the old one would put it back into the ISR.
+//! The replica stays lost until the leader has seen its new position, because the old one would put it back into the ISR.
 
 use super::metadata_delta::effective_min_isr;
 use super::{HostedReplica, ReplicaManager, State};
@@ -53,7 +53,8 @@ impl HostedReplica {
 
 impl ReplicaManager {
     pub(crate) fn set_damaged_ranges(&mut self, cx: &mut Cx<'_, '_>, log: LogId, ranges: Vec<DamagedRange>) {
-        let Some(hosted) = self.hosted_mut(log) else { return };
+        // Storage's report may follow the removal of the replica.
+        let Some(hosted) = self.hosted.get_mut(log) else { return };
         hosted.integrity.damaged_ranges_changed(ranges);
         if let Ok(leader) = hosted.leader() {
             // More may be readable, so a coordinator continues its load.
@@ -77,18 +78,21 @@ impl ReplicaManager {
 
     /// The leader, if this is a follower that `min.insync.replicas` does not need.
     pub(crate) fn recopy_source(&self, cx: &Cx<'_, '_>, log: LogId) -> Option<NodeId> {
-        let hosted = self.hosted(log).filter(|_| self.dirs.have_ids())?;
+        if !self.dirs.have_ids() {
+            return None;
+        }
+        let hosted = self.hosted(log)?;
         let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition)?;
         let others = known.isr.iter().filter(|id| **id != cx.node).count();
         let is_eligible = known.isr.contains(&cx.node) || known.elr.contains(&cx.node);
         let is_needed = is_eligible && others < effective_min_isr(&hosted.settings, Some(known));
         let follows = matches!(hosted.state, State::Following(_)) && known.leader >= 0 && known.leader != cx.node;
-        (follows && !is_needed).then_some(known.leader)
+        if follows && !is_needed { Some(known.leader) } else { None }
     }
 
     /// Copies the whole log again from `leader`, which has verified its own, unless the partition has changed.
     pub(crate) fn begin_recopy(&mut self, cx: &mut Cx<'_, '_>, log: LogId, leader: NodeId) {
-        if self.recopy_source(cx, log) == Some(leader) && self.expect_hosted_mut(log).integrity.recopy_chosen(leader) {
+        if self.recopy_source(cx, log) == Some(leader) && self.hosted.expect_mut(log).integrity.recopy_chosen(leader) {
             self.update_damage_state(cx, log);
         }
     }
@@ -96,11 +100,12 @@ impl ReplicaManager {
     /// Truncates a leader's log at damage that no follower has or can pass, as a change of leader would. Records of
     /// earlier epochs are kept, because they may be committed even above the high watermark.
     pub(crate) fn discard_uncommitted(&mut self, cx: &mut Cx<'_, '_>, log: LogId, to: Offset) {
+        // Another leader has truncated the damage, or is going to.
         let Ok(leader) = self.leader_at(log, -1) else { return };
         if !(leader.high_watermark()..leader.appended()).contains(&to) || leader.epochs().of(to) != leader.epoch {
             return;
         }
-        let name = self.expect_hosted(log).name.dir_name();
+        let name = self.hosted.expect(log).name.dir_name();
         let last = leader.end() - 1;
         let message = format!("{name}: damage blocks replication; discarding the uncommitted offsets {to} to {last}");
         cx.log(Level::Error, message);

@@ -22,6 +22,7 @@ const CLEANUPS_PER_REPORT: usize = 100;
 /// The rate at which all followers together fetch batches that they drop, unless that takes longer pauses than the maximum.
 const DROPPED_BYTES_PER_MS: usize = 16 << 10;
 const PAUSE_MS_MAX: Millis = 10 * FOLLOW_BACKOFF_MS;
+const REOPEN_MS: Millis = 3_000;
 
 #[derive(Debug, Default)]
 pub(super) struct FullDirs {
@@ -30,7 +31,31 @@ pub(super) struct FullDirs {
     /// When the batches dropped so far are within the rate.
     dropped_until: Millis,
     /// What coordinators have appended since the last report of free space.
-    pub internal_bytes: u64,
+    internal_bytes: u64,
+    /// When to retry the logs that have failed to open for lack of space.
+    reopen_at: Option<Millis>,
+}
+
+impl FullDirs {
+    pub fn deadline(&self) -> Option<Millis> {
+        self.reopen_at
+    }
+
+    pub fn schedule_reopen(&mut self, now: Millis) {
+        self.reopen_at.get_or_insert(now.saturating_add(REOPEN_MS));
+    }
+
+    pub fn cancel_reopen(&mut self) {
+        self.reopen_at = None;
+    }
+
+    pub fn count_internal(&mut self, bytes: usize) {
+        self.internal_bytes += bytes as u64;
+    }
+
+    pub fn internal_bytes(&self) -> u64 {
+        self.internal_bytes
+    }
 }
 
 /// The health of a replica's directory, if that is full.
@@ -53,8 +78,7 @@ impl ReplicaManager {
     /// Handles a report of a directory's health.
     pub(crate) fn on_dir_space(&mut self, cx: &mut Cx<'_, '_>, dir: usize) {
         self.full_dirs.internal_bytes = 0;
-        // Retention does not begin during startup.
-        if self.retention_at.is_none() {
+        if !self.retention.has_begun() {
             return;
         }
         if cx.state.dir_health.get(&dir).is_some_and(|health| health.is_full) {
@@ -83,7 +107,7 @@ impl ReplicaManager {
     /// Applies a log's retention now.
     pub(crate) fn clean_now(&self, cx: &mut Cx<'_, '_>, log: LogId) {
         if let Some(hosted) =
-            self.hosted(log).filter(|hosted| self.retention_at.is_some() && hosted.open_replica().is_some())
+            self.hosted(log).filter(|hosted| self.retention.has_begun() && hosted.open_replica().is_some())
         {
             request_cleanup(cx, log, hosted);
         }
@@ -101,7 +125,7 @@ impl ReplicaManager {
             self.full_dirs.cursors.insert(dir, *last);
         }
         for log in logs {
-            request_cleanup(cx, log, self.expect_hosted(log));
+            request_cleanup(cx, log, self.hosted.expect(log));
         }
     }
 

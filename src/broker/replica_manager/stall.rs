@@ -4,6 +4,7 @@
 //! A sync that hangs stalls its directory only if a client may be waiting for it, or once it has taken
 //! `replica.lag.time.max.ms`.
 
+use super::hosted::HostedReplicas;
 use super::loss::partition_of;
 use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::{Cx, Event, NodeState};
@@ -12,26 +13,69 @@ use crate::event::Level;
 use crate::flow::Backlog;
 use crate::health::DirHealth;
 use crate::types::{LogId, Millis, NodeId, Offset};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The reasons for which a replica refuses clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Suspension {
-    /// Its log directory is stalled. This also stops its replication.
+    /// The log directory is stalled, which also stops the replica's replication.
     pub is_stalled: bool,
-    /// Its role may have changed without this node's knowledge.
+    /// The replica's role may have changed without this node's knowledge.
     pub is_cut_off: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Stalls {
+    has_stalled_dir: bool,
+    /// The directories whose syncs hang while no client waits for them.
+    tolerated: BTreeMap<usize, ToleratedStall>,
 }
 
 /// A sync that hangs in a directory which commits need not wait for.
 #[derive(Debug)]
-pub(super) enum ToleratedStall {
+enum ToleratedStall {
     /// With the ends of its unsynced logs at that time. Commits go on if they pass these.
     Watched {
         since: Millis,
         ends: Vec<(LogId, Offset)>,
     },
     Reported,
+}
+
+impl Stalls {
+    /// Logs what a tolerated stall means for commits, once that has shown.
+    fn report_tolerated(&mut self, cx: &mut Cx<'_, '_>, replicas: &HostedReplicas, dir: usize, path: &str) {
+        let stall = self.tolerated.remove(&dir).unwrap_or_else(|| {
+            let in_dir = replicas.iter().filter(|(_, hosted)| hosted.dir == Some(dir));
+            let replicas = in_dir.filter_map(|(log, hosted)| Some((log, hosted.open_replica()?.0)));
+            let unsynced = replicas.filter(|(_, replica)| replica.synced() < replica.appended());
+            let ends = unsynced.map(|(log, replica)| (log, replica.appended())).collect();
+            ToleratedStall::Watched { since: cx.now, ends }
+        });
+        let ToleratedStall::Watched { since, ends } = &stall else {
+            self.tolerated.insert(dir, stall);
+            return;
+        };
+
+        // A replica that has left the ISR may no longer learn of commits.
+        let is_committed = |(log, end): &(LogId, Offset)| {
+            let is_member =
+                |hosted: &&HostedReplica| partition_of(cx.state, hosted).is_some_and(|it| it.isr.contains(&cx.node));
+            let replica = replicas.get(*log).filter(is_member).and_then(HostedReplica::open_replica);
+            replica.is_none_or(|(replica, _)| replica.high_watermark() >= *end)
+        };
+        let consequence = if ends.iter().all(is_committed) {
+            "commits go on without it"
+        } else if cx.now - since >= cx.state.tuning.lasting_ms {
+            "commits wait, because another replica is behind as well (hint: run kq cluster health)"
+        } else {
+            self.tolerated.insert(dir, stall);
+            return;
+        };
+        let timeout_ms = cx.state.internal.healing.stall_timeout_ms;
+        cx.log(Level::Warn, format!("a sync in log directory {path} has not ended for {timeout_ms} ms; {consequence}"));
+        self.tolerated.insert(dir, ToleratedStall::Reported);
+    }
 }
 
 impl HostedReplica {
@@ -81,10 +125,10 @@ impl ReplicaManager {
         let timeout_ms = cx.state.internal.healing.stall_timeout_ms;
         if is_tolerated {
             health.stalled_since = None;
-            return self.report_tolerated_stall(cx, dir, path);
+            return self.stalls.report_tolerated(cx, &self.hosted, dir, path);
         }
 
-        self.tolerated_stalls.remove(&dir);
+        self.stalls.tolerated.remove(&dir);
         match (before, health.stalled_since) {
             (None, Some(_)) => {
                 let message = format!(
@@ -103,7 +147,7 @@ impl ReplicaManager {
     /// Whether partitions commit without a directory's syncs, and none waits for them.
     pub(crate) fn are_syncs_spared(&self, state: &NodeState, dir: usize) -> bool {
         // At the limit, its replicas have left the ISRs.
-        let mut is_any_spared = self.backlog(dir).is_some_and(Backlog::is_at_limit);
+        let mut is_any_spared = self.flow.backlog(dir).is_some_and(Backlog::is_at_limit);
         for (_, hosted) in self.all_hosted().filter(|(_, hosted)| hosted.dir.is_none_or(|own| own == dir)) {
             let is_spared = self.is_sync_spared(state, hosted);
             let is_waited_for = match hosted.open_replica() {
@@ -118,55 +162,19 @@ impl ReplicaManager {
         is_any_spared
     }
 
-    /// Logs what a tolerated stall means for commits, once that has shown.
-    fn report_tolerated_stall(&mut self, cx: &mut Cx<'_, '_>, dir: usize, path: &str) {
-        let stall = self.tolerated_stalls.remove(&dir).unwrap_or_else(|| {
-            let in_dir = self.all_hosted().filter(|(_, hosted)| hosted.dir == Some(dir));
-            let replicas = in_dir.filter_map(|(log, hosted)| Some((log, hosted.open_replica()?.0)));
-            let unsynced = replicas.filter(|(_, replica)| replica.synced() < replica.appended());
-            let ends = unsynced.map(|(log, replica)| (log, replica.appended())).collect();
-            ToleratedStall::Watched { since: cx.now, ends }
-        });
-        let ToleratedStall::Watched { since, ends } = &stall else {
-            self.tolerated_stalls.insert(dir, stall);
-            return;
-        };
-
-        // A replica that has left the ISR may no longer learn of commits.
-        let is_committed = |(log, end): &(LogId, Offset)| {
-            let is_member =
-                |hosted: &&HostedReplica| partition_of(cx.state, hosted).is_some_and(|it| it.isr.contains(&cx.node));
-            let replica = self.hosted(*log).filter(is_member).and_then(HostedReplica::open_replica);
-            replica.is_none_or(|(replica, _)| replica.high_watermark() >= *end)
-        };
-        let consequence = if ends.iter().all(is_committed) {
-            "commits go on without it"
-        } else if cx.now - since >= cx.state.tuning.lasting_ms {
-            "commits wait, because another replica is behind as well (hint: run kq cluster health)"
-        } else {
-            self.tolerated_stalls.insert(dir, stall);
-            return;
-        };
-        let timeout_ms = cx.state.internal.healing.stall_timeout_ms;
-        cx.log(Level::Warn, format!("a sync in log directory {path} has not ended for {timeout_ms} ms; {consequence}"));
-        self.tolerated_stalls.insert(dir, ToleratedStall::Reported);
-    }
-
     /// Suspends the replicas in stalled directories, and resumes the others. Returns the leaders of the followers that
     /// have just stalled.
     pub(crate) fn update_stalled_replicas(&mut self, cx: &mut Cx<'_, '_>) -> BTreeSet<NodeId> {
         let stalled = cx.state.dir_health.iter().filter(|(_, health)| health.stalled_since.is_some());
         let dirs: Vec<usize> = stalled.map(|(dir, _)| *dir).collect();
         let mut leaders = BTreeSet::new();
-        if !std::mem::replace(&mut self.has_stalled_dir, !dirs.is_empty()) && dirs.is_empty() {
+        if !std::mem::replace(&mut self.stalls.has_stalled_dir, !dirs.is_empty()) && dirs.is_empty() {
             return leaders;
         }
-        for log in (0..self.hosted.len() as u32).map(LogId) {
-            let Some(hosted) = self.hosted_mut(log) else { continue };
-            let is_stalled = hosted.dir.is_some_and(|dir| dirs.contains(&dir));
-            if is_stalled == hosted.suspension.is_stalled {
-                continue;
-            }
+        let is_in_stalled_dir = |hosted: &HostedReplica| hosted.dir.is_some_and(|dir| dirs.contains(&dir));
+        for log in self.hosted.select(|hosted| is_in_stalled_dir(hosted) != hosted.suspension.is_stalled) {
+            let hosted = self.hosted.expect_mut(log);
+            let is_stalled = !hosted.suspension.is_stalled;
             match &mut hosted.state {
                 State::Online(leader) => leader.reset_follower_lag(cx.now),
                 State::Following(follower) if is_stalled => _ = leaders.insert(follower.leader),
@@ -180,8 +188,10 @@ impl ReplicaManager {
     }
 
     pub(super) fn set_suspension(&mut self, cx: &mut Cx<'_, '_>, log: LogId, suspension: Suspension) {
-        self.state_version += u64::from(self.expect_hosted(log).suspension != suspension);
-        let hosted = self.expect_hosted_mut(log);
+        if self.hosted.expect(log).suspension != suspension {
+            self.hosted.note_change();
+        }
+        let hosted = self.hosted.expect_mut(log);
         let was_suspended = hosted.is_suspended();
         let leads = hosted.leader().is_ok();
         hosted.suspension = suspension;

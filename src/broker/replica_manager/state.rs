@@ -9,13 +9,13 @@ use crate::types::{Millis, Offset, ProducerId};
 /// The state of a hosted partition.
 #[derive(Debug)]
 pub enum State {
-    /// Its log is being opened.
+    /// The log is being opened.
     Opening,
     /// This node is the leader.
     Online(Box<Leader>),
     /// Another node is the leader, there is no leader, or this node may not lead yet.
     Following(Box<Follower>),
-    /// Its log directory is offline, or its log could not be opened.
+    /// The log directory is offline, or the log could not be opened.
     Offline(StorageError),
 }
 
@@ -67,7 +67,7 @@ impl State {
             State::Following(f) => (f.start(), f.appended(), f.end(), f.producers()),
             State::Opening | State::Offline(_) => return None,
         };
-        (end == appended).then_some((start, end, producers))
+        if end == appended { Some((start, end, producers)) } else { None }
     }
 
     /// The estimated memory of an open log's producers.

@@ -60,7 +60,7 @@ impl HostedReplica {
 impl ReplicaManager {
     /// Applies a replica's new role or settings, and notifies the remote log manager.
     pub(super) fn update_remote_role(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        let Some(hosted) = self.hosted_mut(log) else { return cx.emit(Event::RemoteRoleChanged(log)) };
+        let Some(hosted) = self.hosted.get_mut(log) else { return cx.emit(Event::RemoteRoleChanged(log)) };
         let is_tiered = hosted.remote.settings.is_tiered;
         match &mut hosted.state {
             State::Online(leader) => leader.set_tiered(is_tiered),
@@ -77,7 +77,7 @@ impl ReplicaManager {
 
     /// Applies changed topic settings.
     pub(super) fn reconfigure_remote(&mut self, cx: &mut Cx<'_, '_>, log: LogId, settings: TopicRemoteSettings) {
-        let remote = &mut self.expect_hosted_mut(log).remote;
+        let remote = &mut self.hosted.expect_mut(log).remote;
         let was_used = std::mem::replace(&mut remote.settings, settings) != TopicRemoteSettings::default();
         if remote.is_held && !settings.is_tiered {
             self.release_leader(cx, log);
@@ -90,18 +90,19 @@ impl ReplicaManager {
 
     /// The bucket has recorded that the retention was as short as `seen`.
     pub(crate) fn forget_short_retention(&mut self, log: LogId, seen: Option<Retention>) {
-        if let Some(hosted) = self.hosted_mut(log) {
+        if let Some(hosted) = self.hosted.get_mut(log) {
             hosted.remote.shortest_retention.take_if(|shortest| Some(*shortest) == seen);
         }
     }
 
     /// Lets a held leader serve.
     pub(crate) fn release_leader(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        let Some(hosted) = self.hosted_mut(log).filter(|hosted| hosted.remote.is_held) else { return };
+        // The replica may have been deposed or closed while the bucket was read.
+        let Some(hosted) = self.hosted.get_mut(log).filter(|hosted| hosted.remote.is_held) else { return };
         let State::Following(follower) = &mut hosted.state else { return };
         hosted.remote.checked_epoch = Some(follower.epoch);
         hosted.remote.is_damaged = false;
-        // It has only waited in this epoch, so it takes over as it would have from the one before.
+        // The replica has only waited in this epoch, so it takes over as it would have from the one before.
         follower.epoch -= 1;
         self.change_role(cx, log);
     }
@@ -125,7 +126,8 @@ impl ReplicaManager {
 
     /// Lets a tiered leader serve from `manifest`, and deletes the local records below its start.
     pub(crate) fn publish_manifest(&mut self, cx: &mut Cx<'_, '_>, log: LogId, manifest: Arc<Manifest>) {
-        let Some(hosted) = self.hosted_mut(log).filter(|hosted| hosted.remote.settings.is_tiered) else { return };
+        // The role or the settings may have changed during the work on the bucket.
+        let Some(hosted) = self.hosted.get_mut(log).filter(|hosted| hosted.remote.settings.is_tiered) else { return };
         let State::Online(leader) = &mut hosted.state else { return };
         let before = leader.log_start();
         leader.set_remote_start(manifest.start);
@@ -138,7 +140,7 @@ impl ReplicaManager {
         }
         if has_moved {
             self.complete_delete_records(cx, log);
-            let is_awaited = !self.expect_hosted(log).until_trimmed.is_empty();
+            let is_awaited = !self.hosted.expect(log).until_trimmed.is_empty();
             cx.emit(Event::LogStartAdvanced { log, is_awaited });
         }
     }
@@ -146,7 +148,8 @@ impl ReplicaManager {
     /// Deletes the local records of a tiered partition that the remote store has.
     pub(crate) fn trim_local(&mut self, cx: &mut Cx<'_, '_>, log: LogId, trim: Trim) {
         let start = trim.start();
-        let Some(hosted) = self.hosted_mut(log).filter(|hosted| hosted.remote.settings.is_tiered) else { return };
+        // The role or the settings may have changed during the work on the bucket.
+        let Some(hosted) = self.hosted.get_mut(log).filter(|hosted| hosted.remote.settings.is_tiered) else { return };
         if hosted.is_truncating() {
             return;
         }
@@ -166,7 +169,7 @@ impl ReplicaManager {
     /// Syncs a leader's log although its durability setting does not require it, because only synced records are
     /// uploaded.
     pub(crate) fn sync_for_upload(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        if let Some(Ok(leader)) = self.hosted_mut(log).map(HostedReplica::leader_mut)
+        if let Some(Ok(leader)) = self.hosted.get_mut(log).map(HostedReplica::leader_mut)
             && leader.request_sync()
         {
             cx.out.push(Effect::Sync { log, generation: leader.generation });

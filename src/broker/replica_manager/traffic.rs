@@ -13,55 +13,65 @@ pub(crate) struct TopicTraffic {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Traffic {
+pub(crate) struct Traffic {
     /// A topic stays until it is deleted, so that its counters do not fall when a replica moves away.
-    pub topics: BTreeMap<TopicId, TopicTraffic>,
-    pub replication_bytes_in: u64,
-    pub replication_bytes_out: u64,
+    topics: BTreeMap<TopicId, TopicTraffic>,
+    replication_bytes_in: u64,
+    replication_bytes_out: u64,
     produced_bytes: u64,
     consumed_bytes: u64,
 }
 
 impl Traffic {
     /// Counts a batch that a leader has accepted, unless it is a duplicate.
-    pub fn count_accepted(&mut self, topic: TopicId, accepted: Accepted, bytes: usize) {
+    pub(super) fn count_accepted(&mut self, topic: TopicId, accepted: Accepted, bytes: usize) {
         if let (Accepted::Append { base, end, .. }, Some(traffic)) = (accepted, self.topics.get_mut(&topic)) {
             self.produced_bytes += bytes as u64;
             traffic.bytes_in += bytes as u64;
             traffic.records_in += end.abs_diff(base);
         }
     }
-}
 
-impl ReplicaManager {
-    /// Counts record bytes in a response to a consumer.
-    pub(crate) fn count_consumed(&mut self, log: LogId, bytes: u64) {
-        let Some(hosted) = self.hosted_mut(log) else { return };
-        hosted.flow.has_consumers = true;
-        let topic = hosted.name.topic_id;
-        if let Some(traffic) = self.traffic.topics.get_mut(&topic) {
-            traffic.bytes_out += bytes;
-            self.traffic.consumed_bytes += bytes;
-        }
+    pub(super) fn count_fetched(&mut self, bytes: usize) {
+        self.replication_bytes_in += bytes as u64;
     }
 
-    /// The record bytes that all replicas have received, and those that they have sent.
-    pub(crate) fn network_bytes(&self) -> (u64, u64) {
-        let traffic = &self.traffic;
-        (traffic.produced_bytes + traffic.replication_bytes_in, traffic.consumed_bytes + traffic.replication_bytes_out)
+    pub(super) fn count_sent_to_follower(&mut self, bytes: u64) {
+        self.replication_bytes_out += bytes;
     }
 
-    pub(crate) fn appended_bytes(&self, dir: usize) -> u64 {
-        self.flow.appended_bytes(dir)
+    pub(super) fn add_topic(&mut self, topic: TopicId) {
+        self.topics.entry(topic).or_default();
+    }
+
+    pub(super) fn remove_topic(&mut self, topic: TopicId) {
+        self.topics.remove(&topic);
     }
 
     /// `None` if this process has never had a replica of the topic.
-    pub(crate) fn traffic(&self, topic: TopicId) -> Option<TopicTraffic> {
-        self.traffic.topics.get(&topic).copied()
+    pub fn of_topic(&self, topic: TopicId) -> Option<TopicTraffic> {
+        self.topics.get(&topic).copied()
+    }
+
+    /// The record bytes that all replicas have received, and those that they have sent.
+    pub fn network_bytes(&self) -> (u64, u64) {
+        (self.produced_bytes + self.replication_bytes_in, self.consumed_bytes + self.replication_bytes_out)
     }
 
     /// Record bytes fetched from leaders, and sent to followers.
-    pub(crate) fn replication_bytes(&self) -> (u64, u64) {
-        (self.traffic.replication_bytes_in, self.traffic.replication_bytes_out)
+    pub fn replication_bytes(&self) -> (u64, u64) {
+        (self.replication_bytes_in, self.replication_bytes_out)
+    }
+}
+
+impl ReplicaManager {
+    /// Counts record bytes in a response to a consumer. The replica may have been removed during the read.
+    pub(crate) fn count_consumed(&mut self, log: LogId, bytes: u64) {
+        if let Some(hosted) = self.hosted.get_mut(log) {
+            hosted.flow.has_consumers = true;
+            let traffic = self.traffic.topics.get_mut(&hosted.name.topic_id).expect("a hosted topic is counted");
+            traffic.bytes_out += bytes;
+            self.traffic.consumed_bytes += bytes;
+        }
     }
 }

@@ -113,14 +113,14 @@ impl ReplicaManager {
         protocol: Protocol,
         verified: Option<Result<VerificationGuard, ErrorCode>>,
     ) -> Result<(), ErrorCode> {
-        if !self.is_new_batch(log, header) || self.expect_hosted(log).is_read_only() {
+        if !self.is_new_batch(log, header) || self.hosted.expect(log).is_read_only() {
             return Ok(());
         }
         let producer = TxnProducer { id: header.producer_id, epoch: header.producer_epoch, protocol };
         // A suspended leader may have asked a former coordinator. That error would keep the producer retrying here.
         let verified = self.check_not_suspended(log).and(verified.transpose());
         let checked = verified.and_then(|guard| self.check_transactional(cx, log, producer, guard));
-        let Some(hosted) = self.hosted_mut(log) else { return checked };
+        let Some(hosted) = self.hosted.get_mut(log) else { return checked };
         if checked.is_err_and(ErrorCode::is_retriable) {
             hosted.record_retriable_rejection(cx.state, batch);
         }
@@ -142,7 +142,7 @@ impl ReplicaManager {
     ) -> Result<Offset, ErrorCode> {
         self.check_not_suspended(log)?;
         let leader = self.leader_at(log, -1)?;
-        let hosted = self.expect_hosted(log);
+        let hosted = self.hosted.expect(log);
         let is_open =
             || leader.producers().get(marker.producer_id).is_some_and(|known| known.txn_first_offset.is_some());
         if hosted.is_read_only() && !(hosted.is_fenced() && is_open()) {
@@ -150,7 +150,7 @@ impl ReplicaManager {
             // The marker that has ended it in a fenced partition may be uncommitted.
             return Ok(if hosted.is_fenced() { leader.end() } else { leader.high_watermark() });
         }
-        if leader.is_under_min_isr() || is_being_restored(cx.image, self.expect_hosted(log)) {
+        if leader.is_under_min_isr() || is_being_restored(cx.image, self.hosted.expect(log)) {
             return Err(ErrorCode::NotEnoughReplicas);
         }
         leader.producers().check_marker(marker, protocol == Protocol::V2)?;

@@ -29,7 +29,7 @@ impl ReplicaManager {
     /// Truncates as the leader asks, unless it lacks committed records that this replica can bring back.
     pub(super) fn follow_truncation(&mut self, cx: &mut Cx<'_, '_>, log: LogId, truncation: Truncation) {
         let (Truncation::From(to) | Truncation::All(to)) = truncation;
-        let hosted = self.expect_hosted(log);
+        let hosted = self.hosted.expect(log);
         let State::Following(follower) = &hosted.state else { unreachable!("the role was checked") };
         let name = &hosted.name;
         let first_offset = to.max(follower.start());
@@ -78,9 +78,9 @@ impl ReplicaManager {
     }
 
     pub(super) fn pause_follower(&mut self, log: LogId, until: Millis) {
-        if let State::Following(follower) = &mut self.expect_hosted_mut(log).state {
+        if let State::Following(follower) = &mut self.hosted.expect_mut(log).state {
             follower.pause_until(until);
-            self.replication.follow_at.insert((until, log));
+            self.roles.back_off(log, until);
         }
     }
 
@@ -92,6 +92,7 @@ impl ReplicaManager {
         snapshot: Result<Vec<u8>, ErrorCode>,
     ) {
         let PendingRestart { log, start, state, removal, .. } = restart;
+        // The answer is void if the replica has changed since the request.
         let Some(State::Following(follower)) = self.hosted(log).map(|hosted| &hosted.state) else { return };
         let producers = match snapshot {
             _ if (follower.generation, follower.epoch, follower.end()) != state => return,
@@ -112,8 +113,11 @@ impl ReplicaManager {
         removal: Removal,
     ) {
         let generation = self.begin_truncation(cx, log, Truncation::All(start));
-        let seed = (!producers.is_empty())
-            .then(|| Box::new(LogSeed { start, epochs: Vec::new(), producers: producers.encode() }));
+        let seed = if producers.is_empty() {
+            None
+        } else {
+            Some(Box::new(LogSeed { start, epochs: Vec::new(), producers: producers.encode() }))
+        };
         cx.out.push(Effect::Restart { log, generation, start, seed, removal });
         self.update_role_index(cx, log);
     }
@@ -128,13 +132,16 @@ impl ReplicaManager {
         let to = match truncation {
             Truncation::From(to) => to,
             Truncation::All(start) => {
-                let hosted = self.expect_hosted(log);
+                let hosted = self.hosted.expect(log);
                 // The log has not diverged in these two cases, so it keeps its own producers.
                 let is_same_log = (hosted.stash.is_some() || hosted.integrity.is_emptied())
                     && hosted.mirror_state.is_none()
                     && !hosted.remote.settings.is_tiered;
-                let own = hosted.open_replica().filter(|_| is_same_log).map(|(view, _)| view.producers().below(start));
-                return self.restart_follower_log(cx, log, start, &own.unwrap_or_default(), removal);
+                let own = match hosted.open_replica() {
+                    Some((replica, _)) if is_same_log => replica.producers().below(start),
+                    _ => Producers::default(),
+                };
+                return self.restart_follower_log(cx, log, start, &own, removal);
             }
         };
         let generation = self.begin_truncation(cx, log, truncation);
@@ -144,10 +151,9 @@ impl ReplicaManager {
 
     /// Closes a follower for a truncation, and returns the log's new generation.
     pub(super) fn begin_truncation(&mut self, cx: &Cx<'_, '_>, log: LogId, truncation: Truncation) -> u32 {
-        self.generations += 1;
-        let generation = self.generations;
+        let generation = self.hosted.next_generation();
         let expire_ms = cx.settings.producer_id_expiration_ms;
-        let hosted = self.expect_hosted_mut(log);
+        let hosted = self.hosted.expect_mut(log);
         let State::Following(follower) = &hosted.state else { unreachable!("the role was checked") };
         let name = hosted.name.dir_name();
         let start = follower.start();
@@ -173,8 +179,10 @@ impl ReplicaManager {
         hosted.expire_rejected_producers(cx.now);
         hosted.remove_idle_producers(cx.now, expire_ms);
         let keeps_producers = matches!(truncation, Truncation::From(_)) && start > 0 && hosted.mirror_state.is_none();
-        let kept = hosted.open_replica().filter(|_| keeps_producers).map(|(view, _)| view.producers().below(start));
-        hosted.kept_producers = kept.map(Box::new);
+        hosted.kept_producers = match hosted.open_replica() {
+            Some((replica, _)) if keeps_producers => Some(Box::new(replica.producers().below(start))),
+            _ => None,
+        };
         if matches!(truncation, Truncation::All(_)) || retained_end < high_watermark {
             // Producer state becomes incomplete: this replica never saw the batches below the leader's start offset,
             // and producers do not resend committed batches.
@@ -183,7 +191,7 @@ impl ReplicaManager {
         hosted.generation = generation;
         hosted.high_watermark = high_watermark.min(to);
         hosted.state = State::Opening;
-        self.state_version += 1;
+        self.hosted.note_change();
         generation
     }
 }

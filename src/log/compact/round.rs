@@ -145,18 +145,19 @@ impl<D: Disk> Round<D> {
     /// The outputs so far, once they are large. The round may continue only after they are installed: a later part may
     /// drop the tombstones of their values.
     pub(crate) fn take_part(&mut self) -> Option<Compacted> {
-        self.has_part().then(|| {
-            // An open file would keep its space.
-            self.plan.sources[..self.source].iter_mut().for_each(|source| source.file = None);
-            Compacted {
-                outputs: std::mem::take(&mut self.result.outputs),
-                cleaned_to: self.plan.cleaned_to,
-                removed_aborts: std::mem::take(&mut self.result.removed_aborts),
-                last_removed_marker: self.result.last_removed_marker.take(),
-                records_kept: 0,
-                records_dropped: 0,
-                notes: Vec::new(),
-            }
+        if !self.has_part() {
+            return None;
+        }
+        // An open file would keep its space.
+        self.plan.sources[..self.source].iter_mut().for_each(|source| source.file = None);
+        Some(Compacted {
+            outputs: std::mem::take(&mut self.result.outputs),
+            cleaned_to: self.plan.cleaned_to,
+            removed_aborts: std::mem::take(&mut self.result.removed_aborts),
+            last_removed_marker: self.result.last_removed_marker.take(),
+            records_kept: 0,
+            records_dropped: 0,
+            notes: Vec::new(),
         })
     }
 
@@ -364,7 +365,7 @@ impl<D: Disk> Round<D> {
             bytes <= max && source.end - sources[0].base <= i64::from(i32::MAX)
         });
         let more = fitting.count();
-        let writer = (more > 0).then(|| SegmentWriter::create(&self.plan, &sources[0])).transpose()?;
+        let writer = if more > 0 { Some(SegmentWriter::create(&self.plan, &sources[0])?) } else { None };
         Ok(Group { first: self.source, last: self.source + more, writer, unchanged_bytes: 0 })
     }
 
@@ -498,8 +499,11 @@ impl<D: Disk> Round<D> {
             }
         })?;
         // Start the retention period of the batch's tombstones.
-        let new_horizon = (is_mapped && has_tombstones && horizon.is_none())
-            .then(|| plan.now.saturating_add(plan.config.delete_retention_ms));
+        let new_horizon = if is_mapped && has_tombstones && horizon.is_none() {
+            Some(plan.now.saturating_add(plan.config.delete_retention_ms))
+        } else {
+            None
+        };
         let kept = keeps.iter().filter(|keep| **keep).count();
         let outcome = if kept == 0 {
             FilterResult::Nothing

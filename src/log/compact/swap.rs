@@ -250,6 +250,6 @@ impl<D: Disk> Log<D> {
         let closed = &self.segments[..self.segments.len() - 1];
         let at = closed.binary_search_by_key(bases.first()?, |s| s.base).ok()?;
         let current = closed.get(at..at + bases.len())?;
-        current.iter().map(|s| s.base).eq(bases.iter().copied()).then_some(at)
+        if current.iter().map(|s| s.base).eq(bases.iter().copied()) { Some(at) } else { None }
     }
 }

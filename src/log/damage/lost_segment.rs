@@ -44,6 +44,6 @@ impl<D: Disk> Log<D> {
     pub(crate) fn take_new_gap(&mut self) -> Option<Offset> {
         let i = self.segments.iter().position(|segment| segment.last_batches == LastBatches::Missing)?;
         self.segments[i].last_batches = LastBatches::Unindexed;
-        self.must_reach_next_segment(i).then(|| self.segment_end(i) - 1)
+        if self.must_reach_next_segment(i) { Some(self.segment_end(i) - 1) } else { None }
     }
 }

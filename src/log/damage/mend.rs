@@ -110,7 +110,9 @@ impl<D: Disk> Log<D> {
             left.bytes = position..position.max(mark.bytes.end);
             left.offsets.start = offset;
         }
-        damage.mended.extend(is_moving.then_some(mark.segment));
+        if is_moving {
+            damage.mended.insert(mark.segment);
+        }
         damage.is_due = true;
         if let Some(segment) = self.segments.iter_mut().find(|segment| segment.base == mark.segment) {
             let grown = position.saturating_sub(u64::from(segment.size));
@@ -204,7 +206,7 @@ fn end_of(mark: &Mark, batches: &[Batch<'_>]) -> Option<(u64, Offset)> {
     let position = mark.bytes.start + size_of_all(batches);
     let offset = batches.last()?.0.next_offset();
     let leaves_space = position + HEADER_BYTES as u64 <= mark.bytes.end && offset < mark.offsets.end;
-    (position == mark.bytes.end || leaves_space).then_some((position, offset))
+    if position == mark.bytes.end || leaves_space { Some((position, offset)) } else { None }
 }
 
 /// The batches that follow the mark's start without a gap.

@@ -94,7 +94,7 @@ impl<D: Disk> Log<D> {
         marks.insert(at, mark);
         self.damage.is_due = true;
         self.damage.is_new = true;
-        // They may come from a damaged header.
+        // The cached positions may come from a damaged header.
         self.read_positions.clear();
         true
     }
@@ -185,7 +185,7 @@ impl<D: Disk> Log<D> {
     /// The first mark that overlaps `offsets`.
     pub(super) fn first_barrier(&self, offsets: Range<Offset>) -> Option<&Mark> {
         let mark = self.damage.marks.iter().find(|mark| mark.offsets.end > offsets.start)?;
-        (mark.offsets.start < offsets.end && !offsets.is_empty()).then_some(mark)
+        if mark.offsets.start < offsets.end && !offsets.is_empty() { Some(mark) } else { None }
     }
 
     /// Fails if any of these offsets is marked.

@@ -173,7 +173,7 @@ impl<F: DiskFile> Verifier<'_, F> {
         // Compaction leaves gaps. But a batch that overlaps the next one, and would fit into its gap, has moved.
         let earliest_end = at.offset + (head.last_offset - head.base_offset) + 1;
         let has_moved = next.is_some_and(|next| (earliest_end..=head.last_offset).contains(&next.base_offset));
-        Ok((!has_moved && !self.has_wrong_epoch(at, &head, next)).then_some(head))
+        Ok(if !has_moved && !self.has_wrong_epoch(at, &head, next) { Some(head) } else { None })
     }
 
     fn has_wrong_epoch(&self, at: Boundary, head: &BatchSummary, next: Option<BatchSummary>) -> bool {

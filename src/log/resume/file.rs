@@ -97,7 +97,7 @@ impl StoredCheckpoint {
             bytes.extend_from_slice(walk.header(at).unwrap_or_default());
             end = head.last_offset.saturating_add(1);
         }
-        Ok((end == self.checkpoint.offset).then(|| crc32c(&bytes)))
+        Ok(if end == self.checkpoint.offset { Some(crc32c(&bytes)) } else { None })
     }
 
     fn encode(&self, fingerprint: u32) -> Vec<u8> {
@@ -139,7 +139,10 @@ impl StoredCheckpoint {
 
         let mut segment = Segment::empty(r.i64().ok()?, now);
         segment.size = r.u32().ok()?;
-        segment.first_timestamp = Some(r.i64().ok()?).filter(|_| segment.size > 0);
+        let first_timestamp = r.i64().ok()?;
+        if segment.size > 0 {
+            segment.first_timestamp = Some(first_timestamp);
+        }
         segment.set_indexed_max(Some((r.i64().ok()?, r.i64().ok()?)).filter(|(timestamp, _)| *timestamp >= 0));
         segment.has_untimed = r.i8().ok()? != 0;
         segment.offsets = OffsetIndex::decode(&mut r)?;

@@ -189,7 +189,9 @@ impl<D: Disk> FlushRound<'_, D> {
 
     /// Records how far the metadata log is on disk. Only an IO error fails the round.
     pub fn record_metadata_end(&mut self, metadata_end: Option<(String, Offset)>) {
-        if let Some((dir, end)) = metadata_end.filter(|_| !self.has_failed()) {
+        if let Some((dir, end)) = metadata_end
+            && !self.has_failed()
+        {
             let written = synced_end::write(self.disk, &dir, end);
             self.result.failure = written.err().filter(|error| error.kind == DiskErrorKind::Io);
         }
@@ -245,7 +247,7 @@ impl<D: Disk> FlushRound<'_, D> {
         let mut written = Ok(());
         if let Some(reasons) = reasons.filter(|reasons| self.flusher.start_reasons.as_ref() != Some(reasons)) {
             written = write(&|| start_reasons::write(disk, &reasons));
-            self.flusher.start_reasons = written.is_ok().then_some(reasons);
+            self.flusher.start_reasons = if written.is_ok() { Some(reasons) } else { None };
         }
         for (name, offsets) in starts.map(|starts| (LOG_STARTS, starts)).iter().chain(&others) {
             written = written.and_then(|()| write(&|| write_offsets(disk, name, offsets)));
@@ -268,7 +270,7 @@ impl<D: Disk> FlushRound<'_, D> {
         flusher.failure = result.failure.clone().or(checkpoint_error);
 
         result.elapsed_us = disk.elapsed_us() - started_us;
-        result.probe = (has_probe && flusher.failure.is_none()).then(|| Probe::run(disk));
+        result.probe = if has_probe && flusher.failure.is_none() { Some(Probe::run(disk)) } else { None };
         result
     }
 }
@@ -278,7 +280,7 @@ struct DirtySet<D: Disk> {
     files: Vec<D::File>,
     dirs: Vec<String>,
     epochs: Vec<StagedEpochs>,
-    /// Those of the logs in `files`.
+    /// The unsynced tails of the logs in `files`.
     tails: Vec<Arc<UnsyncedTail<D::File>>>,
     everything: bool,
 }

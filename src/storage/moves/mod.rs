@@ -114,7 +114,7 @@ impl<D: Disk> CopyJob<D> {
             Some(0) => Ok(Some(0)),
             Some(bytes) => {
                 let unused = bytes - copy.step(bytes)?;
-                Ok((unused > 0).then_some((unused / bytes.div_ceil(STEP_MS as u64)) as Millis))
+                Ok(if unused > 0 { Some((unused / bytes.div_ceil(STEP_MS as u64)) as Millis) } else { None })
             }
         }
     }
@@ -163,12 +163,12 @@ impl<D: Disk> Moves<D> {
 
     pub fn configure(&mut self, settings: &BrokerSettings) {
         let rate: i64 = setting!(settings, "replica.alter.log.dirs.io.max.bytes.per.second");
-        self.pacer.rate = u64::try_from(rate).ok().filter(|_| rate < i64::MAX);
+        self.pacer.rate = if rate < i64::MAX { u64::try_from(rate).ok() } else { None };
     }
 
     /// When [`Moves::pace`] is due.
     pub fn deadline(&self) -> Option<Millis> {
-        (!self.pacer.waiting.is_empty()).then_some(self.pacer.next_at)
+        if self.pacer.waiting.is_empty() { None } else { Some(self.pacer.next_at) }
     }
 
     pub fn is_moving(&self, log: LogId) -> bool {
@@ -203,7 +203,7 @@ impl<D: Disk> Moves<D> {
         }
         let Ok((from, open)) = cx.open_log(log, generation) else { return };
         let is_preallocated = open.has_spare_room() || open.config().preallocate;
-        let preallocated = open.segments().last().filter(|_| is_preallocated);
+        let preallocated = if is_preallocated { open.segments().last() } else { None };
         let log_bytes = open.size_bytes();
         if from == dir {
             return;
@@ -249,9 +249,12 @@ impl<D: Disk> Moves<D> {
         for mut job in std::mem::take(&mut self.pacer.waiting) {
             let log_bytes = cx.open_log(job.log, job.generation).map(|(_, open)| open.size_bytes());
             let is_redirected = cx.entry(job.log).and_then(|entry| entry.deferred_move).is_some_and(|to| to != job.dir);
-            let Some(log_bytes) = log_bytes.ok().filter(|_| !is_redirected && cx.dirs[job.dir].online) else {
-                spawn_copy(cx, job, Some(0));
-                continue;
+            let log_bytes = match log_bytes {
+                Ok(bytes) if !is_redirected && cx.dirs[job.dir].online => bytes,
+                _ => {
+                    spawn_copy(cx, job, Some(0));
+                    continue;
+                }
             };
             match self.copy_rate(cx, &job) {
                 None => spawn_copy(cx, job, None),
@@ -293,7 +296,13 @@ impl<D: Disk> Moves<D> {
         let failure = match &future.copy {
             // Either disk may be at fault. Normal use will show which.
             Err(error) => Some(error.what.clone()),
-            Ok(_) => (!cx.dirs[dir].online).then(|| "the log directory is offline".to_owned()),
+            Ok(_) => {
+                if !cx.dirs[dir].online {
+                    Some("the log directory is offline".to_owned())
+                } else {
+                    None
+                }
+            }
         };
         self.future_logs.insert(log, future);
         let Some(entry) = cx.entry(log) else { return self.abandon_future_log(cx, log) };

@@ -68,7 +68,7 @@ impl<D: Disk> Blocking for PromoteJob<D> {
                     return OpenResult::new(log, generation, name, from, Err(error.unsynced()));
                 }
                 let result = reopen(target, to, &old, now);
-                let moved_from = result.is_ok().then_some((from, old_copy));
+                let moved_from = if result.is_ok() { Some((from, old_copy)) } else { None };
                 OpenResult { moved_from, ..OpenResult::new(log, generation, name, to, result) }
             }
             Err(error) => {

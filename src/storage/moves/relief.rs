@@ -93,7 +93,10 @@ pub(in crate::storage) fn relief_target<D: Disk>(
     let file_system = dirs[from].health.file_system;
     let targets = dirs.iter().enumerate().filter_map(|(index, dir)| {
         let is_eligible = dir.is_responsive() && !dir.is_metadata_only && !dir.cordoned && !dir.health.is_full;
-        let space = dir.health.space.filter(|_| is_eligible && dir.health.file_system != file_system)?;
+        if !is_eligible || dir.health.file_system == file_system {
+            return None;
+        }
+        let space = dir.health.space?;
         let above_reserve = space.usable_bytes.saturating_sub(healing.reserve_of(space.total_bytes));
         Some((usage_of(space)?.bytes_below(goal).min(above_reserve), index))
     });

@@ -81,7 +81,10 @@ impl Scrubber {
 
     /// Logs and publishes new marks.
     pub fn report_damage<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId, found: &[Range<Offset>]) {
-        let Some(open) = cx.log_mut(log).filter(|_| !found.is_empty()) else { return };
+        if found.is_empty() {
+            return;
+        }
+        let Some(open) = cx.log_mut(log) else { return };
         let name = open.name().dir_name();
         let places: Vec<_> = found.iter().filter_map(|offsets| open.mark_of(offsets).cloned()).collect();
         for mark in places {
@@ -202,7 +205,9 @@ impl Scrubber {
         let rebuilt = open.adopt_rebuilt(&mut checked, is_writing);
         open.adopt_indexes(&view.log);
         checked.marks.retain(|mark| open.add_mark(mark.clone()));
-        if let Some(base) = rebuilt.filter(|_| check.purpose != Purpose::Mended) {
+        if let Some(base) = rebuilt
+            && check.purpose != Purpose::Mended
+        {
             cx.report(Level::Warn, format!("{name}: rebuilt the indexes of segment {base}, which did not match it"));
         }
         self.report_damage(cx, check.log, &checked.marks.into_iter().map(|mark| mark.offsets).collect::<Vec<_>>());

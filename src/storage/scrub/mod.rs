@@ -171,7 +171,7 @@ impl Scrubber {
             let (Some(open), None) = (&mut entry.log, &entry.unsynced_recovery) else { return };
             cx.dirs[entry.dir].tasks.extend(open.defer_save_marks().map(Task::Deferred));
             // A restart needs the damaged metadata until the new log start offset is checkpointed.
-            let start = entry.start.filter(|_| log == META_LOG).unwrap_or(open.start());
+            let start = if log == META_LOG { entry.start.unwrap_or(open.start()) } else { open.start() };
             ranges.extend(open.damaged_ranges_from(start));
             has_marks = open.has_marks();
         }

@@ -38,7 +38,7 @@ impl SavedState {
         let text = String::from_utf8_lossy(&bytes);
         let numbers: Vec<i64> = text.split_once('\n')?.0.split(' ').filter_map(|word| word.parse().ok()).collect();
         let [started_at, completed_at, salt, rank, offset] = numbers[..] else { return None };
-        let known = |number: i64| (number >= 0).then_some(number);
+        let known = |number: i64| if number >= 0 { Some(number) } else { None };
         let cursor = known(rank).zip(known(offset));
         Some(SavedState { started_at: known(started_at), completed_at: known(completed_at), salt, cursor })
     }
@@ -128,15 +128,20 @@ impl Scrubber {
         let interval_ms = self.interval_ms;
         let seed = self.seed?;
         let schedule = &mut self.dirs[dir].schedule;
-        let loaded_at = schedule.loaded_at.filter(|_| cx.dirs[dir].online)?;
+        if !cx.dirs[dir].online {
+            return None;
+        }
+        let loaded_at = schedule.loaded_at?;
         let mut saved = schedule.saved;
         if schedule.save_at.take_if(|at| *at <= now).is_some() {
             let disk = cx.dirs[dir].disk.clone();
             self.spawn_job(cx, dir, Action::Save(disk, saved));
             return None;
         }
-        let next_start =
-            saved.started_at.filter(|_| saved.cursor.is_none()).map_or(0, |at| at.saturating_add(interval_ms));
+        let next_start = match saved.started_at {
+            Some(at) if saved.cursor.is_none() => at.saturating_add(interval_ms),
+            _ => 0,
+        };
         let due = schedule.resume_at.max(next_start).max(loaded_at + STARTUP_DELAY_MS.min(interval_ms));
         if self.bytes_per_second == 0 {
             return None;
@@ -228,7 +233,9 @@ impl Scrubber {
             let schedule = &mut self.dirs[dir].schedule;
             schedule.saved.completed_at = Some(now);
             schedule.save_at = Some(now);
-            schedule.saved.cursor = schedule.saved.cursor.filter(|_| is_manual);
+            if !is_manual {
+                schedule.saved.cursor = None;
+            }
         }
         self.send_progress(cx);
     }

@@ -110,7 +110,11 @@ impl<F: DiskFile> Background<F> {
     /// When the next job is due.
     pub fn deadline(&self) -> Option<Millis> {
         let has_work = !self.steps.is_empty() || self.new_file.is_some();
-        (has_work && !self.is_running).then_some(self.pause_end - if self.is_urgent { PAUSE_MS } else { 0 })
+        if has_work && !self.is_running {
+            Some(self.pause_end - if self.is_urgent { PAUSE_MS } else { 0 })
+        } else {
+            None
+        }
     }
 
     /// The job that is due, if there is one. `dir` is the index of the directory on `disk`.

@@ -15,7 +15,7 @@ pub(super) const CONTROL_FILE: &str = "write-ahead.control";
 pub(super) const BLOCK_BYTES: usize = 4096;
 const HEADER_BYTES: usize = 28;
 const BLOCK_PAYLOAD_BYTES: usize = BLOCK_BYTES - HEADER_BYTES;
-/// Its last character is the version.
+/// The last character is the version.
 const MAGIC: &[u8] = b"kqw0";
 /// The place of [`Control::bytes`] in its block.
 const CONTROL_BYTES: std::ops::Range<usize> = HEADER_BYTES + 4..HEADER_BYTES + 12;

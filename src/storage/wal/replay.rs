@@ -205,9 +205,11 @@ fn write_segments<D: Disk>(
         Some(Target::Segment(_)) | None => Ok(()),
     })?;
     let is_synced = targets.len() >= SYNCFS_FILES && disk.try_sync_file_system();
-    for target in targets.values().filter(|_| !is_synced) {
-        if let Target::Segment(file) = target {
-            file.start_writeback();
+    if !is_synced {
+        for target in targets.values() {
+            if let Target::Segment(file) = target {
+                file.start_writeback();
+            }
         }
     }
     let mut replayed = Replayed { logs: logs.len(), ..Replayed::default() };

@@ -227,7 +227,7 @@ impl<F: DiskFile> WriteAheadLog<F> {
         if self.is_growing {
             self.bypass.note_growth();
         }
-        let new_file = grows.then(|| NewFile::new(self.control.files, bytes, total));
+        let new_file = if grows { Some(NewFile::new(self.control.files, bytes, total)) } else { None };
         let is_checkpoint_due = is_checkpoint_due || (has_appends && used_bytes >= capacity / 2);
         let steps = if is_checkpoint_due { self.start_checkpoint() } else { Vec::new() };
         let is_urgent = self.bypass.is_bulk() || used_bytes > capacity / 4 * 3;

@@ -9,17 +9,19 @@
 //! alone. The leader announces in each session which of these it understands. One that would take the fetch offset for the
 //! synced one gets a position only after the sync.
 
+mod next;
+
 use super::contact::LeaderContact;
 use super::leaders::Leaders;
 use super::next_epoch;
 use crate::broker::cluster::PeerAddresses;
 use crate::broker::context::{Cx, NodeState};
-use crate::broker::replica_manager::{HostedReplica, ReplicaManager, State};
+use crate::broker::replica_manager::{ReplicaManager, State};
 use crate::collections::LookupMap;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::Image;
-use crate::replica::{Follower, Position, ReplicaView};
+use crate::replica::{Position, ReplicaView};
 use crate::step::Channel;
 use crate::types::{Epoch, LogId, Millis, NodeId, Offset, Partition, TopicId};
 use std::collections::{BTreeSet, VecDeque};
@@ -34,8 +36,10 @@ const SHORT_PERSIST_WAIT_MS: i64 = 1;
 const SMALL_RESPONSE_BYTES: usize = 64 << 10;
 /// Backoff after a connection failure, in milliseconds.
 const RECONNECT_BACKOFF_MS: i64 = 50;
-/// Interval at which a throttled partition is checked again, in milliseconds.
-const THROTTLE_RECHECK_MS: i64 = 1_000;
+/// The session id with which a fetch asks for a new session (KIP-227).
+const NO_SESSION_ID: i32 = 0;
+/// The offset of a position that must be sent again. No log ends there, so the responses that still arrive are ignored.
+const VOID_OFFSET: Offset = -1;
 
 /// Fetch state for all leaders.
 #[derive(Debug, Default)]
@@ -60,7 +64,7 @@ pub(crate) struct SyncReport {
 /// Fetch state for one leader.
 #[derive(Debug, Default)]
 struct LeaderFetchState {
-    /// Session id and next session epoch. `(0, 0)` starts a new session.
+    /// Session id and next session epoch.
     session: (i32, i32),
     /// The broker epoch under which the positions were sent.
     broker_epoch: i64,
@@ -74,8 +78,8 @@ struct LeaderFetchState {
     due: BTreeSet<LogId>,
     /// Logs waiting for an append or flush to complete. They delay the next fetch.
     unpersisted: BTreeSet<LogId>,
-    /// End of that delay; 0 if there is none.
-    persist_deadline: Millis,
+    /// The end of the delay for unpersisted logs.
+    persist_deadline: Option<Millis>,
     /// The last response was small.
     awaits_syncs: bool,
     /// The leader has confirmed in this session that it reads the synced offsets.
@@ -88,8 +92,8 @@ struct LeaderFetchState {
     slow: usize,
     /// Partitions in backoff, with its end. A stale entry is harmless: an unchanged position is not sent twice.
     backoffs: BTreeSet<(Millis, LogId)>,
-    /// End of the backoff for this leader; 0 if there is none.
-    not_before: Millis,
+    /// The end of the backoff for this leader.
+    not_before: Option<Millis>,
     contact: LeaderContact,
 }
 
@@ -105,9 +109,9 @@ pub struct SentFetch {
 
 /// Whether a partition's response applies to the latest position sent.
 pub enum ResponseFreshness {
-    /// It does, and this is that position.
+    /// The response is for this position.
     Current(FetchPart),
-    /// It is stale: a newer position has been sent.
+    /// A newer position has been sent.
     Stale,
 }
 
@@ -213,15 +217,18 @@ impl LeaderFetchState {
     fn deadline(&self, timeout_ms: i64) -> Option<Millis> {
         let timeout = self.sent.front().map(|sent| sent.at.saturating_add(timeout_ms));
         let is_waiting = !self.unpersisted.is_empty() || !self.due.is_empty();
-        let persist = (is_waiting && self.persist_deadline > 0).then_some(self.persist_deadline);
-        let reconnect = (self.not_before > 0).then_some(self.not_before);
+        let persist = if is_waiting { self.persist_deadline } else { None };
         let backoff = self.backoffs.first().map(|(at, _)| *at);
-        [timeout, persist, reconnect, backoff].into_iter().flatten().min()
+        [timeout, persist, self.not_before, backoff].into_iter().flatten().min()
+    }
+
+    fn has_session(&self) -> bool {
+        self.session.0 != NO_SESSION_ID
     }
 
     /// Discards the session. The next fetch starts a new one.
     fn reset_session(&mut self) {
-        self.session = (0, 0);
+        self.session = (NO_SESSION_ID, 0);
         self.positions = LookupMap::default();
         self.reads_synced = false;
         self.takes_reports = false;
@@ -235,10 +242,11 @@ impl LeaderFetchState {
             let sent = self.positions.get_mut(&(hosted.name.topic_id, hosted.name.partition))?;
             let offset = ReplicaView::Follower(follower).synced().min(sent.position.offset);
             let is_current = (sent.generation, sent.position.epoch) == (hosted.generation, follower.epoch);
-            (is_current && offset > sent.synced && !hosted.suspension.is_stalled).then(|| {
-                sent.synced = offset;
-                SyncedPart { topic: sent.topic, partition: sent.partition, epoch: follower.epoch, offset }
-            })
+            if !is_current || offset <= sent.synced || hosted.suspension.is_stalled {
+                return None;
+            }
+            sent.synced = offset;
+            Some(SyncedPart { topic: sent.topic, partition: sent.partition, epoch: follower.epoch, offset })
         };
         std::mem::take(&mut self.synced).into_iter().filter_map(report).collect()
     }
@@ -246,15 +254,15 @@ impl LeaderFetchState {
     /// Whether only a change of this state, or a timeout, can make a fetch due. `is_wanted`: one should be in flight.
     fn is_idle(&self, is_wanted: impl FnOnce() -> bool) -> bool {
         let has_logs = !(self.due.is_empty() && self.unpersisted.is_empty() && self.synced.is_empty());
-        let has_timer = self.not_before > 0 || !self.backoffs.is_empty();
+        let has_timer = self.not_before.is_some() || !self.backoffs.is_empty();
         !has_logs && !has_timer && (!self.sent.is_empty() || !is_wanted())
     }
 
     /// Whether another fetch may be sent.
     fn can_send(&self) -> bool {
         // A second request needs the session id from the first response.
-        let in_flight_max = if self.session.0 == 0 { 1 } else { FETCHES_MAX };
-        self.not_before == 0 && self.sent.len() < in_flight_max
+        let in_flight_max = if self.has_session() { FETCHES_MAX } else { 1 };
+        self.not_before.is_none() && self.sent.len() < in_flight_max
     }
 }
 
@@ -304,15 +312,17 @@ impl ReplicaFetcher {
         if let Some(next) = state.sent.front_mut() {
             next.at = now;
         }
-        state.persist_deadline = now.saturating_add(PERSIST_WAIT_MS);
+        state.persist_deadline = Some(now.saturating_add(PERSIST_WAIT_MS));
         state.awaits_syncs = false;
         Some(sent)
     }
 
     /// Shortens the wait for the data of the response that was just taken, if there is little of it.
     pub(crate) fn note_response_size(&mut self, now: Millis, node: NodeId, bytes: usize) {
-        if let Some(state) = self.leaders.get_mut(node).filter(|_| bytes < SMALL_RESPONSE_BYTES) {
-            state.persist_deadline = now.saturating_add(SHORT_PERSIST_WAIT_MS);
+        if bytes < SMALL_RESPONSE_BYTES
+            && let Some(state) = self.leaders.get_mut(node)
+        {
+            state.persist_deadline = Some(now.saturating_add(SHORT_PERSIST_WAIT_MS));
             state.awaits_syncs = true;
         }
     }
@@ -331,7 +341,9 @@ impl ReplicaFetcher {
 
     /// Records the id of a session that the leader has created.
     pub fn set_fetch_session_id(&mut self, node: NodeId, sent: &SentFetch, id: i32, reads_synced: bool) {
-        if let Some(state) = self.leaders.get_mut(node).filter(|_| sent.session.0 == 0) {
+        if sent.session.0 == NO_SESSION_ID
+            && let Some(state) = self.leaders.get_mut(node)
+        {
             state.session = (id, 1);
             state.reads_synced = reads_synced;
         }
@@ -339,7 +351,9 @@ impl ReplicaFetcher {
 
     /// Records that a leader takes sync reports in the session that `sent` has begun.
     pub(crate) fn allow_reports(&mut self, node: NodeId, sent: &SentFetch) {
-        if let Some(state) = self.leaders.get_mut(node).filter(|_| sent.session.0 == 0) {
+        if sent.session.0 == NO_SESSION_ID
+            && let Some(state) = self.leaders.get_mut(node)
+        {
             state.takes_reports = true;
         }
     }
@@ -378,9 +392,10 @@ impl ReplicaFetcher {
         let log = part.log;
         let key = (part.topic, part.partition);
         if let Some(state) = self.leaders.get_mut(node) {
-            match state.positions.get_mut(&key).filter(|_| !ends) {
-                Some(sent_part) => sent_part.position.offset = -1,
-                None => _ = state.positions.remove(&key),
+            if ends {
+                state.positions.remove(&key);
+            } else if let Some(sent_part) = state.positions.get_mut(&key) {
+                sent_part.position.offset = VOID_OFFSET;
             }
         }
         let Some(State::Following(follower)) = replicas.hosted(log).map(|hosted| &hosted.state) else {
@@ -404,7 +419,7 @@ impl ReplicaFetcher {
         if let Some(state) = self.leaders.get_mut(node) {
             state.sent.clear();
             state.reset_session();
-            state.not_before = now.saturating_add(RECONNECT_BACKOFF_MS);
+            state.not_before = Some(now.saturating_add(RECONNECT_BACKOFF_MS));
         }
     }
 
@@ -416,7 +431,7 @@ impl ReplicaFetcher {
         if matches!(code, ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch) {
             return;
         }
-        state.not_before = cx.now.saturating_add(pause_ms);
+        state.not_before = Some(cx.now.saturating_add(pause_ms));
         let message = format!("replica fetch from node {node} failed: {code}");
         cx.log(Level::Warn, message);
     }
@@ -431,126 +446,5 @@ impl ReplicaFetcher {
                 self.leaders.get_or_insert(leader).due.insert(log);
             }
         }
-    }
-
-    /// The partitions for the next fetch from a leader; `None` if no fetch is due.
-    fn build_fetch(
-        &mut self,
-        cx: &Cx<'_, '_>,
-        replicas: &ReplicaManager,
-        peers: &PeerAddresses,
-        node: NodeId,
-    ) -> Option<FetchParts> {
-        let broker_epoch = cx.status.broker_epoch;
-        let reachable = peers.has_address(node, Channel::Fetch);
-        let replica = &cx.settings.cluster.replica;
-        let state = self.leaders.get_mut(node)?;
-        // Clear expired deadlines.
-        for at in [&mut state.not_before, &mut state.persist_deadline] {
-            *at = if *at <= cx.now { 0 } else { *at };
-        }
-        while let Some((at, log)) = state.backoffs.first().copied()
-            && at <= cx.now
-        {
-            state.backoffs.pop_first();
-            state.due.insert(log);
-        }
-        if !reachable || !state.can_send() {
-            return None;
-        }
-        // A damaged replica must be reported to the controller first, because fetching would hide the loss.
-        let is_reported =
-            |hosted: &HostedReplica| !hosted.integrity.is_damage_unreported() || !replicas.dirs().have_ids();
-        let follower = |log: &LogId| match replicas.hosted(*log).filter(|hosted| is_reported(hosted)) {
-            Some(hosted @ HostedReplica { state: State::Following(follower), .. }) if follower.leader == node => {
-                (!hosted.suspension.is_stalled).then_some((follower, hosted))
-            }
-            _ => None,
-        };
-        let reads_synced = state.reads_synced;
-        let position_of = |follower: &Follower, hosted: &HostedReplica| {
-            let may_fetch_ahead = || reads_synced && replicas.may_fetch_ahead(cx.state, hosted);
-            follower.position_ahead(cx.now).filter(|(position, synced)| *synced >= position.offset || may_fetch_ahead())
-        };
-        // Most logs are removed as they are persisted, so avoid scanning the whole set after every step.
-        while let Some(log) = state.unpersisted.first()
-            && follower(log).is_none_or(|(follower, hosted)| position_of(follower, hosted).is_some())
-        {
-            state.due.extend(state.unpersisted.pop_first());
-        }
-        // A slow log delays the others once, not after every response.
-        let waits = state.unpersisted.len();
-        state.slow = if state.persist_deadline == 0 { waits } else { state.slow.min(waits) };
-        if state.sent.is_empty() && waits > state.slow {
-            return None;
-        }
-        let is_syncing = |log: &LogId| follower(log).is_some_and(|(follower, _)| follower.position(cx.now).is_none());
-        if state.awaits_syncs && state.persist_deadline > 0 && reads_synced && state.due.iter().any(is_syncing) {
-            return None;
-        }
-        let followed = replicas.followed_from(node);
-        if state.session.0 == 0 || state.broker_epoch != broker_epoch {
-            // A new session or broker epoch needs all positions again.
-            state.due.extend(followed.into_iter().flatten());
-            state.broker_epoch = broker_epoch;
-        }
-        state.request_seq += 1;
-        let mut parts = Vec::new();
-        state.due.retain(|log| {
-            let Some((follower, hosted)) = follower(log) else { return false };
-            let Some((position, synced)) = position_of(follower, hosted) else {
-                // It is rescheduled when its backoff ends or its append or flush completes.
-                match follower.retry_at() {
-                    at if at > cx.now => state.backoffs.insert((at, *log)),
-                    _ => state.unpersisted.insert(*log),
-                };
-                return false;
-            };
-            let mut max_bytes = replica.fetch_max_bytes;
-            if let Some((throttled_until, second)) = replicas.fetch_quota(cx, hosted) {
-                if throttled_until > cx.now && !follower.keeps_up() {
-                    // The throttle rate may change meanwhile.
-                    state.backoffs.insert((throttled_until.min(cx.now.saturating_add(THROTTLE_RECHECK_MS)), *log));
-                    return false;
-                }
-                max_bytes = max_bytes.min(i32::try_from(second).unwrap_or(i32::MAX));
-            }
-            let key = (hosted.name.topic_id, hosted.name.partition);
-            let generation = hosted.generation;
-            // The syncs of a reopened log are reported only for a position of its own.
-            let is_current = |sent: &FetchPart| {
-                sent.position == position && sent.broker_epoch == broker_epoch && sent.generation == generation
-            };
-            if !state.positions.get(&key).is_some_and(is_current) {
-                let (topic, partition) = key;
-                let request_seq = state.request_seq;
-                let log = *log;
-                parts.push(FetchPart {
-                    log,
-                    topic,
-                    partition,
-                    position,
-                    synced,
-                    max_bytes,
-                    generation,
-                    broker_epoch,
-                    request_seq,
-                });
-                state.synced.remove(&log);
-            } else {
-                state.synced.insert(*log);
-            }
-            false
-        });
-        let syncs = if state.synced.is_empty() { Vec::new() } else { state.take_syncs(replicas) };
-        if state.takes_reports && !state.sent.is_empty() && parts.is_empty() && !syncs.is_empty() {
-            self.reports.push(SyncReport { leader: node, session_id: state.session.0, syncs });
-            return None;
-        }
-        // While a fetch is in flight, send a second one only with news.
-        let is_due = !parts.is_empty()
-            || !syncs.is_empty()
-            || (state.sent.is_empty() && (followed.is_some() || state.contact.needs_probe()));
-        is_due.then_some((parts, syncs))
     }
 }

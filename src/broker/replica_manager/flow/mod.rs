@@ -7,6 +7,7 @@ mod problems;
 mod waits;
 mod watch;
 
+use super::hosted::HostedReplicas;
 use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::{Cx, NodeState};
 use crate::broker::purgatory::{PartitionStatus, Token};
@@ -16,18 +17,18 @@ use crate::replica::{Durability, Leader, ReplicaView};
 use crate::types::{ConnId, LogId, Millis, NodeId, Offset, Uuid};
 
 #[derive(Debug, Default)]
-pub(super) struct Flow {
+pub(crate) struct Flow {
     /// By the index of the log directory.
     dirs: Vec<DirFlow>,
     /// By the broker whose replicas are behind, which may be this one.
     paces: SmallMap<NodeId, Pace>,
     watch: watch::Watch,
     /// A window may be full, a pace may apply, or requests may be waiting.
-    pub is_congested: bool,
+    is_congested: bool,
     /// When to admit more requests, even if nothing is committed.
     admit_at: Option<Millis>,
     /// A waiting request may be for a partition that has another leader now.
-    pub has_role_changes: bool,
+    has_role_changes: bool,
 }
 
 /// What a producer's request may have to wait for.
@@ -59,18 +60,18 @@ pub(super) struct LogFlow {
 
 /// Who has caused an append.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Appender {
+pub(super) enum AppendOrigin {
     /// A producer that waits for no sync, of a partition with a single replica.
     LoneProducer,
     Producer,
-    /// It never waits for the window.
+    /// A coordinator never waits for the window.
     Coordinator,
-    /// The leader of a local follower. It has a window of its own.
+    /// The leader of a local follower, which has a window of its own.
     Leader,
 }
 
 impl Flow {
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(super) fn deadline(&self) -> Option<Millis> {
         match (self.admit_at, self.watch.scan_at) {
             (Some(admit_at), Some(scan_at)) => Some(admit_at.min(scan_at)),
             (admit_at, scan_at) => admit_at.or(scan_at),
@@ -89,14 +90,23 @@ impl Flow {
         self.dirs.get(dir).map_or(0, |dir| dir.appended_bytes)
     }
 
-    pub fn must_wait(&mut self, state: &NodeState, gate: Gate, conn: ConnId, bytes: u64) -> bool {
+    #[inline]
+    pub(super) fn is_congested(&self) -> bool {
+        self.is_congested
+    }
+
+    pub(super) fn note_role_change(&mut self) {
+        self.has_role_changes = true;
+    }
+
+    pub(super) fn must_wait(&mut self, state: &NodeState, gate: Gate, conn: ConnId, bytes: u64) -> bool {
         match gate {
             Gate::Pace(node) => self.paces.get_or_insert_default(node).must_wait(state.now, conn, bytes, &state.tuning),
             Gate::Window(dir) => self.dir(dir).must_wait(conn, bytes, &state.tuning),
         }
     }
 
-    pub fn enqueue(&mut self, gate: Gate, token: Token, bytes: u64, logs: Vec<LogId>) {
+    pub(super) fn enqueue(&mut self, gate: Gate, token: Token, bytes: u64, logs: Vec<LogId>) {
         self.is_congested = true;
         match gate {
             Gate::Pace(node) => self.paces.get_or_insert_default(node).turns.enqueue(token, bytes, logs),
@@ -132,7 +142,7 @@ impl Flow {
 
         // A request may append nothing, and then no commit follows.
         let paced_at = self.paces.values().filter(|pace| !pace.turns.is_empty()).filter_map(Pace::free_at).min();
-        self.admit_at = has_admitted.then_some(state.now + 1).or(paced_at);
+        self.admit_at = if has_admitted { Some(state.now + 1) } else { paced_at };
         self.is_congested = self.dirs.iter().any(|dir| dir.is_congested(tuning))
             || self.paces.values().any(|pace| pace.scope() != Scope::None);
     }
@@ -155,32 +165,42 @@ impl HostedReplica {
         paces.copied().map(Gate::Pace).chain(self.dir.map(Gate::Window))
     }
 
+    /// Whether the caller must start a sync for counted bytes, which page-cache mode would not do by itself.
+    pub(super) fn request_sync_for_window(&mut self) -> bool {
+        let is_due = self.flow.sync_until > 0;
+        match &mut self.state {
+            State::Online(leader) => is_due && leader.request_sync(),
+            State::Following(follower) => is_due && follower.request_sync(),
+            State::Opening | State::Offline(_) => false,
+        }
+    }
+
     /// Whether this leader's commits take longer than any window explains.
     pub(crate) fn has_overdue_commits(&self) -> bool {
         self.flow.watched.as_ref().is_some_and(|watched| watched.is_overdue)
     }
 }
 
-impl ReplicaManager {
+impl Flow {
     #[inline]
-    pub(super) fn tick_flow(&mut self, cx: &mut Cx<'_, '_>) {
-        if self.flow.watch.scan_at.is_some_and(|at| at <= cx.now) {
-            self.scan_replication(cx);
+    pub(super) fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut HostedReplicas) {
+        if self.watch.scan_at.is_some_and(|at| at <= cx.now) {
+            self.scan_replication(cx, replicas);
         }
-        if self.flow.is_congested || self.flow.admit_at.is_some() {
-            if std::mem::take(&mut self.flow.has_role_changes) {
-                self.admit_misdirected_requests(cx);
+        if self.is_congested || self.admit_at.is_some() {
+            if std::mem::take(&mut self.has_role_changes) {
+                self.admit_misdirected_requests(cx, replicas);
             }
-            self.flow.admit(cx);
+            self.admit(cx);
         }
     }
 
     /// Continues the waiting requests for partitions that this broker no longer leads, so that their clients learn of it.
     #[cold]
-    fn admit_misdirected_requests(&mut self, cx: &mut Cx<'_, '_>) {
-        let has_moved = |log: LogId| self.hosted[log.0 as usize].as_ref().is_none_or(|it| it.leader().is_err());
-        let at_windows = self.flow.dirs.iter_mut().map(|dir| &mut dir.turns);
-        let at_paces = self.flow.paces.values_mut().map(|pace| &mut pace.turns);
+    fn admit_misdirected_requests(&mut self, cx: &mut Cx<'_, '_>, replicas: &HostedReplicas) {
+        let has_moved = |log: LogId| replicas.get(log).is_none_or(|it| it.leader().is_err());
+        let at_windows = self.dirs.iter_mut().map(|dir| &mut dir.turns);
+        let at_paces = self.paces.values_mut().map(|pace| &mut pace.turns);
         for token in at_windows.chain(at_paces).flat_map(|turns| turns.take_for_logs(has_moved)) {
             cx.complete_part(token, 0, PartitionStatus::Done);
         }
@@ -192,17 +212,17 @@ impl ReplicaManager {
         &mut self,
         state: &NodeState,
         log: LogId,
+        hosted: &mut HostedReplica,
         offsets: (Offset, Offset),
         mut bytes: u64,
-        appender: Appender,
+        origin: AppendOrigin,
     ) {
         let now = state.now;
         let tuning = &state.tuning;
-        let hosted = self.hosted[log.0 as usize].as_mut().expect("the partition is hosted");
         hosted.appended_bytes.add(hosted.known_high_watermark(), offsets.1, bytes);
         let is_disk_mode = hosted.durability() == Durability::Disk;
         let has_followers = hosted.leader().is_ok_and(|leader| leader.has_followers());
-        let is_producer = matches!(appender, Appender::LoneProducer | Appender::Producer);
+        let is_producer = matches!(origin, AppendOrigin::LoneProducer | AppendOrigin::Producer);
         let own = &mut hosted.flow;
         own.last_append = (bytes, offsets.1.abs_diff(offsets.0));
         if own.uncommitted.is_empty() && own.unsynced.is_empty() && own.backlog.is_empty() {
@@ -210,25 +230,25 @@ impl ReplicaManager {
         }
 
         if has_followers {
-            self.flow.watch_append(state, log, own, offsets.0);
+            self.watch_append(state, log, own, offsets.0);
             if is_producer {
                 own.uncommitted.add(offsets, bytes);
-                self.flow.is_congested |= self.flow.dir(own.dir).add(now, bytes, tuning);
+                self.is_congested |= self.dir(own.dir).add(now, bytes, tuning);
             }
         }
 
         let has_consumers = std::mem::take(&mut own.has_consumers);
-        let dir = self.flow.dir(own.dir);
+        let dir = self.dir(own.dir);
         dir.appended_bytes += bytes;
         if is_disk_mode {
-            if appender != Appender::LoneProducer || has_consumers {
+            if origin != AppendOrigin::LoneProducer || has_consumers {
                 dir.note_dependence(now, tuning);
             }
-            if has_followers || appender == Appender::Leader {
+            if has_followers || origin == AppendOrigin::Leader {
                 own.backlog.add(offsets, bytes);
                 dir.backlog.add(now, bytes, tuning);
-                self.flow.is_congested |= dir.backlog.is_full(tuning);
-                return self.flow.watch.start(now, tuning);
+                self.is_congested |= dir.backlog.is_full(tuning);
+                return self.watch.start(now, tuning);
             }
         } else if !dir.is_depended_on(now) {
             return;
@@ -245,71 +265,59 @@ impl ReplicaManager {
         if is_producer {
             own.unsynced.add(offsets, bytes);
             let is_full = dir.add(now, bytes, tuning);
-            self.flow.is_congested |= is_full;
-        }
-    }
-
-    /// Whether the caller must start a sync for counted bytes, which page-cache mode would not do by itself.
-    pub(super) fn request_sync_for_window(&mut self, log: LogId) -> bool {
-        let hosted = self.expect_hosted_mut(log);
-        let is_due = hosted.flow.sync_until > 0;
-        match &mut hosted.state {
-            State::Online(leader) => is_due && leader.request_sync(),
-            State::Following(follower) => is_due && follower.request_sync(),
-            State::Opening | State::Offline(_) => false,
+            self.is_congested |= is_full;
         }
     }
 
     /// Counts the bytes below `synced` as synced. A log that closes passes [`Offset::MAX`].
-    pub(super) fn count_synced(&mut self, state: &NodeState, log: LogId, synced: Offset) {
-        let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
+    pub(super) fn count_synced(&mut self, state: &NodeState, hosted: &mut HostedReplica, synced: Offset) {
         let own = &mut hosted.flow;
         if synced >= own.sync_until {
             own.sync_until = 0;
         }
         if let bytes @ 1.. = own.unsynced.release(synced) {
-            self.flow.dir(own.dir).complete(state.now, bytes, &state.tuning);
+            self.dir(own.dir).complete(state.now, bytes, &state.tuning);
         }
         if !own.backlog.is_empty() {
-            self.flow.dir(own.dir).backlog.complete(state.now, own.backlog.release(synced), &state.tuning);
+            self.dir(own.dir).backlog.complete(state.now, own.backlog.release(synced), &state.tuning);
         }
     }
 
     /// Takes a log's committed bytes out of the window.
     #[inline]
-    pub(super) fn count_committed(&mut self, state: &NodeState, log: LogId) {
-        let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
+    pub(super) fn count_committed(&mut self, state: &NodeState, hosted: &mut HostedReplica) {
         if hosted.flow.uncommitted.is_empty() {
             return;
         }
         let end = hosted.leader().map_or(Offset::MAX, |leader| released_end(leader, hosted.has_overdue_commits()));
         if let bytes @ 1.. = hosted.flow.uncommitted.release(end) {
-            self.flow.dir(hosted.flow.dir).complete(state.now, bytes, &state.tuning);
+            self.dir(hosted.flow.dir).complete(state.now, bytes, &state.tuning);
         }
     }
 
     /// Takes everything of a log that is closed or removed out of the counts.
-    pub(super) fn close_flow(&mut self, state: &NodeState, log: LogId) {
-        self.count_synced(state, log, Offset::MAX);
-        let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
+    pub(super) fn close(&mut self, state: &NodeState, hosted: &mut HostedReplica) {
+        self.count_synced(state, hosted, Offset::MAX);
         if let bytes @ 1.. = hosted.flow.uncommitted.release(Offset::MAX) {
-            self.flow.dir(hosted.flow.dir).complete(state.now, bytes, &state.tuning);
+            self.dir(hosted.flow.dir).complete(state.now, bytes, &state.tuning);
         }
     }
 
     pub(crate) fn backlog(&self, dir: usize) -> Option<&Backlog> {
-        self.flow.dirs.get(dir).map(|dir| &dir.backlog)
-    }
-
-    /// The ids of the directories whose backlog is at its limit.
-    pub(crate) fn lagging_dirs(&self) -> Vec<Uuid> {
-        let lagging = self.flow.dirs.iter().enumerate().filter(|(_, dir)| dir.backlog.is_at_limit());
-        lagging.filter_map(|(index, _)| self.dirs().id_if_online(index)).collect()
+        self.dirs.get(dir).map(|dir| &dir.backlog)
     }
 
     /// Whether a follower's directory has room for more records that are not synced.
     pub(crate) fn may_fetch_ahead(&self, state: &NodeState, hosted: &HostedReplica) -> bool {
         self.backlog(hosted.flow.dir).is_none_or(|backlog| !backlog.is_full(&state.tuning))
+    }
+}
+
+impl ReplicaManager {
+    /// The ids of the directories whose backlog is at its limit.
+    pub(crate) fn lagging_dirs(&self) -> Vec<Uuid> {
+        let lagging = self.flow.dirs.iter().enumerate().filter(|(_, dir)| dir.backlog.is_at_limit());
+        lagging.filter_map(|(index, _)| self.dirs().id_if_online(index)).collect()
     }
 
     /// The approximate size of this many records of a log, or 0 if nothing is known of them.

@@ -1,5 +1,6 @@
 //! What health says about commits that wait, and about a directory that is behind with its syncs.
 
+use super::Flow;
 use crate::broker::context::NodeState;
 use crate::broker::replica_manager::{HostedReplica, ReplicaManager};
 use crate::health::Problem;
@@ -11,7 +12,9 @@ impl ReplicaManager {
         let stalled = watched().find_map(|hosted| stalled_writes(state, hosted));
         stalled.or_else(|| watched().find_map(|hosted| delayed_writes(state, hosted)))
     }
+}
 
+impl Flow {
     /// The early warning of a backlog that approaches a limit.
     pub(crate) fn backlog_warning(&self, state: &NodeState, dir: usize, path: &str) -> Option<Problem> {
         let backlog = self.backlog(dir)?;

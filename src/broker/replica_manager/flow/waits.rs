@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 #[derive(Debug, Default)]
 pub(super) struct CommitWaits {
     pub timed: Option<Timed>,
-    /// Its partitions had new records at this scan.
+    /// The broker's partitions had new records at this scan.
     pub has_traffic: bool,
     recent_ms: VecDeque<Millis>,
     measured_at: Millis,
@@ -35,8 +35,11 @@ impl CommitWaits {
 
     /// `None` unless it is being timed, or has been at or after `since`.
     pub fn median_ms(&self, since: Millis, tuning: &Tuning) -> Option<Millis> {
+        if self.timed.is_none() && self.measured_at < since {
+            return None;
+        }
         let mut sorted = Vec::from(self.recent_ms.clone());
         sorted.sort_unstable_by(|a, b| b.cmp(a));
-        sorted.get(tuning.wait_samples / 2).copied().filter(|_| self.timed.is_some() || self.measured_at >= since)
+        sorted.get(tuning.wait_samples / 2).copied()
     }
 }

@@ -1,12 +1,13 @@
 //! Looks at the replication of the partitions that this broker leads and that have new records, once in each queue time.
 //!
-//! That one look finds the commits that are overdue, the [pace](crate::flow::Pace) of each broker that is behind, and how long commits wait for
-//! each member. An append only has to put its log on the list.
+//! One scan finds the commits that are overdue, the [pace](crate::flow::Pace) of each broker that is behind, and how long
+//! commits wait for each member. An append only has to put its log on the list.
 
 use super::waits::{CommitWaits, Timed};
 use super::{Flow, LogFlow, bytes_of, released_end};
 use crate::broker::context::{Cx, Event, NodeState};
-use crate::broker::replica_manager::{HostedReplica, ReplicaManager};
+use crate::broker::replica_manager::HostedReplica;
+use crate::broker::replica_manager::hosted::HostedReplicas;
 use crate::collections::{CollectMap, SmallMap};
 use crate::flow::{Replicated, Scope, Tuning};
 use crate::meta::ResourceType;
@@ -72,7 +73,7 @@ impl WatchedLog {
         if self.mark.is_some_and(|(offset, _)| is_open(offset) && offset <= leader.appended()) {
             self.is_overdue |= is_late;
         } else {
-            self.mark = is_open(leader.appended()).then_some((leader.appended(), now));
+            self.mark = if is_open(leader.appended()) { Some((leader.appended(), now)) } else { None };
             self.is_overdue = is_late && self.mark.is_some();
         }
     }
@@ -113,49 +114,52 @@ impl WatchedLog {
     }
 }
 
-impl ReplicaManager {
-    pub(super) fn scan_replication(&mut self, cx: &mut Cx<'_, '_>) {
+impl Flow {
+    pub(super) fn scan_replication(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut HostedReplicas) {
         let now = cx.now;
         let tuning = &cx.state.tuning;
         self.check_backlogs(cx);
-        self.drop_idle_logs(cx.state);
-        self.update_timed_waits(cx.state);
+        self.drop_idle_logs(cx.state, replicas);
+        self.update_timed_waits(cx.state, replicas);
 
         let mut totals = SmallMap::new();
-        for index in 0..self.flow.watch.logs.len() {
-            let log = self.flow.watch.logs[index];
-            self.scan_log(cx.state, log, &mut totals);
-            self.count_committed(cx.state, log);
+        for index in 0..self.watch.logs.len() {
+            let log = self.watch.logs[index];
+            let hosted = replicas.expect_mut(log);
+            self.scan_log(cx.state, log, hosted, &mut totals);
+            self.count_committed(cx.state, hosted);
         }
-        self.update_paces(cx.state, &totals);
+        self.update_paces(cx.state, replicas, &totals);
 
-        let Flow { dirs, watch, .. } = &mut self.flow;
+        let Flow { dirs, watch, .. } = self;
         for waits in watch.waits.values_mut() {
             if std::mem::take(&mut waits.has_traffic) && waits.timed.is_none() {
                 waits.add(now, 0, tuning);
             }
         }
         let has_backlog = dirs.iter().any(|dir| dir.backlog.bytes() > 0);
-        watch.scan_at = (has_backlog || !watch.logs.is_empty()).then_some(now + tuning.queue_ms);
+        watch.scan_at = if has_backlog || !watch.logs.is_empty() { Some(now + tuning.queue_ms) } else { None };
     }
 
     /// Notifies the controller at once when a backlog reaches its limit or is worked off.
     fn check_backlogs(&mut self, cx: &mut Cx<'_, '_>) {
         let mut lagging = Vec::new();
-        for (index, dir) in self.flow.dirs.iter_mut().enumerate() {
+        for (index, dir) in self.dirs.iter_mut().enumerate() {
             dir.backlog.check_limits(cx.now, cx.settings.cluster.replica.lag_time_max_ms, &cx.state.tuning);
-            lagging.extend(dir.backlog.is_at_limit().then_some(index));
+            if dir.backlog.is_at_limit() {
+                lagging.push(index);
+            }
         }
-        if lagging != self.flow.watch.lagging_dirs {
-            self.flow.watch.lagging_dirs = lagging;
+        if lagging != self.watch.lagging_dirs {
+            self.watch.lagging_dirs = lagging;
             cx.emit(Event::HeartbeatDue);
         }
     }
 
-    fn drop_idle_logs(&mut self, state: &NodeState) {
+    fn drop_idle_logs(&mut self, state: &NodeState, replicas: &mut HostedReplicas) {
         let is_busy = |log: &WatchedLog| log.mark.is_some() || state.now - log.appended_at <= state.tuning.period_ms;
-        self.flow.watch.logs.retain(|log| {
-            let Some(hosted) = self.hosted[log.0 as usize].as_mut() else { return false };
+        self.watch.logs.retain(|log| {
+            let Some(hosted) = replicas.get_mut(*log) else { return false };
             let leads = hosted.leader().is_ok();
             hosted.flow.watched.take_if(|watched| !leads || !is_busy(watched));
             hosted.flow.watched.is_some()
@@ -163,8 +167,13 @@ impl ReplicaManager {
     }
 
     /// Passes each broker's progress to its pace, and gives each log the paces that apply to it.
-    fn update_paces(&mut self, state: &NodeState, totals: &SmallMap<NodeId, Replicated>) {
-        let Flow { paces, watch, is_congested, .. } = &mut self.flow;
+    fn update_paces(
+        &mut self,
+        state: &NodeState,
+        replicas: &mut HostedReplicas,
+        totals: &SmallMap<NodeId, Replicated>,
+    ) {
+        let Flow { paces, watch, is_congested, .. } = self;
         for node in totals.keys() {
             paces.get_or_insert_default(*node);
         }
@@ -177,7 +186,7 @@ impl ReplicaManager {
 
         *is_congested = true;
         for log in &watch.logs {
-            let hosted = self.hosted[log.0 as usize].as_mut().expect("a watched log is hosted");
+            let hosted = replicas.expect_mut(*log);
             let mut watched = hosted.flow.watched.take().expect("the log is on the list");
             let leader = hosted.leader().expect("a watched log leads");
             let slowest = watched.slowest_member(state.node, leader);
@@ -193,11 +202,11 @@ impl ReplicaManager {
         }
     }
 
-    fn update_timed_waits(&mut self, state: &NodeState) {
-        let watch = &mut self.flow.watch;
+    fn update_timed_waits(&mut self, state: &NodeState, replicas: &HostedReplicas) {
+        let watch = &mut self.watch;
         for (node, waits) in watch.waits.iter_mut() {
             let Some(timed) = &mut waits.timed else { continue };
-            let leader = self.hosted[timed.log.0 as usize].as_ref().and_then(|hosted| hosted.leader().ok());
+            let leader = replicas.get(timed.log).and_then(|hosted| hosted.leader().ok());
             let replica = leader.and_then(|leader| leader.positions(state.node).find(|it| it.node == *node));
             match leader.zip(replica) {
                 Some((leader, replica)) if is_waited_for(state, leader, replica, timed.offset) => {
@@ -215,15 +224,20 @@ impl ReplicaManager {
         }
     }
 
-    fn scan_log(&mut self, state: &NodeState, log: LogId, totals: &mut SmallMap<NodeId, Replicated>) {
-        let hosted = self.hosted[log.0 as usize].as_mut().expect("a watched log is hosted");
+    fn scan_log(
+        &mut self,
+        state: &NodeState,
+        log: LogId,
+        hosted: &mut HostedReplica,
+        totals: &mut SmallMap<NodeId, Replicated>,
+    ) {
         let mut watched = hosted.flow.watched.take().expect("the log is on the list");
         let leader = hosted.leader().expect("a watched log leads");
         watched.update_mark(state.now, leader, &state.tuning);
         watched.count_progress(leader, paced_replicas(state, hosted, leader), totals);
         watched.paced_by.clear();
 
-        let watch = &mut self.flow.watch;
+        let watch = &mut self.watch;
         let has_traffic = std::mem::take(&mut watched.has_new_records);
         for replica in leader.positions(state.node).filter(|replica| is_timed(state, *replica)) {
             let waits = watch.waits.get_or_insert_default(replica.node);
@@ -244,9 +258,8 @@ impl ReplicaManager {
     /// wait, and the others have their longest, up to that.
     pub(crate) fn commit_waits(&self, state: &NodeState) -> BTreeMap<NodeId, Millis> {
         let since = state.now - state.tuning.wait_span_ms();
-        let known = || {
-            self.flow.watch.waits.iter().filter_map(|(node, it)| Some((*node, it, it.median_ms(since, &state.tuning)?)))
-        };
+        let known =
+            || self.watch.waits.iter().filter_map(|(node, it)| Some((*node, it, it.median_ms(since, &state.tuning)?)));
         let slowest_ms = known().map(|(.., median_ms)| median_ms).max().unwrap_or(0);
         known().map(|(node, waits, _)| (node, waits.longest_ms().min(slowest_ms))).collect_map()
     }
@@ -254,12 +267,12 @@ impl ReplicaManager {
     /// Whether commits have recently depended on followers.
     #[inline]
     pub(crate) fn is_replicating(&self, state: &NodeState) -> bool {
-        self.flow.watch.replicated_at.is_some_and(|at| state.now - at < state.tuning.memory_ms)
+        self.watch.replicated_at.is_some_and(|at| state.now - at < state.tuning.memory_ms)
     }
 
     /// Whether they have recently waited longer for one than a queue may take.
     pub(crate) fn is_replication_late(&self, state: &NodeState) -> bool {
-        self.flow.watch.late_at.is_some_and(|at| state.now - at < state.tuning.memory_ms)
+        self.watch.late_at.is_some_and(|at| state.now - at < state.tuning.memory_ms)
     }
 }
 

@@ -124,8 +124,11 @@ impl ReplicaManager {
 
     /// Names the first handover that stays pending.
     pub(crate) fn handover_warning(&self, state: &NodeState) -> Option<Problem> {
-        let is_late = state.now - self.handovers.pending_since >= state.tuning.wait_span_ms();
-        let name = &self.hosted(*self.handovers.pending.keys().next().filter(|_| is_late)?)?.name;
+        if state.now - self.handovers.pending_since < state.tuning.wait_span_ms() {
+            return None;
+        }
+        let (log, _) = self.handovers.pending.first_key_value()?;
+        let name = &self.hosted(*log)?.name;
         let successor = state.image.successor(name.topic_id, name.partition)?;
         let cause = format!("the handover of {} to broker {successor} stays pending", name.dir_name());
         let hint =
@@ -154,18 +157,22 @@ impl ReplicaManager {
         let is_pausing = handovers.pending.values().any(|(stage, _)| matches!(stage, Stage::Paused));
         let is_urgent = is_pausing || handovers.stop.is_some() || cx.now < handovers.attempt_end;
         let interval_ms = if is_urgent { POLL_MS } else { Timing::of(cx.state).grace_ms };
-        let logs = if handovers.stop.is_some() { self.replication.led.len() } else { handovers.pending.len() };
+        let logs = if handovers.stop.is_some() { self.roles.led().len() } else { handovers.pending.len() };
         let is_active = handovers.stop.is_some() || !handovers.pending.is_empty();
-        handovers.poll_at = is_active.then_some(cx.now + interval_ms + (logs / LOGS_PER_POLL_MS) as Millis);
+        handovers.poll_at =
+            if is_active { Some(cx.now + interval_ms + (logs / LOGS_PER_POLL_MS) as Millis) } else { None };
     }
 
     /// A new handover starts a new attempt, unless one is running.
     fn add_requested_handovers(&mut self, cx: &Cx<'_, '_>) {
         let count = self.handovers.pending.len();
-        for (&topic, row) in cx.image.tables().handovers.iter().filter(|_| cx.status.is_ready()) {
+        for (&topic, row) in cx.image.tables().handovers.iter() {
             for &index in row.successors.keys() {
                 let leads = cx.image.partition(topic, index).is_some_and(|known| known.leader == cx.node);
-                if let Some(log) = self.find(topic, index).filter(|_| leads) {
+                if leads
+                    && cx.status.is_ready()
+                    && let Some(log) = self.find(topic, index)
+                {
                     self.handovers.pending.entry(log).or_insert((Stage::CatchingUp, cx.now));
                 }
             }
@@ -194,7 +201,7 @@ impl ReplicaManager {
     /// Whether the controller has demoted this broker, or the replica's disk lags.
     fn is_slow_leader(&self, state: &NodeState, hosted: &HostedReplica) -> bool {
         state.image.tables().demotions.get_or_default(&state.node).cause.is_some()
-            || hosted.dir.and_then(|dir| self.backlog(dir)).is_some_and(Backlog::is_at_limit)
+            || hosted.dir.and_then(|dir| self.flow.backlog(dir)).is_some_and(Backlog::is_at_limit)
     }
 
     fn retry_handovers(&mut self, cx: &mut Cx<'_, '_>) {
@@ -263,7 +270,7 @@ impl ReplicaManager {
         }
         let is_gaining = leader.successor_lag() > 0 && self.handovers.slow_wait.is_some_and(|it| cx.now < it.deadline);
         let is_overdue = has_fault && paused_ms >= timing.deadline_ms && (is_damaged || !is_gaining);
-        is_overdue.then_some(OfferKind::Overdue)
+        if is_overdue { Some(OfferKind::Overdue) } else { None }
     }
 
     /// The local leader of a log for which the controller could elect another replica now.
@@ -271,7 +278,7 @@ impl ReplicaManager {
         let hosted = self.hosted(log).filter(|hosted| !hosted.is_suspended())?;
         let known = state.image.partition(hosted.name.topic_id, hosted.name.partition)?;
         let is_active = |id: &NodeId| state.image.broker(*id).is_some_and(|broker| broker.is_active());
-        hosted.leader().ok().filter(|_| known.isr.len() > 1 || known.elr.iter().any(is_active))
+        if known.isr.len() > 1 || known.elr.iter().any(is_active) { hosted.leader().ok() } else { None }
     }
 }
 

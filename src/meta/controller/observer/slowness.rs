@@ -31,7 +31,7 @@ impl LongWaits {
         let mut all = LongWaits::default();
         for &(leader, report) in reports {
             let shortest_ms = observer.follower_delays(cx, report).map(|(_, ms)| ms).min();
-            for (&follower, &ms) in report.round_trips_ms.iter().filter(|(follower, _)| **follower != leader) {
+            for (&follower, &ms) in report.follower_waits_ms.iter().filter(|(follower, _)| **follower != leader) {
                 let waits = all.0.get_or_insert_default(follower);
                 waits.leaders += 1;
                 if ms > cx.tuning().slow_ms {
@@ -125,7 +125,7 @@ impl Observer {
         cx: &'a dyn Context,
         leader: &'a HealthReport,
     ) -> impl Iterator<Item = (NodeId, Millis)> {
-        leader.round_trips_ms.iter().filter_map(move |(id, ms)| Some((*id, disk_ms(self.report(cx, *id)?).max(*ms))))
+        leader.follower_waits_ms.iter().filter_map(move |(id, ms)| Some((*id, disk_ms(self.report(cx, *id)?).max(*ms))))
     }
 
     /// Whether its own commits, or those of most leaders that it follows, wait much less for another follower. A single
@@ -141,11 +141,11 @@ impl Observer {
 
     /// Whether it waits for all of its followers, although they and its own disk are at ease. With one follower, either may be at fault.
     fn slow_leader(&self, cx: &dyn Context, id: NodeId, own: &HealthReport) -> Option<String> {
-        let followers = &own.round_trips_ms;
+        let followers = &own.follower_waits_ms;
         let ms = *followers.values().min().filter(|ms| followers.len() > 1 && **ms > cx.tuning().slow_ms)?;
         // A follower that waits as long for all of its own followers has a full link too.
         let has_idle_link = |report: &HealthReport| {
-            let waits = report.round_trips_ms.iter().filter(|(other, _)| **other != id);
+            let waits = report.follower_waits_ms.iter().filter(|(other, _)| **other != id);
             waits.map(|(_, wait_ms)| *wait_ms).min().is_none_or(|wait_ms| is_far_below(cx, wait_ms, ms))
         };
         let is_at_ease =

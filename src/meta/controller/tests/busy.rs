@@ -66,7 +66,7 @@ impl Load {
             Device::Follower { sync_wait_ms } => {
                 match id {
                     1 => report.sync_wait_ms = sync_wait_ms,
-                    2 => report.round_trips_ms.extend([(1, wait_ms), (3, SHORT_WAIT_MS)]),
+                    2 => report.follower_waits_ms.extend([(1, wait_ms), (3, SHORT_WAIT_MS)]),
                     _ => {}
                 }
                 return report;
@@ -74,7 +74,7 @@ impl Load {
         };
         if id == 1 {
             report.own_wait_ms = Some(own_ms);
-            report.round_trips_ms.extend([(2, followers_ms), (3, followers_ms)]);
+            report.follower_waits_ms.extend([(2, followers_ms), (3, followers_ms)]);
         }
         report
     }

@@ -64,16 +64,16 @@ fn slow_probes(report: &mut HealthReport) {
 fn waits_for_own_disk(report: &mut HealthReport) {
     slow_probes(report);
     report.own_wait_ms = Some(1_200);
-    report.round_trips_ms.insert(2, 0);
+    report.follower_waits_ms.insert(2, 0);
 }
 
 fn waits_for_third(report: &mut HealthReport) {
-    report.round_trips_ms.extend([(2, 0), (3, 1_200)]);
+    report.follower_waits_ms.extend([(2, 0), (3, 1_200)]);
 }
 
 fn waits_for_every_disk(report: &mut HealthReport) {
     waits_for_own_disk(report);
-    report.round_trips_ms.extend([(2, 1_200), (3, 1_200)]);
+    report.follower_waits_ms.extend([(2, 1_200), (3, 1_200)]);
 }
 
 fn damaged(report: &mut HealthReport) {
@@ -204,7 +204,7 @@ fn one_of_two_leaders_suffices_if_the_follower_has_a_slow_disk() {
                 let mut report = HealthReport { dirs: vec![DirReport::default()], ..HealthReport::default() };
                 match id {
                     1 => waits_for_third(&mut report),
-                    2 => report.round_trips_ms.extend([(1, 0), (3, 0)]),
+                    2 => report.follower_waits_ms.extend([(1, 0), (3, 0)]),
                     _ => report.dirs[0].probe_ms = probe_ms,
                 }
                 controller.on_health_report(second * 1_000, id, 1, report);
@@ -230,7 +230,7 @@ fn brokers_that_share_no_partition_are_judged_apart() {
         for id in 1..=18 {
             let mut report = HealthReport::default();
             if id % 3 == 1 {
-                report.round_trips_ms.extend([(id + 1, 0), (id + 2, if id < 10 { 1_200 } else { 0 })]);
+                report.follower_waits_ms.extend([(id + 1, 0), (id + 2, if id < 10 { 1_200 } else { 0 })]);
             } else if id % 3 == 0 {
                 report.sync_wait_ms = 1_200;
             }
@@ -249,7 +249,7 @@ fn the_slowest_of_several_slow_disks_leaves_the_isr() {
             let mut report = HealthReport { dirs, ..HealthReport::default() };
             if id == 1 {
                 report.own_wait_ms = Some(600);
-                report.round_trips_ms.extend([(2, 600), (3, 6_000)]);
+                report.follower_waits_ms.extend([(2, 600), (3, 6_000)]);
             }
             controller.on_health_report(second * 1_000, id, 1, report);
         }
