@@ -8,7 +8,18 @@ import time
 import pytest
 import raw
 from conftest import KIND
-from mirroring import FAST_SYNC, SMALL, commit, committed, ranges, run, send, transactional, until, values
+from mirroring import (
+    FAST_SYNC,
+    SMALL,
+    commit,
+    committed,
+    ranges,
+    run,
+    send,
+    transactional,
+    until,
+    values,
+)
 
 from broker import Broker
 

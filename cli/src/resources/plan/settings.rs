@@ -141,7 +141,9 @@ pub fn plan_groups(kafka: &mut Kafka, declared: &Declared, options: &Options, pl
                 plan.keep(&format!("group {name}"), "it has members");
                 continue;
             }
-            if let Some(why) = seen.warning().filter(|_| !options.forces_prune) {
+            if let Some(why) = seen.warning()
+                && !options.forces_prune
+            {
                 plan.keep(&format!("group {name}"), &format!("kq {why} (hint: --force-prune removes its settings)"));
                 continue;
             }
