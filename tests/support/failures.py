@@ -7,6 +7,8 @@ from pathlib import Path
 LINES_MAX = 8
 WIDTH_MAX = 240
 FAILED_STAGE = re.compile(r"== (.+): FAILED after")
+# How cargo, ruff and shellcheck begin an error.
+FIRST_ERROR = re.compile(r"error|[A-Z]+\d+ |In \S+ line \d+:")
 RUST_TEST = re.compile(r"(?:test )?(.+?) (?:\.\.\.|---) FAILED")
 PYTHON_TEST = re.compile(r"(?:FAILED|ERROR) (\S+\.py(?:::.+?)?)(?: - .*)?$")
 
@@ -43,7 +45,7 @@ def failures(stage: str, lines: list[str]) -> dict[str, list[str]]:
             found[f"{stage}: {match[1]}"] = rust_failure(match[1], lines, at)
         elif match := PYTHON_TEST.match(line):
             found[f"{stage}: {match[1]}"] = python_failure(match[1], lines, at)
-    start = next((i for i, line in enumerate(lines) if line.startswith("error")), -LINES_MAX)
+    start = next((i for i, line in enumerate(lines) if FIRST_ERROR.match(line)), -LINES_MAX)
     return found or {stage: lines[start:]}
 
 

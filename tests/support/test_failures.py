@@ -12,6 +12,10 @@ thread 'a::b' panicked at a.rs:1:
 left is not right
 failures:
 == cargo test: FAILED after 9 s
+== lint
+linting 9 files
+I001 Import block is un-sorted
+== lint: FAILED after 1 s
 == clippy
 error: unused variable
 == clippy: FAILED after 1 s
@@ -35,6 +39,8 @@ These have failed:
 - cargo test: a::b
     thread 'a::b' panicked at a.rs:1:
     left is not right
+- lint
+    I001 Import block is un-sorted
 - clippy
     error: unused variable
 - fleet: recover
