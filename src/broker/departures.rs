@@ -1,7 +1,7 @@
 //! [`Departures`]: how brokers have left the cluster, or a partition.
 //!
 //! A broker that stops cleanly answers its requests or closes their connections. One that is lost may leave its clients
-//! waiting until their requests time out. One that loses a replica may be hanging too, and the partition's new leader cannot tell.
+//! waiting until their requests time out. A broker whose replica is removed may be hanging too, unnoticed by the new leader.
 
 use crate::meta::{Image, MetadataRecord};
 use crate::types::{Millis, NodeId};

@@ -1,4 +1,4 @@
-//! Tells whether a listing is complete. Brokers leave out what the login may not describe, and the groups and transactional
+//! Checks whether a listing is complete. Brokers leave out what the login may not describe, and the groups and transactional
 //! IDs of a coordinator that is offline, both without an error.
 //!
 //! No request returns a login's rights on all names. But the ACLs divide the names into classes that have the same decision,

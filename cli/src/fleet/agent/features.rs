@@ -147,7 +147,7 @@ fn read_metrics(deployment: &Deployment) -> Option<String> {
 enum Use {
     Used(String),
     Unused,
-    /// Only the metadata can tell. If it has the feature, this describes the evidence.
+    /// The answer is only in the metadata. If it has the feature, this describes the evidence.
     InMetadata(String),
 }
 

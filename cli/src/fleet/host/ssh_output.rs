@@ -1,7 +1,7 @@
 //! Reads from the output of ssh why a connection has failed.
 //!
 //! A server beyond its `MaxStartups` drops connections, and a later attempt succeeds. But a refusal by a jump host or by PAM
-//! ends with the same words, and repeating that gets the address banned. Only verbose output tells them apart: it shows
+//! ends with the same words, and repeating that gets the address banned. Only verbose output distinguishes them: it shows
 //! whether a login had begun, and only then does a master keep the stderr of its proxy.
 
 /// What ssh prints if nothing answers on a port.

@@ -1,4 +1,4 @@
-//! Tells whether kqd runs on a host that ssh cannot reach.
+//! Checks whether kqd runs on a host that ssh cannot reach.
 
 use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;

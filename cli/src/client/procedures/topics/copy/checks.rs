@@ -68,7 +68,10 @@ pub fn check(
 
 fn earlier_records(name: &str, found: &Target, resumed: Option<&Resumption>) -> Option<String> {
     let Some(resumed) = resumed else {
-        return (!found.is_empty()).then(|| format!("{name} is not empty, and the copy is added to its records"));
+        if found.is_empty() {
+            return None;
+        }
+        return Some(format!("{name} is not empty, and the copy is added to its records"));
     };
     let added = resumed.target_end.map_or(0, |end| found.earlier_end() - end);
     if added > 0 {

@@ -1,4 +1,4 @@
-//! The size of a copy against the target's `retention.bytes`. A copy compresses the records anew, so it can be much larger
+//! The size of a copy against the target's `retention.bytes`. A copy recompresses the records, so it can be much larger
 //! than its source.
 
 use super::target::Target;
