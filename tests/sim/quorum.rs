@@ -14,6 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const ELECTION_MS: i64 = 50;
 const HEARTBEAT_MS: i64 = 10;
+/// After this time, a majority forms the cluster without the other initial voters.
+const FOUNDERS_WAIT_MS: i64 = 4 * ELECTION_MS;
 /// Duration of fault injection.
 const FAULTS_MS: i64 = 3_000;
 /// Time limit for recovery.
@@ -62,6 +64,15 @@ struct Node {
     waiting: Vec<(Index, Term)>,
 }
 
+struct Packet {
+    arrives_at: Millis,
+    from: NodeId,
+    to: NodeId,
+    bytes: Vec<u8>,
+    /// The sender led before it had committed anything. Its formation may lose, and its messages are then rejected.
+    is_from_first_leader: bool,
+}
+
 struct World {
     rng: Rng,
     now: Millis,
@@ -71,10 +82,11 @@ struct World {
     disks: u64,
     /// The last node that lost its disk, until it votes again.
     wiped: Option<NodeId>,
-    /// Time of arrival, sender, receiver, message.
-    wire: Vec<(Millis, NodeId, NodeId, Vec<u8>)>,
+    wire: Vec<Packet>,
     /// Links that are cut, from and to.
     cut: BTreeSet<(NodeId, NodeId)>,
+    /// A node that has just started, and the time until which only the connections for its own requests are open.
+    connecting: Option<(NodeId, Millis)>,
     faulty: bool,
     /// The hash at each index, as computed by the first node to reach it.
     chains: BTreeMap<Index, u64>,
@@ -98,6 +110,7 @@ pub fn run(seed: u64) -> Result<(), String> {
         wiped: None,
         wire: Vec::new(),
         cut: BTreeSet::new(),
+        connecting: None,
         faulty: true,
         chains: BTreeMap::new(),
         leaders: BTreeMap::new(),
@@ -110,10 +123,9 @@ pub fn run(seed: u64) -> Result<(), String> {
         let disk = world.new_disk();
         world.nodes.push(Node { quorum: None, disk, state: State::default(), waiting: Vec::new() });
     }
-    for id in 0..all {
-        world.start(id)?;
-    }
-    while world.now < 1_000 + FAULTS_MS {
+    world.form()?;
+    let faults_end = world.now + FAULTS_MS;
+    while world.now < faults_end {
         world.inject_fault()?;
         world.step()?;
     }
@@ -132,6 +144,23 @@ impl World {
         if crate::run::IS_TRACING.get() {
             println!("{:>6} {}", self.now, what());
         }
+    }
+
+    /// Starts all nodes. In half of the runs, one initial voter starts just as the others stop waiting for it, so the
+    /// founders may see different participants. It must join without the new election that a fault would bring.
+    fn form(&mut self) -> Result<(), String> {
+        let late = self.rng.below(2 * i64::from(self.initial_voters)) as NodeId;
+        if late >= self.initial_voters {
+            return (0..self.nodes.len() as NodeId).try_for_each(|id| self.start(id));
+        }
+        (0..self.nodes.len() as NodeId).filter(|id| *id != late).try_for_each(|id| self.start(id))?;
+        let start_at = self.now + FOUNDERS_WAIT_MS - self.rng.below(ELECTION_MS);
+        while self.now < start_at {
+            self.step()?;
+        }
+        self.connecting = Some((late, self.now + self.rng.below(4 * ELECTION_MS)));
+        self.start(late)?;
+        self.agree_on_more()
     }
 
     fn start(&mut self, id: NodeId) -> Result<(), String> {
@@ -319,16 +348,18 @@ impl World {
 
     fn deliver(&mut self) -> Result<(), String> {
         let (due, later): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.wire).into_iter().partition(|(at, ..)| *at <= self.now);
+            std::mem::take(&mut self.wire).into_iter().partition(|packet| packet.arrives_at <= self.now);
         self.wire = later;
-        for (_, from, to, bytes) in due {
+        for Packet { from, to, bytes, is_from_first_leader, .. } in due {
             if self.cut.contains(&(from, to)) {
                 continue;
             }
             if let Some(quorum) = self.nodes.get_mut(to as usize).and_then(|node| node.quorum.as_mut()) {
-                quorum
-                    .receive(self.now, &bytes)
-                    .map_err(|e| format!("node {to} rejects a message from node {from}: {e}"))?;
+                if let Err(e) = quorum.receive(self.now, &bytes)
+                    && !is_from_first_leader
+                {
+                    return Err(format!("node {to} rejects a message from node {from}: {e}"));
+                }
                 self.drive(to)?;
             }
         }
@@ -378,7 +409,10 @@ impl World {
                 node.disk.written.push((write.mark, write.batch, write.replaces_all));
             }
             let answers = answers.into_iter().filter_map(|(peer, bytes): (Peer, _)| Some((node_of(peer)?, bytes)));
-            for (to, bytes) in messages.into_iter().chain(asks).chain(answers) {
+            let connecting = self.connecting.filter(|(_, until)| self.now < *until).map(|(node, _)| node);
+            let messages = messages.into_iter().filter(|(to, _)| connecting != Some(id) && connecting != Some(*to));
+            let asks = asks.into_iter().filter(|(to, _)| connecting != Some(*to));
+            for (to, bytes) in messages.chain(asks).chain(answers) {
                 self.send(id, to, bytes);
             }
             self.apply(id, snapshot, committed)?;
@@ -402,14 +436,16 @@ impl World {
     }
 
     fn send(&mut self, from: NodeId, to: NodeId, bytes: Vec<u8>) {
+        let sender = self.nodes[from as usize].quorum.as_ref();
+        let is_from_first_leader = sender.is_some_and(|quorum| quorum.leader() == Some(from) && quorum.applied() == 0);
         let mut copies = 1;
         if self.faulty {
             copies = if self.rng.one_in(10) { self.rng.below(3) } else { 1 };
         }
         for _ in 0..copies {
             let late = if self.faulty && self.rng.one_in(10) { 100 } else { 4 };
-            let at = self.now + 1 + self.rng.below(late);
-            self.wire.push((at, from, to, bytes.clone()));
+            let arrives_at = self.now + 1 + self.rng.below(late);
+            self.wire.push(Packet { arrives_at, from, to, bytes: bytes.clone(), is_from_first_leader });
         }
     }
 

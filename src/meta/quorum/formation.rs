@@ -110,6 +110,8 @@ impl Quorum {
         if kind == MsgAppendResponse && self.leads() {
             // The sender may be a founder without entries, which needs to see that this leader has committed some.
             if let Some(progress) = self.node.raft.mut_prs().get_mut(message.from) {
+                // raft-rs sends a snapshot only to a node that has responded.
+                progress.recent_active = true;
                 progress.become_probe();
                 self.node.raft.send_append(message.from);
             }

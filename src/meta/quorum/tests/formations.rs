@@ -46,6 +46,31 @@ fn a_survivor_and_a_second_formation_refuse_each_other() {
     }
 }
 
+/// Node 3 has met the others just before they stopped waiting for it. The leader has only a snapshot to send.
+#[test]
+fn a_founder_that_saw_other_participants_joins_the_cluster() {
+    let mut orders = std::collections::BTreeSet::new();
+    for start_ms in 0..8 {
+        // The start time seeds the formations, so that either may have the higher number.
+        let mut meeting = Group { now: start_ms, stalled: THREE.map(|id| (id, 0)).into(), ..Group::new() };
+        THREE.iter().for_each(|id| meeting.start(*id, &THREE));
+        assert!(meeting.run(50, |group| group.quorum(3).votes()));
+        let mark = meeting.stalled[&3];
+        meeting.quorum(3).persisted(mark);
+
+        let mut group = Group::new();
+        [1, 2].iter().for_each(|id| group.start(*id, &THREE));
+        assert!(group.run(2_000, |group| group.leader().is_some()));
+        commit(&mut group, "before", &[1, 2]);
+        orders.insert(meeting.quorum(3).status().term > group.quorum(1).status().term);
+
+        group.nodes.extend(meeting.nodes.remove_entry(&3));
+        group.applied.insert(3, Vec::new());
+        commit(&mut group, "after", &THREE);
+    }
+    assert_eq!(orders.len(), 2);
+}
+
 #[test]
 fn a_node_that_knows_of_the_cluster_does_not_help_to_form_another() {
     let mut group = three();
