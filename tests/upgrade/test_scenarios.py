@@ -355,8 +355,9 @@ def test_record_of_use_is_continued(unpack, tmp_path):
 
         mirror.append(cluster, "idle", "after the upgrade")
         assert failback.values(cluster, "written") == ["day 6"] * 3
-        # A node that stops with an unrecorded use marks a gap. This change is committed after the records of both uses.
+        # A node that stops with an unrecorded use marks a gap. Each use is committed before one of these changes is.
         cluster.kq("config set topic idle max.message.bytes=70000")
+        cluster.kq("config set topic idle max.message.bytes=80000")
         cluster.stop()
         cluster.start(CURRENT)
         assert topic_usage.verdicts(cluster, 7) == {"interrupted": "unused", "read": "unused"}

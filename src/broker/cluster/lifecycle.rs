@@ -498,18 +498,15 @@ impl BrokerLifecycle {
                 let returns =
                     fenced && (self.start != StartupState::Joining || self.unfence_requested) && !self.metadata_stalled;
                 let delay_ms = if stops || returns { FAST_HEARTBEAT_MS } else { interval_ms };
-                if !fenced && !cx.settings.cluster.is_cluster() {
-                    // A standalone node needs no heartbeats to its own controller.
-                    self.due = Millis::MAX;
-                    return;
-                }
-                // Shutdown may have started while this heartbeat was in flight, and needs a new one immediately.
-                let due = if (stops && !requested_shutdown) || self.expedite {
+                self.due = if (stops && !requested_shutdown) || self.expedite {
+                    // The shutdown, or something else to report, has come up while this heartbeat was in flight.
                     cx.now
+                } else if !fenced && !cx.settings.cluster.is_cluster() {
+                    // A standalone node needs no regular heartbeats to its own controller.
+                    Millis::MAX
                 } else {
                     cx.now.saturating_add(delay_ms)
                 };
-                self.due = due;
             }
             Some(Reply::Refused(refusal))
                 if matches!(refusal.code, ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered) =>

@@ -19,6 +19,7 @@ mod producers;
 mod rules;
 mod share;
 mod throttles;
+mod topic_usage;
 mod transactions;
 pub mod world;
 

@@ -52,6 +52,8 @@ pub enum Hold {
     Appends(NodeId),
     /// The results of a node's syncs of partitions.
     Syncs(NodeId),
+    /// The results of a node's syncs of its metadata log.
+    MetadataSyncs(NodeId),
 }
 
 #[derive(Default)]
@@ -522,7 +524,8 @@ impl World {
         {
             let is_held = match done {
                 Input::Appended { log, .. } => log != META_LOG && self.holds.contains(&Hold::Appends(id)),
-                Input::Synced { log, .. } => log != META_LOG && self.holds.contains(&Hold::Syncs(id)),
+                Input::Synced { log: META_LOG, .. } => self.holds.contains(&Hold::MetadataSyncs(id)),
+                Input::Synced { .. } => self.holds.contains(&Hold::Syncs(id)),
                 _ => false,
             };
             if is_held {
