@@ -142,7 +142,8 @@ impl HealthView<'_> {
         problems
     }
 
-    /// Whether a fault of this node's own should send clients to the others.
+    /// Whether a fault of this node's own should send clients to the others. Other problems do not count, because they
+    /// may affect all brokers at once.
     pub(crate) fn is_out_of_service(&self) -> bool {
         let is_stalled = |dir: &DirHealth| dir.stalled_since.is_some();
         let dirs = self.replicas.dirs();
