@@ -5,11 +5,11 @@
 //! parses and formats. The work is done by libraries that know no terminal: `client` talks to the brokers, `fleet` runs plans on
 //! hosts over SSH, and `resources` compares files with a cluster.
 //!
-//! The crate is a program, and has no interface for other crates. To follow one command, start a broker and list its topics:
+//! The crate is a program, and has no interface for other crates. This command needs no cluster, and is in `cmd/version.rs`:
 //!
-//! ```sh
-//! cargo run --profile quick --bin kq -- playground     # in one terminal
-//! target/quick/kq topic list -v                        # in another: cmd/topic/list.rs
+//! ```
+//! let code = kq_cli::run(&["kq".into(), "version".into()]);
+//! assert_eq!(code, std::process::ExitCode::SUCCESS);
 //! ```
 
 mod args;
@@ -42,6 +42,7 @@ mod web;
 #[path = "../../tests/support/rng.rs"]
 pub mod rng;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 
 /// The first argument that runs this executable as the broker daemon. Used by `kq playground`.
@@ -50,12 +51,17 @@ const DAEMON_FLAG: &str = "--daemon";
 /// Runs the program `kq`. This is no interface for other crates.
 #[doc(hidden)]
 pub fn main() -> ExitCode {
-    let words: Vec<_> = std::env::args_os().collect();
-    if let Some(code) = scripts::dispatch(&words).or_else(|| cmd::run_before_parsing(&words)) {
+    run(&std::env::args_os().collect::<Vec<_>>())
+}
+
+/// Runs a command line, whose first word is the program's name. This is no interface for other crates either.
+#[doc(hidden)]
+pub fn run(words: &[OsString]) -> ExitCode {
+    if let Some(code) = scripts::dispatch(words).or_else(|| cmd::run_before_parsing(words)) {
         return code;
     }
-    match cmd::Cli::from_words(&words) {
+    match cmd::Cli::from_words(words) {
         Ok(cli) => ExitCode::from(cli.run()),
-        Err(error) => ExitCode::from(cmd::usage(&error, &words)),
+        Err(error) => ExitCode::from(cmd::usage(&error, words)),
     }
 }

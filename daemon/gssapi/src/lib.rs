@@ -2,6 +2,20 @@
 //!
 //! `zookeeper-client` reaches Kerberos only through `rsasl` and that crate. This one has the items that `rsasl` names,
 //! and passes a client's calls to the [`Provider`] that kqd sets.
+//!
+//! Begin with [`set_provider`]. The other calls are those that `rsasl` makes:
+//!
+//! ```
+//! use libgssapi::context::{ClientCtx, CtxFlags};
+//! use libgssapi::credential::{Cred, CredUsage};
+//!
+//! libgssapi::set_provider(std::sync::Arc::new(|host| Err(format!("no ticket for {host}"))));
+//! let credentials = Cred::acquire(None, None, CredUsage::Initiate, None)?;
+//! let target = libgssapi::name::Name::new(b"zookeeper@zk1", None)?;
+//! let mut context = ClientCtx::new(Some(credentials), target, CtxFlags::all(), None);
+//! assert_eq!(context.step(None, None).unwrap_err().to_string(), "no ticket for zk1");
+//! # Ok::<(), libgssapi::error::Error>(())
+//! ```
 
 use std::sync::{Arc, Mutex, PoisonError};
 

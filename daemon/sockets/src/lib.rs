@@ -3,6 +3,14 @@
 //! `zookeeper-client` takes neither a resolver nor a socket, and giving it IP addresses would lose the hostnames that TLS
 //! and Kerberos check. This crate has the one type that the client names, and opens its sockets with the function that
 //! kqd sets. It does not depend on `kq-connect`, so that a change of the core does not rebuild the client.
+//!
+//! Begin with [`set_connect`]:
+//!
+//! ```
+//! async_net::set_connect(|host, port| Err(std::io::Error::other(format!("no route to {host}:{port}"))));
+//! let attempt = futures_lite::future::block_on(async_net::TcpStream::connect(("zk1", 2181)));
+//! assert_eq!(attempt.unwrap_err().to_string(), "no route to zk1:2181");
+//! ```
 
 use async_io::Async;
 use futures_lite::io::{AsyncRead, AsyncWrite};
