@@ -163,6 +163,8 @@ impl ReplicaManager {
             }
             _ => return,
         }
+        // The log start offset moves too, if the local one was below the remote store's.
+        cx.emit(Event::ReplicaChanged(log));
         self.trim(cx, log, trim);
     }
 
