@@ -98,6 +98,19 @@ def test_a_broker_with_hidden_replicas_is_not_called_empty(secured):
     run(secured, "broker", "decommission", 1, "-y", "--allow-unchecked")
 
 
+def test_advice_says_what_it_could_not_see(secured):
+    create(secured, "orders")
+    preview, election = ["topic", "delete", "orders", "absent", "--if-exists", "--dry-run"], ["topic", "elect-leaders"]
+    assert "cannot check" not in run(secured, *preview)["stderr"] + run(secured, *election)["stderr"]
+
+    run(secured, "acl", "add", "ANONYMOUS", "--operation", "delete", "--topic", "orders")
+    assert "cannot check whether topic orders is protected" in run(secured, *preview)["stderr"]
+
+    create(secured, "payroll")
+    hide(secured, "--topic", "payroll")
+    assert "cannot check whether other topics need an election" in run(secured, *election)["stderr"]
+
+
 def test_hidden_groups_stop_a_promotion_only_if_the_copy_lacks_records(secured, tmp_path):
     create(secured, "orders")
     write(secured, "orders", *[int(time.time() * 1000)] * 3)

@@ -19,8 +19,8 @@ pub struct HostState<'a> {
     pub node: &'a Node,
     service: ServiceStatus,
     releases: Vec<Version>,
-    /// Partitions whose only replica is on this host.
-    pub single_replica_partitions: Vec<String>,
+    /// Partitions whose only replica is on this host, or why its broker has not named them.
+    pub single_replica_partitions: Result<Vec<String>, Failure>,
 }
 
 impl HostState<'_> {
@@ -61,11 +61,14 @@ pub fn fetch_hosts<'a>(
         let (mut agent, deployment) = start_agent_read_only(topology, node, hosts.connect_options())?;
         let service = agent.call(&State(deployment.clone()))?;
         let releases = agent.call(&Releases(deployment.clone()))?;
-        let asked = service.running.is_some() && node.is(Role::Broker);
-        // A failed probe is ignored here. It is repeated before the node restarts.
-        let probe = if asked { agent.call(&Probe::before(&deployment, Duration::ZERO)).ok() } else { None };
-        let alone = probe.and_then(|probe| serde_json::from_value(probe["single_replica"]["partitions"].clone()).ok());
-        Ok(HostState { node, service, releases, single_replica_partitions: alone.unwrap_or_default() })
+        // A failed probe refuses nothing here. It is repeated before the node restarts.
+        let single_replica_partitions = if service.running.is_some() && node.is(Role::Broker) {
+            let probe = agent.call(&Probe::before(&deployment, Duration::ZERO));
+            probe.map(|probe| serde_json::from_value(probe["single_replica"]["partitions"].clone()).unwrap_or_default())
+        } else {
+            Ok(Vec::new())
+        };
+        Ok(HostState { node, service, releases, single_replica_partitions })
     });
     let (found, failures) = split_results(seen);
     Failure::of_hosts(reporter, failures, nodes.len())?;

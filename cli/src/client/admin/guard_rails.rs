@@ -6,6 +6,7 @@ use crate::failure::Failure;
 use kq::collections::CollectMap;
 use kq::config::guard_rails::{Configs, PROTECTION, is_protected, protection_message};
 use kq::error::ErrorCode;
+use std::collections::BTreeMap;
 
 /// The settings that have a value, by name.
 pub fn values(settings: &[Setting]) -> Configs {
@@ -19,12 +20,14 @@ pub fn protection_failure(topic: &str, action: &str) -> Failure {
         .hint(format!("kq topic alter {topic} --set {PROTECTION}=false"))
 }
 
-/// Those of the topics that are protected, as far as the caller may read their configs.
-pub fn protected_topics(kafka: &mut Kafka, names: &[String]) -> Vec<String> {
+/// Whether each of the topics is protected, or why its configs cannot be read.
+pub fn protections(kafka: &mut Kafka, names: &[String]) -> BTreeMap<String, Result<bool, Failure>> {
     let entities: Vec<Entity> = names.iter().cloned().map(Entity::Topic).collect();
-    let described = describe_configs(kafka, &entities, Documented::No).unwrap_or_default();
-    let protected = names.iter().zip(described).filter(|(_, it)| it.as_ref().is_ok_and(|it| is_protected(&values(it))));
-    protected.map(|(name, _)| name.clone()).collect()
+    let protections: Vec<Result<bool, Failure>> = match describe_configs(kafka, &entities, Documented::No) {
+        Ok(described) => described.into_iter().map(|settings| Ok(is_protected(&values(&settings?)))).collect(),
+        Err(failure) => vec![Err(failure); names.len()],
+    };
+    names.iter().cloned().zip(protections).collect_map()
 }
 
 /// The settings of one broker. There are none if the caller may not read them.

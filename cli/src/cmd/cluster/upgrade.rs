@@ -15,6 +15,7 @@ use crate::fleet::upgrade::{
     previous_release, rack_turns,
 };
 use crate::output::Ui;
+use crate::safety::Safety;
 
 /// Upgrade the cluster to another release, one host at a time and without downtime
 #[derive(clap::Args, Debug)]
@@ -143,15 +144,7 @@ impl RollArgs {
         let nodes: Vec<&Node> = seen.iter().map(|seen| seen.node).collect();
         let plan = Plan::new(&title, topology, &nodes);
         let ask = !(self.yes || self.fleet.dry_run || ctx.resumes.is_some() || from.is_empty());
-        for seen in seen.iter().filter(|seen| !seen.single_replica_partitions.is_empty()) {
-            let host = &seen.node.host;
-            let count = seen.single_replica_partitions.len();
-            let first = &seen.single_replica_partitions[0];
-            ui.warn(format!(
-                "{count} partitions (including {first}) have their only replica on {host} and will be \
-                 offline while it restarts"
-            ));
-        }
+        seen.iter().for_each(|seen| warn_of_single_replicas(ui, seen));
         if ask {
             ui.confirm(&format!("{title}?"))?;
         }
@@ -185,5 +178,17 @@ impl RollArgs {
             ));
         }
         Ok(())
+    }
+}
+
+fn warn_of_single_replicas(ui: &Ui, seen: &HostState<'_>) {
+    let host = &seen.node.host;
+    match seen.single_replica_partitions.as_deref() {
+        Ok([]) => {}
+        Ok(partitions @ [first, ..]) => ui.warn(format!(
+            "{} partitions (including {first}) have their only replica on {host} and will be offline while it restarts",
+            partitions.len()
+        )),
+        Err(cause) => Safety::unknown(&format!("{host} has the only replica of a partition"), cause.clone()).advise(ui),
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::admin::backup::back_up_topics;
-use crate::client::admin::guard_rails::{protected_topics, protection_failure};
+use crate::client::admin::guard_rails::{protection_failure, protections};
 use crate::client::admin::propagation::await_partition_counts;
 use crate::client::admin::topics::delete::{Deletion, Row, delete, delete_failure, is_deletion_disabled};
 use crate::client::admin::topics::select::matching;
@@ -11,6 +11,7 @@ use crate::client::procedures::usage::usage_before_deletion;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
+use crate::safety::Safety;
 use kq::error::ErrorCode;
 use serde_json::json;
 
@@ -68,7 +69,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         };
         ui.rows(COLUMNS, &names.iter().map(row).collect::<Vec<_>>())?;
         let is_disabled = is_deletion_disabled(&mut kafka);
-        let protected = protected_topics(&mut kafka, &names);
+        let protected = protected_topics(ui, &mut kafka, &names);
         let failure = |name: &String| match kafka.topic(name).is_ok() {
             _ if is_disabled => Some(delete_failure(ErrorCode::TopicDeletionDisabled, name)),
             true if protected.contains(name) => Some(protection_failure(name, "deleting it")),
@@ -91,6 +92,21 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     ui.rows(COLUMNS, &rows)?;
     Failure::of_many(failures, names.len())
+}
+
+/// Warns of each existing topic whose protection cannot be read.
+fn protected_topics(ui: &Ui, kafka: &mut Kafka, names: &[String]) -> Vec<String> {
+    let mut protected = Vec::new();
+    for (name, protection) in protections(kafka, names) {
+        match protection {
+            Ok(true) => protected.push(name),
+            Err(cause) if kafka.topic(&name).is_ok() => {
+                Safety::unknown(&format!("topic {name} is protected"), cause).advise(ui);
+            }
+            Ok(false) | Err(_) => {}
+        }
+    }
+    protected
 }
 
 fn warn_of_uses(ui: &Ui, kafka: &mut Kafka, names: &[String]) {

@@ -2,12 +2,14 @@
 
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::admin::moves::Results;
+use crate::client::admin::visibility::sees_all_topics;
 use crate::client::connection::TopicPartition;
 use crate::client::procedures::handover::{Pending, warn_of_pending};
 use crate::client::procedures::topics::elect::{Kind, elect, leader_of, predict_failures, scope};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
+use crate::safety::Safety;
 use clap::builder::PossibleValue;
 use kq::error::ErrorCode;
 use serde_json::json;
@@ -124,6 +126,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     ui.rows(COLUMNS, &rows)?;
     warn_of_pending(&*ui, &pending);
+    if args.names.is_empty() {
+        kafka.reset_deadline();
+        Safety::if_seen("other topics need an election", sees_all_topics(&mut kafka)).advise(ui);
+    }
     if wanted.is_empty() && ui.is_for_people() {
         ui.note(match args.kind {
             Kind::Preferred => "every partition is led by its preferred replica",

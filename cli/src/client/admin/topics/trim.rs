@@ -2,7 +2,7 @@
 
 use super::lookup::split;
 use crate::client::admin::configs::{Documented, Entity, describe_configs};
-use crate::client::admin::guard_rails::{protected_topics, protection_failure, values};
+use crate::client::admin::guard_rails::{protection_failure, protections, values};
 use crate::client::connection::{Kafka, To, TopicPartition};
 use crate::client::records::consumer::range::Point;
 use crate::client::records::offsets::{EARLIEST, LATEST, call_leaders, list_offsets};
@@ -99,7 +99,7 @@ pub fn delete_records(
     let results = delete_below(kafka, targets)?;
     // The response has no message that could name the setting.
     let is_refused = results.values().any(|start| *start == Err(ErrorCode::PolicyViolation));
-    let is_protected = is_refused && !protected_topics(kafka, &[name.to_owned()]).is_empty();
+    let is_protected = is_refused && matches!(protections(kafka, &[name.to_owned()]).get(name), Some(Ok(true)));
     let row = |((_, partition), start): (TopicPartition, Result<i64, ErrorCode>)| {
         failures.extend(start.err().map(|code| trim_failure(code, name, partition, is_protected)));
         Row { partition, start: start.ok(), result: start.map_or_else(ErrorCode::name, |_| "trimmed") }
