@@ -6,6 +6,7 @@
 
 use super::backup_state::ClusterKey;
 use super::codec::fields::{Text, row};
+use super::comparison::ReportedStart;
 use super::rows::TableRow;
 use super::{Image, MetadataRecord};
 use crate::config::internal::CommitRule;
@@ -63,6 +64,7 @@ pub(crate) struct FinalEnd {
     pub leader_epoch: Epoch,
     /// The epoch of the last record, and the log end offset.
     pub end: (Epoch, Offset),
+    pub start: Option<ReportedStart>,
 }
 
 pub(crate) type FinalEnds = BTreeMap<(TopicId, Partition), FinalEnd>;

@@ -23,6 +23,15 @@ pub struct Replica {
     /// It has made that report after it stopped fetching, so no deposed leader can commit more with its help. A replica that
     /// is no member has also synced its log.
     pub is_final: bool,
+    /// Part of a final report, except from releases before 0.8.0.
+    pub start: Option<ReportedStart>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReportedStart {
+    pub offset: Offset,
+    /// A DeleteRecords request has set the offset.
+    pub is_requested: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +78,16 @@ impl LogEnd {
     }
 }
 
+impl Replica {
+    /// The offset below which DeleteRecords is known to have deleted this replica's records.
+    fn deleted_below(&self) -> Offset {
+        match self.start {
+            Some(ReportedStart { offset, is_requested: true }) => offset,
+            _ => 0,
+        }
+    }
+}
+
 impl Partition {
     /// Whether a replica is among those that have had every committed record. A set of one leaves nothing to compare.
     pub fn is_member(self, replica: &Replica) -> bool {
@@ -95,7 +114,13 @@ pub fn compare(partition: Partition, replicas: &[Replica]) -> Outcome {
     let longer = || present().filter(|(replica, end)| is_rival(replica, *end) && end.is_longer_than(member_end));
     let extends = |end: LogEnd| member_end.offset == 0 || end.last_epoch == member_end.last_epoch;
     let have_commits_ended = present().any(|(replica, _)| partition.is_member(replica) && replica.is_final);
-    let extension = longest(longer().filter(|(replica, end)| have_commits_ended && replica.is_final && extends(*end)));
+    // DeleteRecords waits only for the members. What all of them have deleted must not come back.
+    let members = present().filter(|(replica, _)| partition.is_member(replica));
+    let deleted_below = members.map(|(replica, _)| replica.deleted_below()).min().unwrap_or(0);
+    let has_missed_deletion = |replica: &Replica| replica.start.is_some_and(|start| start.offset < deleted_below);
+    let extension = longest(longer().filter(|(replica, end)| {
+        have_commits_ended && replica.is_final && extends(*end) && !has_missed_deletion(replica)
+    }));
     let best = extension.map_or(member.id, |(replica, _)| replica.id);
 
     // A later epoch is either a deposed leader's, or one that the member has lost. Only another member can settle that.
@@ -148,6 +173,7 @@ mod tests {
             is_live,
             end: LogEnd::of(epoch, offset),
             is_final: true,
+            start: None,
         };
         let replicas: Vec<Replica> = (1..).zip(logs).map(member).collect();
         assert_eq!(compare(SET_OF_THREE, &replicas), expected, "{logs:?}");
@@ -176,12 +202,36 @@ mod tests {
             is_live: true,
             end: LogEnd::of(0, offset),
             is_final: true,
+            start: None,
         };
         let replicas = [replica(1, false, 47), replica(2, true, 38)];
         let partition = Partition { commit_set_size: 0, ..SET_OF_THREE };
         assert_eq!(compare(partition, &replicas), Outcome::Complete(1));
         let promoted = Partition { leader_epoch: crate::types::PROMOTED_EPOCH, ..partition };
         assert_eq!(compare(promoted, &replicas), Outcome::Complete(2));
+    }
+
+    #[test]
+    fn a_former_member_brings_back_no_records_that_all_members_have_deleted_on_request() {
+        let replica = |id: NodeId, end: Offset, start: Offset, is_requested: bool| Replica {
+            id,
+            is_in_commit_set: false,
+            is_eligible: id != 1,
+            may_extend: true,
+            is_live: true,
+            end: LogEnd::of(0, end),
+            is_final: true,
+            start: Some(ReportedStart { offset: start, is_requested }),
+        };
+        let leader = |former_start: Offset, starts: [Offset; 2], is_requested: bool| {
+            let former = replica(1, 78, former_start, false);
+            let replicas = [former, replica(2, 73, starts[0], is_requested), replica(3, 73, starts[1], is_requested)];
+            compare(Partition { commit_set_size: 0, ..SET_OF_THREE }, &replicas)
+        };
+        assert_eq!(leader(0, [9, 9], true), Outcome::Complete(2));
+        assert_eq!(leader(9, [9, 9], true), Outcome::Complete(1));
+        assert_eq!(leader(0, [9, 0], true), Outcome::Complete(1), "the deletion was not acknowledged");
+        assert_eq!(leader(0, [9, 9], false), Outcome::Complete(1), "retention deletes them again");
     }
 
     #[test]

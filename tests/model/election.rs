@@ -71,5 +71,14 @@ fn describe(model: &Model, state: &State, id: Id, trimmed: Replicas) -> Replica 
     let last_epoch = if trimmed.contains(id) { -1 } else { log.last_epoch().into() };
     let end = LogEnd::of(last_epoch, log.end().into());
     let is_final = commit_set.contains(id) || state.disks[id] == log || model.has(Flaw::ElectsUnsyncedFormerMember);
-    Replica { id: id as i32, is_in_commit_set, is_eligible, may_extend: true, is_live: false, end, is_final }
+    Replica {
+        id: id as i32,
+        is_in_commit_set,
+        is_eligible,
+        may_extend: true,
+        is_live: false,
+        end,
+        is_final,
+        start: None,
+    }
 }

@@ -5,6 +5,7 @@ use crate::collections::CollectMap;
 use crate::log::DiskSpace;
 use crate::message;
 use crate::meta::commit_set::{CommitSetChange, FinalEnd};
+use crate::meta::comparison::ReportedStart;
 use crate::meta::handover::{Offer, OfferKind};
 use crate::meta::healing::{DirReport, HealthReport, MovedBytes, REPORTED_REPLICAS_MAX};
 use crate::meta::topic_history::ShortenedStart;
@@ -58,6 +59,9 @@ message! {
         leader_epoch: i32 [0..],
         last_epoch: i32 [0..],
         end_offset: i64 [0..],
+        // -1 if it is unknown.
+        start_offset: i64 [0.., tag 0, default -1],
+        is_start_requested: bool [0.., tag 1],
     }
     struct ReplicaStart {
         topic_id: Uuid [0..],
@@ -152,6 +156,8 @@ impl<'a> Health<'a> {
             leader_epoch: reported.leader_epoch,
             last_epoch: reported.end.0,
             end_offset: reported.end.1,
+            start_offset: reported.start.map_or(-1, |start| start.offset),
+            is_start_requested: reported.start.is_some_and(|start| start.is_requested),
         });
         Health {
             commit_sets: commit_sets.collect(),
@@ -220,7 +226,11 @@ impl<'a> Health<'a> {
             takes_isr: proposal.takes_isr,
         });
         let final_ends = self.final_ends.iter().map(|log| {
-            let reported = FinalEnd { leader_epoch: log.leader_epoch, end: (log.last_epoch, log.end_offset) };
+            let start = match log.start_offset {
+                ..0 => None,
+                offset => Some(ReportedStart { offset, is_requested: log.is_start_requested }),
+            };
+            let reported = FinalEnd { leader_epoch: log.leader_epoch, end: (log.last_epoch, log.end_offset), start };
             ((log.topic_id, log.partition_index), reported)
         });
         HealthReport {

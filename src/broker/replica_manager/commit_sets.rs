@@ -7,9 +7,11 @@ use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::{Cx, Event, NodeState};
 use crate::config::internal::CommitRule;
 use crate::meta::commit_set::{CommitSetChange, FinalEnd, FinalEnds};
+use crate::meta::comparison::ReportedStart;
 use crate::meta::controller::selects_page_cache;
 use crate::meta::{NO_LEADER, PartitionImage, directory};
 use crate::planted::Flaw;
+use crate::removal::StartReason;
 use crate::replica::{CommitSet, Durability, ReplicaView, can_spare_sync};
 use crate::types::{LogId, Millis, NodeId, Offset};
 use std::collections::{BTreeMap, BTreeSet};
@@ -150,7 +152,11 @@ impl ReplicaManager {
             let is_synced = ReplicaView::Follower(follower).synced() == follower.appended();
             if is_synced || state.image.commit_set(key.0, key.1).contains(&state.node) {
                 let end = (follower.epochs().of(follower.appended() - 1), follower.appended());
-                ends.insert(key, FinalEnd { leader_epoch: follower.epoch, end });
+                let start = hosted.log_start().map(|start| ReportedStart {
+                    offset: start.offset(),
+                    is_requested: start.reason() == StartReason::Request,
+                });
+                ends.insert(key, FinalEnd { leader_epoch: follower.epoch, end, start });
             }
         }
         ends

@@ -6,7 +6,7 @@
 
 use super::Elections;
 use crate::collections::SmallMap;
-use crate::meta::commit_set::FinalEnds;
+use crate::meta::commit_set::{FinalEnd, FinalEnds};
 use crate::meta::controller::command::LogEnds;
 use crate::meta::controller::context::Context;
 use crate::meta::directory::is_online;
@@ -52,9 +52,9 @@ impl BrokerLogs {
     }
 
     /// The end that a replica has reported while there was no leader in this epoch.
-    pub fn final_end(&self, id: NodeId, partition: (TopicId, Partition), epoch: Epoch) -> Option<(Epoch, Offset)> {
+    pub fn final_end(&self, id: NodeId, partition: (TopicId, Partition), epoch: Epoch) -> Option<FinalEnd> {
         let reported = self.final_ends.get(&id)?.get(&partition)?;
-        (reported.leader_epoch == epoch).then_some(reported.end)
+        if reported.leader_epoch == epoch { Some(*reported) } else { None }
     }
 
     /// Whether this controller has had a heartbeat from the broker.

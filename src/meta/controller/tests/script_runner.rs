@@ -216,7 +216,7 @@ impl ScriptRunner {
             let (topic, index) = self.first_partition();
             let partition = self.image.partition(topic, index).expect("the partition");
             if partition.leader == NO_LEADER {
-                ends.insert((topic, index), FinalEnd { leader_epoch: partition.leader_epoch, end });
+                ends.insert((topic, index), FinalEnd { leader_epoch: partition.leader_epoch, end, start: None });
             }
         }
         self.controller.on_commit_sets(id, epoch, Vec::new(), ends);

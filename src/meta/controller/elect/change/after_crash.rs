@@ -51,7 +51,8 @@ impl PartitionChangeBuilder<'_> {
     fn describe_replica(&self, id: NodeId, is_live: bool) -> Replica {
         let key = (self.topic, self.index);
         let is_in_commit_set = self.commit_set.contains(&id);
-        let final_end = self.policy.logs.final_end(id, key, self.current.leader_epoch);
+        let final_report = self.policy.logs.final_end(id, key, self.current.leader_epoch);
+        let final_end = final_report.map(|report| report.end);
         // A member that still followed a leader may have gained committed records since any other report.
         let needs_final_end = is_in_commit_set && self.commit_set.len() > 1;
         let end = if needs_final_end { final_end } else { final_end.or(self.policy.logs.end(id, key)) };
@@ -64,6 +65,7 @@ impl PartitionChangeBuilder<'_> {
             is_live,
             end: end.and_then(|(epoch, offset)| LogEnd::of(epoch, offset)),
             is_final: final_end.is_some(),
+            start: final_report.and_then(|report| report.start),
         }
     }
 }
