@@ -13,6 +13,8 @@ pub struct SyncedEnds {
     replicas: BTreeMap<(PartitionId, NodeId), Stored>,
     /// Each leader's high watermark at its last check.
     checked: BTreeMap<(PartitionId, usize), Offset>,
+    /// The highest of those for each partition.
+    highest: BTreeMap<PartitionId, Offset>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -69,9 +71,14 @@ impl Cluster {
             if std::mem::replace(checked, commits.high_watermark) == commits.high_watermark {
                 continue;
             }
+            // A set that has lost a member keeps the one that an earlier commit has spared.
+            let highest = ends.highest.entry((commits.topic, commits.partition)).or_default();
+            let is_inherited = commits.high_watermark <= *highest;
+            *highest = commits.high_watermark.max(*highest);
+            let size_min = if is_inherited { 2 } else { 3 };
             let (members, spared) = match commits.commit_set {
                 [] => (commits.isr, 0),
-                set => (set, usize::from(set.len() > 2 && !self.scenario.has(Part::AllSync))),
+                set => (set, usize::from(set.len() >= size_min && !self.scenario.has(Part::AllSync))),
             };
             let unsynced = ends.behind(&commits, members, |stored| stored.synced);
             let is_any_spared = !ends.behind(&commits, members, |stored| stored.acknowledged).is_empty();
