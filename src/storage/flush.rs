@@ -233,14 +233,21 @@ impl<D: Disk> FlushResult<D> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::event::LogName;
+    use crate::log::AppendBatch;
     use crate::log::memory::MemoryDisk;
+    use crate::record::{Builder, Codec};
     use crate::storage::LogDir;
+    use crate::types::Uuid;
 
     fn round(dir: &LogDir<MemoryDisk>, files: usize, dirs: &[&str]) -> FlushResult<MemoryDisk> {
         let files = vec![dir.disk.create("f").unwrap(); files];
         let dirty =
             DirtyFiles { files, dirs: dirs.iter().map(|dir| (*dir).to_owned()).collect(), epochs: None, end: 7 };
-        let tasks = vec![Task::Sync { log: LogId(1), generation: 2, dirty, tail: None, bytes: 0 }];
+        run(dir, vec![Task::Sync { log: LogId(1), generation: 2, dirty, tail: None, bytes: 0 }])
+    }
+
+    fn run(dir: &LogDir<MemoryDisk>, tasks: Vec<Task<MemoryDisk>>) -> FlushResult<MemoryDisk> {
         FlushJob {
             dir: 0,
             disk: dir.disk.clone(),
@@ -264,6 +271,33 @@ mod tests {
         let failure = round(&dir, 1, &[]).failure;
         assert!(failure.is_some());
         assert_eq!(round(&dir, 1, &[]).failure, failure);
+    }
+
+    #[test]
+    fn appends_get_the_room_that_the_requests_of_their_round_give() {
+        let dir = LogDir::load("/data".into(), MemoryDisk::new(), None).unwrap();
+        let name = LogName { topic: "t".to_owned(), topic_id: Uuid([1; 16]), partition: 0 };
+        let mut log = Log::create(dir.disk.clone(), &name, Arc::default(), 0).unwrap();
+        let mut builder = Builder::new(Codec::None, None);
+        builder.push(0, None, Some(b"value".as_slice()), &[]);
+        let batch = builder.finish();
+        let write = |log: &mut Log<MemoryDisk>| {
+            log.append(0, &[AppendBatch { base_offset: log.end(), epoch: 0, bytes: &batch }]).unwrap();
+        };
+        // A log's first sync covers its new files.
+        write(&mut log);
+        log.take_dirty_deferred();
+        let mut overflows_after = |request| {
+            write(&mut log);
+            let append = Task::Append { log: LogId(1), generation: 0, append: log.take_tail(1_000).unwrap() };
+            run(&dir, vec![append, Task::WriteAhead(request)]).wal.unwrap().overflows
+        };
+
+        // The file has room for one entry.
+        let file = dir.disk.create("write-ahead.0").unwrap();
+        assert_eq!(overflows_after(Request::Add { file, bytes: 4096 }), 0);
+        assert_eq!(overflows_after(Request::Free(1)), 0);
+        assert_eq!(overflows_after(Request::StopGrowing), 1);
     }
 
     #[test]

@@ -5,15 +5,15 @@ use crate::flow::{BypassTuning, Load};
 use crate::log::checkpoint::{CACHE_TRUSTED, LOG_STARTS, Offsets, RECOVERY_POINTS, write_offsets};
 use crate::log::start_reasons::{self, StartReasons};
 use crate::log::{
-    DeferredIo, DirEpoch, Disk, DiskErrorKind, DiskFile, DiskResult, Log, StagedEpochs, TailAppend, UnsyncedTail,
-    WholeLog, synced_end,
+    DeferredIo, DirEpoch, Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, Log, StagedEpochs, TailAppend,
+    UnsyncedTail, WholeLog, synced_end,
 };
 use crate::planted::Flaw;
 use crate::storage::dir::{InUseMark, sync_each_log};
 use crate::storage::ignore_missing;
 use crate::storage::probe::Probe;
 use crate::storage::reserve::{Purpose, make_room, release_part};
-use crate::storage::wal::{Limits, Request, sync_tails};
+use crate::storage::wal::{Limits, Request, RoundReport, sync_tails};
 use crate::types::Offset;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -37,6 +37,8 @@ pub(super) struct PlannedSyncs<D: Disk> {
     /// The names of the logs whose earlier appends must not be replayed.
     cancelled: BTreeSet<String>,
     requests: Vec<Request<D::File>>,
+    /// The write-ahead log is to be overwritten after the appends.
+    erases: bool,
     load: Load,
 }
 
@@ -58,6 +60,7 @@ impl<D: Disk> FlushPlan<D> {
                 appends: Vec::with_capacity(appends),
                 cancelled: BTreeSet::new(),
                 requests: Vec::new(),
+                erases: false,
                 load: Load::default(),
             },
             metadata_end: None,
@@ -127,7 +130,7 @@ impl<D: Disk> FlushRound<'_, D> {
                 }
                 Task::RecordSynced(dir, end) => plan.metadata_end = Some((dir, end)),
                 Task::Erase(token) => {
-                    syncs.requests.push(Request::Erase);
+                    syncs.erases = true;
                     self.result.erased.push(token);
                 }
                 Task::SyncEverything => syncs.dirty_set.everything = true,
@@ -173,18 +176,29 @@ impl<D: Disk> FlushRound<'_, D> {
         if self.has_failed() {
             return;
         }
-        let PlannedSyncs { dirty_set, mut appends, cancelled, requests, load } = syncs;
-        self.flusher.wal.set_limits(limits);
-        let bypassing = self.flusher.wal.take_bypassing(&mut appends, load, bypass);
-        let has_appends = !appends.is_empty();
-
-        let synced = dirty_set.sync_with(self.disk, self.flusher, appends, &bypassing, &cancelled);
-        self.flusher.wal.note_round(self.started_us, self.disk.elapsed_us(), load, bypass);
-
-        match synced.and_then(|()| self.flusher.wal.end_round(self.disk, requests, has_appends)) {
+        match self.try_sync_logs(syncs, limits, bypass) {
             Ok(report) => self.result.wal = Some(report),
             Err(error) => self.result.failure = Some(error),
         }
+    }
+
+    fn try_sync_logs(
+        &mut self,
+        syncs: PlannedSyncs<D>,
+        limits: Limits,
+        bypass: &BypassTuning,
+    ) -> DiskResult<RoundReport<D::File>> {
+        let PlannedSyncs { dirty_set, mut appends, cancelled, requests, erases, load } = syncs;
+        self.flusher.wal.begin_round(self.disk, limits, requests)?;
+        let bypassing = self.flusher.wal.take_bypassing(&mut appends, load, bypass);
+        let has_appends = !appends.is_empty();
+
+        dirty_set.sync_with(self.disk, self.flusher, appends, &bypassing, &cancelled)?;
+        self.flusher.wal.note_round(self.started_us, self.disk.elapsed_us(), load, bypass);
+        if erases {
+            self.flusher.wal.erase().map_err(DiskError::unsynced)?;
+        }
+        Ok(self.flusher.wal.end_round(has_appends))
     }
 
     /// Records how far the metadata log is on disk. Only an IO error fails the round.

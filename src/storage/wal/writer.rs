@@ -27,8 +27,6 @@ pub(in crate::storage) enum Request<F> {
     Checkpoint,
     /// The segments have everything in the entries below this number.
     Free(i64),
-    /// Sync the segments and overwrite all entries, so that no copy of deleted records is left.
-    Erase,
 }
 
 /// The state after a round, and the background work that it calls for.
@@ -72,6 +70,7 @@ pub(in crate::storage) struct WriteAheadLog<F> {
     bypassed: u64,
     is_growing: bool,
     lacks_space: bool,
+    is_checkpoint_requested: bool,
     is_checkpointing: bool,
     payload: Vec<u8>,
     blocks: Vec<u8>,
@@ -93,6 +92,7 @@ impl<F> Default for WriteAheadLog<F> {
             bypassed: 0,
             is_growing: false,
             lacks_space: false,
+            is_checkpoint_requested: false,
             is_checkpointing: false,
             payload: Vec::new(),
             blocks: Vec::new(),
@@ -101,8 +101,42 @@ impl<F> Default for WriteAheadLog<F> {
 }
 
 impl<F: DiskFile> WriteAheadLog<F> {
-    pub fn set_limits(&mut self, limits: Limits) {
+    /// Carries out the requests. They precede the appends, because a round that finds no room syncs each of its segments,
+    /// and the appends that queue up meanwhile make the next round as slow.
+    pub fn begin_round<D: Disk<File = F>>(
+        &mut self,
+        disk: &D,
+        limits: Limits,
+        requests: Vec<Request<F>>,
+    ) -> DiskResult<()> {
         self.limits = limits;
+        for request in requests {
+            match self.carry_out(disk, request) {
+                // A copy-on-write file system needs space even to overwrite the control file.
+                Err(error) if error.kind == DiskErrorKind::Full => self.lacks_space = true,
+                done => done?,
+            }
+        }
+        Ok(())
+    }
+
+    fn carry_out<D: Disk<File = F>>(&mut self, disk: &D, request: Request<F>) -> DiskResult<()> {
+        match request {
+            Request::Add { file, bytes } => self.add(disk, file, bytes)?,
+            Request::StopGrowing => {
+                self.is_growing = false;
+                self.lacks_space = true;
+            }
+            Request::Checkpoint => {
+                self.is_checkpoint_requested = true;
+                self.lacks_space = false;
+            }
+            Request::Free(number) => {
+                self.is_checkpointing = false;
+                self.free_below(number)?;
+            }
+        }
+        Ok(())
     }
 
     /// Takes out the appends of a round if they are to sync their segments, because that is faster.
@@ -183,39 +217,8 @@ impl<F: DiskFile> WriteAheadLog<F> {
         }
     }
 
-    /// Carries out the requests, and plans the background work. `has_appends`: the round had a use for this log.
-    pub fn end_round<D: Disk<File = F>>(
-        &mut self,
-        disk: &D,
-        requests: Vec<Request<F>>,
-        has_appends: bool,
-    ) -> DiskResult<RoundReport<F>> {
-        let mut is_checkpoint_due = false;
-        for request in requests {
-            let done = match request {
-                Request::Add { file, bytes } => self.add(disk, file, bytes),
-                Request::StopGrowing => {
-                    self.is_growing = false;
-                    self.lacks_space = true;
-                    Ok(())
-                }
-                Request::Checkpoint => {
-                    is_checkpoint_due = true;
-                    self.lacks_space = false;
-                    Ok(())
-                }
-                Request::Erase => self.erase().map_err(DiskError::unsynced),
-                Request::Free(number) => {
-                    self.is_checkpointing = false;
-                    self.free_below(number)
-                }
-            };
-            match done {
-                // A copy-on-write file system needs space even to overwrite the control file.
-                Err(error) if error.kind == DiskErrorKind::Full => self.lacks_space = true,
-                done => done?,
-            }
-        }
+    /// Plans the background work. `has_appends`: the round had a use for this log.
+    pub fn end_round(&mut self, has_appends: bool) -> RoundReport<F> {
         let [taken, free] = [&self.used, &self.free].map(|files| files.iter().map(|file| file.bytes).sum::<u64>());
         let total = taken + free;
         let used_bytes = taken - self.room;
@@ -228,10 +231,11 @@ impl<F: DiskFile> WriteAheadLog<F> {
             self.bypass.note_growth();
         }
         let new_file = if grows { Some(NewFile::new(self.control.files, bytes, total)) } else { None };
-        let is_checkpoint_due = is_checkpoint_due || (has_appends && used_bytes >= capacity / 2);
+        let is_half_full = has_appends && used_bytes >= capacity / 2;
+        let is_checkpoint_due = std::mem::take(&mut self.is_checkpoint_requested) || is_half_full;
         let steps = if is_checkpoint_due { self.start_checkpoint() } else { Vec::new() };
         let is_urgent = self.bypass.is_bulk() || used_bytes > capacity / 4 * 3;
-        Ok(RoundReport {
+        RoundReport {
             steps,
             new_file,
             used_bytes,
@@ -240,7 +244,7 @@ impl<F: DiskFile> WriteAheadLog<F> {
             overflows: self.overflows,
             bypassed: self.bypassed,
             copy_round_us: self.bypass.copy_round_us(),
-        })
+        }
     }
 
     /// Syncs the segments and removes the write-ahead log, at a clean shutdown.
@@ -292,7 +296,8 @@ impl<F: DiskFile> WriteAheadLog<F> {
         Ok(())
     }
 
-    fn erase(&mut self) -> DiskResult<()> {
+    /// Syncs the segments and overwrites all entries, so that no copy of deleted records is left.
+    pub fn erase(&mut self) -> DiskResult<()> {
         sync_tails(&self.tails())?;
         self.free_below(self.next_number)?;
         let blocks = unused_block().repeat(64);
