@@ -232,3 +232,31 @@ fn partitions_of_an_unmounted_disk_are_not_recreated() {
     });
     assert_eq!(broker.stop(), Some(0));
 }
+
+#[test]
+fn a_partition_that_has_moved_to_an_unmounted_disk_is_not_recreated_by_later_starts() {
+    let dirs = Dirs::new();
+    let first_only = format!("log.dirs={}", dirs.all[0].display());
+    let broker = Broker::start(dirs.temp_dir.path(), &[&first_only]);
+    let mut client = broker.client();
+    assert_eq!(client.create("t", 1, &[]), 0);
+    assert_eq!(client.produce("t", 0, -1, &batch(&["kept"])), (0, 0));
+    assert_eq!(broker.stop(), Some(0));
+    assert_eq!(dirs.start().stop(), Some(0));
+
+    // The metadata knows nothing of this move, as after a crash at the end of one.
+    std::fs::rename(dirs.all[0].join("t-0"), dirs.all[1].join("t-0")).unwrap();
+    let away = dirs.temp_dir.path().join("away");
+    std::fs::rename(&dirs.all[1], &away).unwrap();
+    for _ in 0..3 {
+        let broker = dirs.start();
+        assert_ne!(broker.client().produce("t", 0, -1, &batch(&["refused"])).0, 0);
+        assert_eq!(broker.stop(), Some(0));
+        assert!(!dirs.holds(0, "t-0") && !dirs.holds(1, "t-0"), "the log was created again");
+    }
+
+    std::fs::remove_dir_all(&dirs.all[1]).unwrap();
+    std::fs::rename(&away, &dirs.all[1]).unwrap();
+    let broker = dirs.start();
+    eventually("the partition has its record", || broker.client().read_all("t", 0) == [(0, "kept".to_owned())]);
+}

@@ -91,6 +91,11 @@ impl Integrity {
         self.if_missing != IfMissing::Create
     }
 
+    /// Whether a missing directory may hold the partition's only log.
+    pub(super) fn may_be_only_copy(&self) -> bool {
+        self.if_missing == IfMissing::FailWhileSole
+    }
+
     /// Whether the controller has yet to take the replica back after damage. Until then, it does not lead while another
     /// replica can.
     pub fn is_damaged(&self) -> bool {

@@ -37,6 +37,8 @@ pub struct LogDirs {
     offline: BTreeSet<usize>,
     /// Whether the metadata at startup has a sole replica in a missing directory, once that is known.
     has_stranded_replica: Option<bool>,
+    /// A directory of the previous registration that is missing now.
+    dropped: Option<Uuid>,
     /// Logs whose directory assignment the controller may not know.
     unreported: BTreeSet<LogId>,
     /// The id of the last log reported.
@@ -158,8 +160,16 @@ impl LogDirs {
             partitions.any(|known| known.replicas == [cx.node] && self.is_missing(known.directory(cx.node)))
         });
         self.has_stranded_replica = Some(has_stranded_replica);
+        let dropped = previous.iter().copied().find(|id| self.is_missing(*id));
+        self.dropped = dropped.or(self.dropped);
         let is_any_unusable = self.incomplete || !self.offline.is_empty();
-        (is_any_unusable && !self.accept_lost) || has_stranded_replica || previous.iter().any(|id| self.is_missing(*id))
+        (is_any_unusable && !self.accept_lost) || has_stranded_replica || dropped.is_some()
+    }
+
+    /// The missing directory that may hold a log which was not found where the metadata has `recorded` it.
+    fn suspected_dir(&self, recorded: Uuid) -> Option<Uuid> {
+        let is_unreported = [directory::UNASSIGNED, directory::MIGRATING].contains(&recorded);
+        if is_unreported || matches!(self.locate(recorded), LogLocation::In(_)) { self.dropped } else { None }
     }
 
     pub fn deadline(&self) -> Option<Millis> {
@@ -320,10 +330,15 @@ impl ReplicaManager {
     fn changed_dir_assignment(&self, cx: &Cx<'_, '_>, log: LogId) -> Option<DirectoryAssignment> {
         let hosted = self.hosted(log)?;
         let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition)?;
+        let suspected =
+            if hosted.integrity.may_be_only_copy() { self.dirs.suspected_dir(known.directory(cx.node)) } else { None };
         let directory = match (hosted.dir, &hosted.state) {
             _ if hosted.integrity.loss().is_some() => directory::LOST,
             _ if hosted.integrity.counts_as_lost() && self.has_other_eligible_replica(cx, known) => directory::LOST,
             (Some(dir), _) => *self.dirs.ids.get(dir)?,
+            // This start drops the missing directory from the registration. Unless the replica names it, the next start
+            // would know nothing of it, and create an empty log in place of the only copy.
+            (None, State::Offline(fault)) if !fault.passes && suspected.is_some() => suspected?,
             // The log failed to open and has no recorded directory. A recorded one is left unchanged, since it may come
             // back.
             (None, State::Offline(fault)) if !fault.passes && !directory::is_known(known.directory(cx.node)) => {
