@@ -279,7 +279,7 @@ impl GroupCoordinator {
     fn check_room(
         &self,
         cx: &Cx<'_, '_>,
-        replicas: &ReplicaManager,
+        replicas: &mut ReplicaManager,
         (partition, group): (Partition, &str),
         command: &GroupCommand,
     ) -> Result<(), ErrorCode> {
@@ -296,10 +296,7 @@ impl GroupCoordinator {
         }
 
         let live_bytes = || self.runtime.shards().map(|(_, shard)| shard.memory_bytes()).max().unwrap_or(0);
-        if !offsets.is_empty() && replicas.lacks_space_to_compact(cx, partition, live_bytes) {
-            return Err(ErrorCode::CoordinatorNotAvailable);
-        }
-        Ok(())
+        if offsets.is_empty() { Ok(()) } else { replicas.check_space_for_commit(cx, partition, live_bytes) }
     }
 
     /// Commits a mirror's offsets. Without any, `operation` still waits until all earlier records are committed.

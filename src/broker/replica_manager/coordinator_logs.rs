@@ -7,6 +7,7 @@ use super::cleanup::request_cleanup;
 use super::{HostedReplica, ReplicaManager};
 use crate::broker::context::{Cx, NodeState};
 use crate::config::key::declared;
+use crate::error::ErrorCode;
 use crate::group::OFFSETS_TOPIC;
 use crate::removal::EarlyRoll;
 use crate::share::SHARE_STATE_TOPIC;
@@ -57,22 +58,31 @@ impl ReplicaManager {
         }
     }
 
-    /// Whether a commit to a partition of `__consumer_offsets` would take the part of the reserve that one compaction needs.
-    pub(crate) fn lacks_space_to_compact(
-        &self,
+    /// Refuses a commit to a partition of `__consumer_offsets` that would take the part of the reserve that one compaction
+    /// needs. As for a producer, leadership is then handed over if enough replicas remain.
+    pub(crate) fn check_space_for_commit(
+        &mut self,
         cx: &Cx<'_, '_>,
         partition: Partition,
         live_bytes: impl FnOnce() -> usize,
-    ) -> bool {
+    ) -> Result<(), ErrorCode> {
         if !cx.state.dir_health.values().any(|dir| dir.is_full) {
-            return false;
+            return Ok(());
         }
-        let hosted = cx.image.topic(OFFSETS_TOPIC).and_then(|topic| self.hosted(self.find(topic.id, partition)?));
-        let Some(space) = hosted.and_then(|hosted| super::space::full_dir(cx, hosted)?.space) else { return false };
+        let Some(log) = cx.image.topic(OFFSETS_TOPIC).and_then(|topic| self.find(topic.id, partition)) else {
+            return Ok(());
+        };
+        let Some(space) = super::space::full_dir(cx, self.hosted.expect(log)).and_then(|health| health.space) else {
+            return Ok(());
+        };
         // A compaction that needs more cannot be helped by refusing commits.
         let kept_bytes_max = cx.state.internal.healing.reserve_of(space.total_bytes) / 2;
         let usable_bytes = space.usable_bytes.saturating_sub(self.full_dirs.internal_bytes());
-        usable_bytes < (live_bytes() as u64 + WORKING_BYTES).min(kept_bytes_max)
+        if usable_bytes >= (live_bytes() as u64 + WORKING_BYTES).min(kept_bytes_max) {
+            return Ok(());
+        }
+        self.resignations.failed(cx.now, log);
+        Err(ErrorCode::CoordinatorNotAvailable)
     }
 
     /// The hint for a directory of which a coordinator's topic takes more than a third.

@@ -1,6 +1,9 @@
 //! Full disks in a cluster: a broker without space gives up leadership, leaves the ISR, and rejoins automatically.
 
 use super::*;
+use kq::engine::Input;
+use kq::health::DirHealth;
+use kq::log::DiskSpace;
 
 /// Returns a cluster whose topic `t` has three replicas and one record, and the topic's leader.
 fn written() -> (World, NodeId) {
@@ -23,6 +26,22 @@ fn a_leader_with_a_full_disk_gives_up_leadership() {
     world.disk(full).is_full = false;
     assert_eq!(world.await_leader(full, "t", 3).0, leader);
     assert_eq!(world.consume(leader, "t"), ["a", "b"]);
+}
+
+#[test]
+fn a_coordinator_that_refuses_commits_for_lack_of_space_gives_up_leadership() {
+    let (mut world, _) = written();
+    world.commit(1, "g", "t", 1);
+    world.await_leader(1, "__consumer_offsets", 3);
+    let full = world.coordinator(1, "g");
+    let space = Some(DiskSpace { total_bytes: 1 << 30, usable_bytes: 0 });
+    let health = Box::new(DirHealth { is_full: true, space, ..Default::default() });
+    world.step(full, Input::DirHealth { dir: 0, health });
+    assert_eq!(world.commit_all_at(full, "g", "t", 1), ErrorCode::CoordinatorNotAvailable);
+    world.run(500, |_| false);
+    let successor = world.coordinator(full, "g");
+    assert_ne!(successor, full);
+    assert_eq!(world.commit_all_at(successor, "g", "t", 1), ErrorCode::None);
 }
 
 #[test]
