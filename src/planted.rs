@@ -103,6 +103,8 @@ flaws! {
     MovedReplicaDeleted,
     /// A log from an outdated copy of its directory is served.
     OutdatedLogServed,
+    /// A missing directory is forgotten once the broker has registered without it.
+    MissingDirForgotten,
     /// The only replica leads although it has lost synced records.
     ShortLogServed,
     /// A leader accepts a batch that may be the retry of a damaged one.

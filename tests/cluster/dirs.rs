@@ -260,3 +260,36 @@ fn a_partition_that_has_moved_to_an_unmounted_disk_is_not_recreated_by_later_sta
     let broker = dirs.start();
     eventually("the partition has its record", || broker.client().read_all("t", 0) == [(0, "kept".to_owned())]);
 }
+
+#[test]
+fn a_moved_partition_is_not_recreated_while_one_of_two_missing_disks_is_back() {
+    for returning in [1, 2] {
+        let room = tempfile::tempdir().unwrap();
+        let root = room.path().canonicalize().unwrap();
+        let dirs = ["data", "second", "third"].map(|name| root.join(name));
+        let setting = format!("log.dirs={},{},{}", dirs[0].display(), dirs[1].display(), dirs[2].display());
+        let broker = Broker::start(&root, &[&format!("log.dirs={}", dirs[0].display())]);
+        assert_eq!(broker.client().create("t", 1, &[]), 0);
+        assert_eq!(broker.client().produce("t", 0, -1, &batch(&["kept"])), (0, 0));
+        assert_eq!(broker.stop(), Some(0));
+        assert_eq!(Broker::start(&root, &[&setting]).stop(), Some(0));
+
+        let holder = 3 - returning;
+        std::fs::rename(dirs[0].join("t-0"), dirs[holder].join("t-0")).unwrap();
+        for dir in &dirs[1..] {
+            std::fs::rename(dir, dir.with_extension("away")).unwrap();
+        }
+        for next in [returning, holder] {
+            for _ in 0..2 {
+                let broker = Broker::start(&root, &[&setting]);
+                assert_ne!(broker.client().produce("t", 0, -1, &batch(&["refused"])).0, 0);
+                assert_eq!(broker.stop(), Some(0));
+            }
+            std::fs::remove_dir_all(&dirs[next]).unwrap();
+            std::fs::rename(dirs[next].with_extension("away"), &dirs[next]).unwrap();
+        }
+
+        let broker = Broker::start(&root, &[&setting]);
+        eventually("the partition has its record", || broker.client().read_all("t", 0) == [(0, "kept".to_owned())]);
+    }
+}

@@ -78,6 +78,7 @@ flaws! {
     flaw_gap_expired: GapExpired, "missing-segment";
     flaw_moved_replica_deleted: MovedReplicaDeleted, "moved-replica";
     flaw_outdated_log_served: OutdatedLogServed, "outdated-sole-replica";
+    flaw_missing_dir_forgotten: MissingDirForgotten, "moved-log-unmounted";
     flaw_short_log_served: ShortLogServed, "short-sole-replica";
     flaw_damaged_batch_retried: DamagedBatchRetried, "damaged-retry";
     flaw_checkpoint_before_sync: CheckpointBeforeSync, "checkpoint";

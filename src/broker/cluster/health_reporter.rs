@@ -111,6 +111,7 @@ fn add_largest_sizes(state: &NodeState, replicas: &ReplicaManager, report: &mut 
 }
 
 fn dir_reports(state: &NodeState, replicas: &ReplicaManager) -> Vec<DirReport> {
+    let withholds_epochs = replicas.has_unrecorded_suspect(state);
     let reports = state.dir_health.iter().filter_map(|(index, health)| {
         Some(DirReport {
             id: replicas.dirs().id_if_online(*index)?,
@@ -124,7 +125,7 @@ fn dir_reports(state: &NodeState, replicas: &ReplicaManager) -> Vec<DirReport> {
             probe_ms: health.probe_ms,
             space: health.space,
             file_system: health.file_system,
-            epoch: health.epoch,
+            epoch: if withholds_epochs { None } else { health.epoch },
             has_outdated_logs: health.has_outdated_logs,
         })
     });

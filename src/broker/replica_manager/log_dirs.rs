@@ -4,13 +4,15 @@
 //! controller then elects new leaders for the affected partitions only. A replica whose directory is missing at startup
 //! stays offline and is not recreated elsewhere, because the directory may come back.
 
+use super::loss::partition_of;
 use super::{ReplicaManager, State};
-use crate::broker::context::{Cx, Event};
+use crate::broker::context::{Cx, Event, NodeState};
 use crate::broker::continuation::ControllerCall;
 use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
 use crate::event::{Opened, StorageError};
 use crate::meta::{Command, DirectoryAssignment, Reply, directory};
+use crate::planted::Flaw;
 use crate::step::Effect;
 use crate::types::{LogId, Millis, Uuid};
 use std::collections::BTreeSet;
@@ -166,10 +168,21 @@ impl LogDirs {
         (is_any_unusable && !self.accept_lost) || has_stranded_replica || dropped.is_some()
     }
 
-    /// The missing directory that may hold a log which was not found where the metadata has `recorded` it.
-    fn suspected_dir(&self, recorded: Uuid) -> Option<Uuid> {
+    /// A missing directory that may hold a log which is not where the metadata has `recorded` it. A log can have moved there
+    /// if that directory has served in the last run of the recorded one, or later.
+    pub(super) fn suspected_dir(&self, state: &NodeState, recorded: Uuid) -> Option<Uuid> {
         let is_unreported = [directory::UNASSIGNED, directory::MIGRATING].contains(&recorded);
-        if is_unreported || matches!(self.locate(recorded), LogLocation::In(_)) { self.dropped } else { None }
+        if !is_unreported && !matches!(self.locate(recorded), LogLocation::In(_)) {
+            return None;
+        }
+        if Flaw::MissingDirForgotten.is_planted() {
+            return self.dropped;
+        }
+        let served = &state.image.dir_epochs(state.node).served;
+        let last_run = served.get(&recorded).or(served.values().max());
+        let suspects = served.iter().filter(|(id, epoch)| Some(*epoch) >= last_run && self.is_missing(**id));
+        // If the oldest one returns without the log, the same rule then finds the others.
+        suspects.min_by_key(|(_, epoch)| **epoch).map(|(id, _)| *id).or(self.dropped)
     }
 
     pub fn deadline(&self) -> Option<Millis> {
@@ -326,18 +339,29 @@ impl ReplicaManager {
         }
     }
 
+    /// Whether the metadata has yet to name the missing directory that may hold a partition's only log. Until then, the
+    /// directories' new epochs must not be reported, because the old ones are the evidence against that directory.
+    pub(crate) fn has_unrecorded_suspect(&self, state: &NodeState) -> bool {
+        self.dirs.unreported.iter().any(|log| self.suspected_dir_of(state, *log).is_some())
+    }
+
+    /// The missing directory that may hold this partition's only log, unless the metadata names it already.
+    fn suspected_dir_of(&self, state: &NodeState, log: LogId) -> Option<Uuid> {
+        let hosted = self.hosted(log).filter(|hosted| hosted.dir.is_none() && hosted.integrity.may_be_only_copy())?;
+        self.dirs.suspected_dir(state, partition_of(state, hosted)?.directory(state.node))
+    }
+
     /// A log's actual directory assignment, if it differs from the metadata.
     fn changed_dir_assignment(&self, cx: &Cx<'_, '_>, log: LogId) -> Option<DirectoryAssignment> {
         let hosted = self.hosted(log)?;
         let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition)?;
-        let suspected =
-            if hosted.integrity.may_be_only_copy() { self.dirs.suspected_dir(known.directory(cx.node)) } else { None };
+        let suspected = self.suspected_dir_of(cx.state, log);
         let directory = match (hosted.dir, &hosted.state) {
             _ if hosted.integrity.loss().is_some() => directory::LOST,
             _ if hosted.integrity.counts_as_lost() && self.has_other_eligible_replica(cx, known) => directory::LOST,
             (Some(dir), _) => *self.dirs.ids.get(dir)?,
-            // This start drops the missing directory from the registration. Unless the replica names it, the next start
-            // would know nothing of it, and create an empty log in place of the only copy.
+            // Unless the replica names the missing directory, a later start would create an empty log in place of the only
+            // copy.
             (None, State::Offline(fault)) if !fault.passes && suspected.is_some() => suspected?,
             // The log failed to open and has no recorded directory. A recorded one is left unchanged, since it may come
             // back.

@@ -72,12 +72,14 @@ impl ReplicaManager {
         let generation = self.hosted.next_generation();
         let location = self.dirs.locate(known.directory(cx.node));
         // A crash can leave the recorded directory out of date, so at startup any missing directory may hold the log.
-        let may_be_missing = self.dirs.is_missing(known.directory(cx.node))
-            || (!cx.status.logs_loaded() && self.dirs.is_any_missing(cx));
+        let recorded = known.directory(cx.node);
+        let may_be_missing = self.dirs.is_missing(recorded)
+            || (!cx.status.logs_loaded()
+                && (self.dirs.is_any_missing(cx) || self.dirs.suspected_dir(cx.state, recorded).is_some()));
         // The controller believes that the replica is intact in an online directory, and may elect it.
         let may_have_moved = may_be_missing && known.replication_factor() > 1 && matches!(location, LogLocation::In(_));
         // A sole replica has no other source for its data.
-        let is_lost = known.directory(cx.node) == directory::LOST && !self.dirs.accepts_lost_logs();
+        let is_lost = recorded == directory::LOST && !self.dirs.accepts_lost_logs();
         let if_missing = if may_have_moved {
             IfMissing::Fail
         } else if known.replication_factor() == 1 && (may_be_missing || is_lost) {

@@ -152,6 +152,7 @@ pub const PRESETS: &[Preset] = &[
     script(preset("upload-backlog", &[OneBroker, Bucket, TieredTopics], &[NODE], 10), bucket::upload_backlog),
     script(preset("checkpoint", &[OneBroker], &[&[SpareCores, RandomSettings]], 5), storage::cut_after_checkpoint),
     script(preset("moved-log", &[OneBroker, SeveralDirs, MoveDirs], &[NODE], 5), storage::cut_after_move),
+    script(preset("moved-log-unmounted", &[OneBroker, SeveralDirs], &[NODE], 10), storage::unmount_after_move),
     script(
         preset("slow-write", &[OneBroker, SpareCores, RandomSettings, NoWriteAheadLog], &[], 3),
         storage::cut_after_slow_write,

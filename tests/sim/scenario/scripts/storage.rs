@@ -7,9 +7,12 @@ use crate::world::host::StopKind;
 use crate::world::{Cluster, FOREVER_MS};
 use kq::log::Disk;
 use kq::log::checkpoint::{RECOVERY_POINTS, read_offsets};
+use kq::types::Millis;
 
 /// The number of power cuts in a run.
 const POWER_CUTS: usize = 4;
+/// A single broker starts within this time.
+const START_MS: Millis = 30;
 
 /// The power fails after a checkpoint of a log with an unsynced tail. The log must not count as damaged.
 pub fn cut_after_checkpoint(scenario: Scenario) -> Result<(), String> {
@@ -31,6 +34,32 @@ pub fn cut_after_move(scenario: Scenario) -> Result<(), String> {
         let is_on_first_disk = |cluster: &Cluster| cluster.hosts[0].disks[0].is_dir("topic-0-0");
         let before = is_on_first_disk(cluster);
         cluster.stop_when("the replica does not move", |cluster| is_on_first_disk(cluster) != before);
+    })
+}
+
+/// The metadata does not know that the log is on the second disk. The broker starts without that several times, and each
+/// time it is killed at a later point of its start.
+pub fn unmount_after_move(scenario: Scenario) -> Result<(), String> {
+    run(one_partition(scenario), "", |cluster| {
+        for target in [0, 1] {
+            cluster.busy = true;
+            cluster.await_service("before a move");
+            cluster.hosts[0].stays_down = true;
+            cluster.shut_down(0);
+            while !cluster.hosts[0].disks[target].is_dir("topic-0-0") {
+                cluster.move_directory_by_hand(0);
+            }
+            cluster.hosts[0].stays_down = false;
+            cluster.hosts[0].loses_mount = target == 1;
+            cluster.start(0);
+        }
+        for ms in 1..=START_MS {
+            cluster.advance(cluster.now + ms);
+            cluster.end(0, StopKind::Kill, FOREVER_MS);
+            cluster.hosts[0].loses_mount = true;
+            cluster.start(0);
+        }
+        cluster.await_service("after the disk has been mounted");
     })
 }
 
