@@ -207,7 +207,10 @@ impl HostedReplica {
 
     /// The durability that the topic's flush settings guarantee.
     pub fn durability(&self) -> Durability {
-        Durability::of(self.settings.flush_messages, self.settings.flush_ms)
+        let TopicSettings { flush_messages, flush_ms, compact, delete_retention_ms, .. } = *self.settings;
+        // A tombstone must be on disk before it expires on the other replicas, from which it could then not be fetched again.
+        let flush_ms = if compact { flush_ms.min(delete_retention_ms / 2) } else { flush_ms };
+        Durability::of(flush_messages, flush_ms)
     }
 }
 
