@@ -4,7 +4,7 @@
 use super::Quorum;
 use crate::event::Level;
 use raft::StateRole;
-use raft::eraftpb::MessageType;
+use raft::eraftpb::{Message, MessageType};
 
 impl Quorum {
     /// Reports the state of the Raft log's disk. It is repeated while a stall lasts.
@@ -21,12 +21,21 @@ impl Quorum {
         if self.leads() {
             let message = "resigning as the controller, because the directory of the metadata log is stalled";
             self.log_messages.push((Level::Warn, message.to_owned()));
+            self.call_successor();
         }
         if self.node.raft.state != StateRole::Follower {
             let term = self.node.raft.term;
             self.node.raft.become_follower(term, 0);
             self.reset_election_timeout();
         }
+    }
+
+    /// Has the most up-to-date follower stand for election at once. A transfer of leadership could wait for the disk.
+    fn call_successor(&mut self) {
+        let Some(successor) = self.best_successor() else { return };
+        let mut message = Message { from: self.peer, to: successor, term: self.node.raft.term, ..Message::default() };
+        message.set_msg_type(MessageType::MsgTimeoutNow);
+        self.released.push(message);
     }
 
     /// Whether a non-leader has entries that are not on disk yet. They must be persisted before it becomes the leader.

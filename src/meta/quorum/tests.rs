@@ -301,6 +301,17 @@ fn stalled_disks_delay_commits_but_cause_no_election() {
 }
 
 #[test]
+fn a_leader_with_a_stalled_disk_is_replaced_without_an_election_timeout() {
+    let mut group = three();
+    group.run(500, |_| false);
+    group.stalled = [(1, 0)].into();
+    group.quorum(1).propose(b"one".to_vec()).expect("the node is the leader");
+    group.run(20, |_| false);
+    group.quorum(1).set_stalled(true);
+    assert!(group.run(20, |group| group.quorum(2).leads() || group.quorum(3).leads()), "{:?}", group.notes);
+}
+
+#[test]
 fn a_vote_waits_for_the_disk() {
     let mut group = three();
     group.run(500, |_| false);
