@@ -82,8 +82,11 @@ impl Cluster {
         self.partitions().find_map(|(topic, partition_id)| {
             let name = &topic.name;
             let index = partition_id.1;
-            let (end, bytes) = bucket.manifest(partition_id).map_or((0, 0), |found| (found.end, found.bytes()));
-            if retention_bytes(topic).is_some_and(|limit| bytes > limit + SEGMENT_BYTES_MAX) {
+            let manifest = bucket.manifest(partition_id);
+            let (start, end, bytes) = manifest.map_or((0, 0, 0), |found| (found.start, found.end, found.bytes()));
+            // A backup keeps what a local log has. On a slow disk, a segment of that can outgrow `segment.bytes`.
+            let is_local = !topic.is_tiered() && self.local_logs(partition_id).any(|(_, log)| log.start <= start);
+            if !is_local && retention_bytes(topic).is_some_and(|limit| bytes > limit + SEGMENT_BYTES_MAX) {
                 return Some(format!("{name}-{index} has {bytes} bytes in the bucket, beyond its retention"));
             }
             let (_, log) = self.local_logs(partition_id).find(|(_, log)| !log.is_empty() && log.end > end)?;

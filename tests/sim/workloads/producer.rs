@@ -67,6 +67,8 @@ pub struct Producer {
     failed: VecDeque<Batch>,
     /// Batches that were in flight at a disconnect and are not retried.
     given_up: Vec<Batch>,
+    /// The connection has closed, and the oracle does not know that yet.
+    is_reconnected: bool,
     /// A partition whose topic was deleted.
     dead: Option<PartitionId>,
     /// Number of acknowledged batches.
@@ -107,6 +109,7 @@ impl Producer {
             in_flight: VecDeque::new(),
             failed: VecDeque::new(),
             given_up: Vec::new(),
+            is_reconnected: false,
             dead: None,
             acked: 0,
             latency_sum_ms: 0,
@@ -277,6 +280,9 @@ impl Client for Producer {
             }
             return;
         }
+        if std::mem::take(&mut self.is_reconnected) && self.acks == 0 {
+            cx.oracle.reconnected(partition_id, self.id, self.next_value);
+        }
         self.send_due(cx, partition_id);
         cx.wake_in = Some(match &self.schedule {
             Some(schedule) if schedule.due_at > cx.now => schedule.due_at - cx.now,
@@ -303,6 +309,7 @@ impl Client for Producer {
 
     fn disconnected(&mut self) {
         self.asked_for_id = false;
+        self.is_reconnected = true;
         match self.idempotent {
             true => self.failed.append(&mut self.in_flight),
             false => self.given_up.extend(self.in_flight.drain(..)),

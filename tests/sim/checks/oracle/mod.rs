@@ -24,6 +24,9 @@ pub enum Durability {
     PageCache,
 }
 
+/// A clock that jumps this far may reach `offsets.retention.check.interval.ms`, at which empty groups without offsets expire.
+const EXPIRY_JUMP_MS: Millis = 500_000;
+
 /// The topic's `cleanup.policy`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Cleanup {
@@ -48,6 +51,8 @@ pub struct ExpectedPartition {
     sent: BTreeSet<String>,
     /// Values that may arrive out of order: their connection closed, and they are not retried.
     late: BTreeSet<String>,
+    /// For each `acks=0` producer, the number of the first value of each later connection.
+    reconnects: BTreeMap<String, Vec<u64>>,
     /// The largest high watermark reported to a client.
     pub high_watermark: Offset,
     /// The largest log start offset acknowledged by DeleteRecords.
@@ -142,6 +147,9 @@ impl Oracle {
         self.clock_jumped_at = now;
         self.shares.waits.clock_jumped(now, forward_ms);
         self.groups.values_mut().for_each(groups::Group::end_sessions);
+        if forward_ms >= EXPIRY_JUMP_MS {
+            self.groups.values_mut().for_each(groups::Group::reset_generations);
+        }
     }
 
     /// Whether an `acks=all` producer was given this offset for this value.
@@ -203,6 +211,14 @@ impl Oracle {
     pub fn may_be_late(&mut self, partition_id: PartitionId, values: Vec<String>) {
         if let Some(known) = self.partitions.get_mut(&partition_id) {
             known.late.extend(values);
+        }
+    }
+
+    /// Records that an `acks=0` producer sends the values from `number` on over a new connection. Those may overtake any
+    /// earlier ones.
+    pub fn reconnected(&mut self, partition_id: PartitionId, producer: usize, number: u64) {
+        if let Some(known) = self.partitions.get_mut(&partition_id) {
+            known.reconnects.entry(producer.to_string()).or_default().push(number);
         }
     }
 
@@ -316,7 +332,7 @@ impl Oracle {
             wrong.push(format!("{partition_id:?} starts at {start}, deleted up to {}", known.trimmed_to));
         }
         let mut values = BTreeSet::new();
-        let mut latest: BTreeMap<&str, u64> = BTreeMap::new();
+        let mut latest: BTreeMap<(&str, usize), u64> = BTreeMap::new();
         for (offset, value) in content {
             if !known.sent.contains(value) {
                 wrong.push(format!("{value} at {offset} of {partition_id:?} was never sent"));
@@ -328,9 +344,11 @@ impl Oracle {
             let mut parts = value.split(':');
             let (Some(producer), Some(number)) = (parts.next(), parts.next()) else { continue };
             let number = number.parse().unwrap_or(0);
-            let is_overtaken = latest.get(producer).is_some_and(|before| *before > number);
+            let reconnects = known.reconnects.get(producer).map_or(&[][..], Vec::as_slice);
+            let connection = (producer, reconnects.partition_point(|first| *first <= number));
+            let is_overtaken = latest.get(&connection).is_some_and(|before| *before > number);
             if !known.late.contains(value) {
-                latest.insert(producer, number);
+                latest.insert(connection, number);
             }
             if is_overtaken && !Exemption::LateRequest.when(known.late.contains(value)) {
                 wrong.push(format!(
