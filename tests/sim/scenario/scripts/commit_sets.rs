@@ -128,13 +128,20 @@ pub fn cut_and_unmount(mut scenario: Scenario) -> Result<(), String> {
     })
 }
 
-/// A member that has synced leaves the ISR, and then the others lose power. The one that lagged returns first.
+/// A member that has synced leaves the ISR, and then the others lose power. The one that lagged returns first, in half of
+/// the runs together with the leader, which has lost its disks.
 pub fn shrink_while_lagging(scenario: Scenario) -> Result<(), String> {
+    let mut rng = scenario.stream("disks");
     play(scenario, 1, |cluster, [leader, lagging, other]| {
         cluster.end(other, StopKind::Kill, FOREVER_MS);
         cluster.await_isr_size(2);
         cluster.await_fetches();
         cut_power(cluster, &[leader, lagging]);
+        if rng.one_in(2) {
+            cluster.hosts[leader].replace_disks(0, &mut rng);
+            cluster.hosts[leader].has_lost_data = true;
+            cluster.start(leader);
+        }
         cluster.start(lagging);
         cluster.write_for(election_ms(cluster));
     })
