@@ -69,6 +69,14 @@ fn commits(cluster: &Cluster) -> Option<(Offset, usize)> {
     Some((commits.high_watermark, commits.commit_set.len()))
 }
 
+/// The ISR can lose two members at once, because the controller demotes one whose syncs are held.
+fn await_isr_shrink(cluster: &mut Cluster) {
+    let since = cluster.now;
+    cluster.expect("the ISR does not shrink", |cluster| {
+        cluster.invariants.last().is_some_and(|seen| seen.asked_at >= since && seen.smallest_isr < NODES)
+    });
+}
+
 fn release_syncs(cluster: &mut Cluster) {
     cluster.heal_where(|condition| matches!(condition, Condition::HeldSyncs(_)));
 }
@@ -134,7 +142,7 @@ pub fn shrink_while_lagging(scenario: Scenario) -> Result<(), String> {
     let mut rng = scenario.stream("disks");
     play(scenario, 1, |cluster, [leader, lagging, other]| {
         cluster.end(other, StopKind::Kill, FOREVER_MS);
-        cluster.await_isr_size(2);
+        await_isr_shrink(cluster);
         cluster.await_fetches();
         cut_power(cluster, &[leader, lagging]);
         if rng.one_in(2) {
@@ -221,7 +229,7 @@ pub fn lose_new_folder(mut scenario: Scenario) -> Result<(), String> {
         cluster.write_for(election_ms(cluster));
 
         cluster.end(other, StopKind::Kill, FOREVER_MS);
-        cluster.await_isr_size(2);
+        await_isr_shrink(cluster);
         cluster.hosts[failing].disks[1].fail_sync(1);
         cluster.hosts[failing].has_bad_disk = true;
         release_syncs(cluster);

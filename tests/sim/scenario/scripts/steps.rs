@@ -81,22 +81,15 @@ impl Cluster {
         self.impose(Condition::FullDisk { host, dir: 0 }, FOREVER_MS)
     }
 
-    /// Waits until an ISR has shrunk to this size. It can skip that, because the controller demotes a member whose syncs hang.
     pub(super) fn await_isr_size(&mut self, size: usize) {
-        let since = self.now;
-        let has_size = |cluster: &mut Cluster| {
-            cluster
-                .invariants
-                .last()
-                .is_some_and(|seen| seen.asked_at >= since && (1..=size).contains(&seen.smallest_isr))
-        };
+        let has_size = |cluster: &mut Cluster| cluster.invariants.last().is_some_and(|seen| seen.smallest_isr == size);
         // The observer picks brokers at random, and may have picked only isolated ones.
         if !self.advance_until(SETTLE_MS_MAX, has_size)
             && let Some(leader) = self.leader()
         {
             self.move_client(|client| matches!(client, AnyClient::Observer(_)), leader);
         }
-        self.expect(&format!("the ISR does not shrink to {size} members"), has_size);
+        self.expect(&format!("the ISR does not get {size} members"), has_size);
     }
 
     /// Connects the first such client to a host, and returns its index.
