@@ -4,7 +4,7 @@ use super::exemptions::Exemption;
 use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
 use crate::world::host::Host;
-use kq::log::{Disk, is_stray_dir};
+use kq::log::{Disk, DiskFile, is_stray_dir};
 use std::collections::BTreeSet;
 
 /// The longest timeout of a request, in milliseconds.
@@ -45,10 +45,14 @@ fn leaked_file(host: &Host) -> Option<String> {
     for (dir, disk) in host.disks.iter().enumerate() {
         for name in disk.list("").ok()?.into_iter().filter(|name| disk.is_dir(name)) {
             // Without a topic ID, nothing shows that a directory was a deleted topic's, so it is left to the operator.
+            let has_records = |file: &String| {
+                let is_empty = disk.open(&format!("{name}/{file}")).and_then(|file| file.is_empty());
+                file.ends_with(".log") && !is_empty.unwrap_or(false)
+            };
             let is_half_created = || {
                 kq::log::parse_dir_name(&name).is_some()
                     && kq::log::topic_id_of(disk, &name).is_ok_and(|id| id.is_none())
-                    && disk.list(&name).is_ok_and(|files| !files.iter().any(|file| file.ends_with(".log")))
+                    && disk.list(&name).is_ok_and(|files| !files.iter().any(has_records))
             };
             if !open.contains(&(dir, name.clone()))
                 && !Exemption::StrayDirectory.when(is_stray_dir(&name) || is_half_created())

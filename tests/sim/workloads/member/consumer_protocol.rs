@@ -176,7 +176,8 @@ impl Member {
         if sent.leaves {
             self.reset();
             return match ErrorCode::from_code(response.error_code) {
-                ErrorCode::None => {}
+                // If the member has timed out, its group may since have been deleted or downgraded.
+                ErrorCode::None | ErrorCode::GroupIdNotFound => {}
                 code => self.refused(cx, "leaving", code),
             };
         }
