@@ -82,10 +82,14 @@ impl MetadataLog {
     /// Unlike a quorum's leader, a controller in ZooKeeper keeps its role when no broker reaches it. It must resign
     /// instead of fencing them all.
     pub(super) fn tick_controller(&mut self, cx: &Cx<'_, '_>) {
-        let backend = self.log.as_mut().and_then(MetaLog::ensemble).filter(|_| self.controller.is_unreached(cx.now));
-        if !backend.is_some_and(|backend| backend.abstain(cx.now, cx.settings.cluster.broker_session_timeout_ms / 2)) {
-            self.controller.tick(cx.now);
+        let wait_ms = cx.settings.cluster.broker_session_timeout_ms / 2;
+        if let Some(backend) = self.log.as_mut().and_then(MetaLog::ensemble)
+            && self.controller.is_unreached(cx.now)
+            && backend.abstain(cx.now, wait_ms, self.controller.was_reached())
+        {
+            return;
         }
+        self.controller.tick(cx.now);
     }
 
     /// Enters the controller election in ZooKeeper, once all logs are open.

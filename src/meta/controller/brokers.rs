@@ -121,6 +121,11 @@ impl Controller {
             && silences.iter().any(|ms| *ms >= timeout_ms)
     }
 
+    /// Whether another broker has made contact since this controller took over.
+    pub(crate) fn was_reached(&self) -> bool {
+        self.sessions.iter().any(|(id, session)| *id != self.node && session.confirmed)
+    }
+
     /// Fences brokers whose sessions have expired.
     pub(super) fn expire_sessions(&mut self, now: Millis) {
         let Some(earliest) = self.session_deadline().filter(|at| *at <= now) else { return };

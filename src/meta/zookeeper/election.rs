@@ -5,7 +5,7 @@ use super::{Candidacy, Claim, Level, NodeId, Purpose, Term, ZkMetadataLog, ZkRes
 use crate::event::{ZkCreateMode, ZkOp};
 use crate::types::Millis;
 
-/// The least time between two abstentions, as a multiple of their duration.
+/// The least time between two abstentions without any contact, as a multiple of their duration.
 const ABSTENTION_INTERVAL: Millis = 10;
 
 impl ZkMetadataLog {
@@ -48,10 +48,11 @@ impl ZkMetadataLog {
         }
     }
 
-    /// Resigns, and leaves the next election to the others for `wait_ms`. Returns false if it has done so recently: they
-    /// are then really down.
-    pub(crate) fn abstain(&mut self, now: Millis, wait_ms: Millis) -> bool {
-        if self.active().is_none() || self.abstained_at.is_some_and(|at| now - at < wait_ms * ABSTENTION_INTERVAL) {
+    /// Resigns, and leaves the next election to the others for `wait_ms`. Returns false if this node has done so
+    /// recently, and no broker has reached it since: the others are then down, or nobody can reach them either.
+    pub(crate) fn abstain(&mut self, now: Millis, wait_ms: Millis, was_reached: bool) -> bool {
+        let is_recent = self.abstained_at.is_some_and(|at| now - at < wait_ms * ABSTENTION_INTERVAL);
+        if self.active().is_none() || (is_recent && !was_reached) {
             return false;
         }
         self.log(Level::Warn, "resigning as controller: no other broker reaches this node (hint: check its listener)");

@@ -190,6 +190,7 @@ pub const PRESETS: &[Preset] = &[
     script(preset("short-sole-replica", &[OneBroker], &[NODE, &[Retention]], 6), mistakes::short_sole_replica),
     script(preset("damaged-retry", &[OneBroker], &[NODE], 4), mistakes::damaged_retry),
     script(preset("lost-zookeeper", &[ZooKeeper], &[NODE, &[OneBroker]], 20), zookeeper::lost_metadata),
+    script(preset("unreached-controller", &[ZooKeeper], &[NODE], 25), zookeeper::unreached_controller),
     load_script(preset("backfill", &[], &[&[SpareCores, AllSync, DedicatedControllers]], 40), load::backfill),
     load_script(
         preset("bulk-load", &[DedicatedControllers], &[&[SpareCores, AllSync, OneBroker]], 40),

@@ -1,9 +1,11 @@
-//! ZooKeeper is emptied or restored from a backup, and the operator recovers the metadata from a broker's copy.
+//! Faults of ZooKeeper mode: lost metadata, and a controller that no broker reaches.
 
 use super::{one_partition, run};
+use crate::faults::Condition;
 use crate::scenario::Scenario;
-use crate::world::Cluster;
-use crate::world::host::StopKind;
+use crate::world::host::{DATA_PORT, StopKind};
+use crate::world::{Cluster, FOREVER_MS};
+use kq::event::{ZkRequest, ZkResponse};
 use kq::meta::zookeeper::recovery::{MetadataCopy, Outcome, rejoin};
 use kq::types::{Millis, NodeId};
 use std::cmp::Reverse;
@@ -12,6 +14,7 @@ use std::cmp::Reverse;
 const COPY_MS: Millis = 300;
 const LOSS: &str = "ZooKeeper has lost metadata";
 
+/// ZooKeeper is emptied or restored from a backup, and the operator recovers the metadata from a broker's copy.
 /// Running brokers must report the loss, and stopped ones must not start. No record may be lost in the recovery.
 pub fn lost_metadata(scenario: Scenario) -> Result<(), String> {
     run(one_partition(scenario), "", |cluster| {
@@ -96,4 +99,44 @@ fn recover(cluster: &mut Cluster) {
     }
     cluster.busy = true;
     cluster.await_service("after the recovery");
+}
+
+/// An unreached controller resigns, and is elected again because the other brokers have crashed. Its port closes again
+/// just after they are back, so it must resign once more.
+pub fn unreached_controller(scenario: Scenario) -> Result<(), String> {
+    run(one_partition(scenario), "", |cluster| {
+        cluster.stop_when("there is no controller", |cluster| controller(cluster).is_some());
+        let Some(survivor) = controller(cluster) else { return };
+        let others: Vec<usize> = (0..cluster.hosts.len()).filter(|host| *host != survivor).collect();
+        cluster.impose(Condition::ClosedPort(survivor, DATA_PORT), FOREVER_MS);
+        cluster.stop_when("the controller does not resign", |cluster| controller(cluster) != Some(survivor));
+        for &host in &others {
+            cluster.hosts[host].stays_down = true;
+            cluster.end(host, StopKind::Kill, 0);
+        }
+        cluster.heal_where(|_| true);
+        cluster.stop_when("the controller is not elected again", |cluster| controller(cluster) == Some(survivor));
+
+        for &host in &others {
+            cluster.hosts[host].stays_down = false;
+            cluster.start(host);
+        }
+        cluster.await_whole();
+
+        cluster.impose(Condition::ClosedPort(survivor, DATA_PORT), FOREVER_MS);
+        cluster.expect("a controller that no broker reaches keeps its role", |cluster| {
+            controller(cluster).is_some_and(|host| host != survivor)
+        });
+        cluster.busy = true;
+        cluster.await_service("after the controller's port has closed");
+        cluster.heal_where(|_| true);
+    })
+}
+
+/// The host that holds `/controller`.
+fn controller(cluster: &mut Cluster) -> Option<usize> {
+    let request = ZkRequest::Read { id: 0, path: "/controller".to_owned() };
+    let Ok(ZkResponse::Node { data, .. }) = cluster.call_zookeeper(&request) else { return None };
+    let text = String::from_utf8(data).expect("the znode holds JSON");
+    (0..cluster.hosts.len()).find(|host| text.contains(&format!("\"brokerid\":{},", host + 1)))
 }
