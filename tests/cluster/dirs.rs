@@ -42,6 +42,12 @@ pub fn move_replica(client: &mut Client, dir: &Path, partition: i32) -> i16 {
     client.call::<AlterReplicaLogDirs, _>(2, &request, |response| response.results[0].partitions[0].error_code)
 }
 
+/// The partition of a directory that is back gets its leader a moment after the start.
+fn read_once_served(broker: &Broker, partition: i32) -> Vec<(i64, String)> {
+    eventually("the partition has a record", || broker.client().offset("t", partition, -1) > 0);
+    broker.client().read_all("t", partition)
+}
+
 #[test]
 fn a_replica_moves_to_another_directory_while_it_is_written_to() {
     let dirs = Dirs::new();
@@ -218,8 +224,7 @@ fn partitions_of_an_unmounted_disk_are_not_recreated() {
     std::fs::rename(&away, &dirs.all[1]).unwrap();
     let broker = dirs.start();
     for partition in 0..4 {
-        let read = || broker.client().read_all("t", partition);
-        eventually("the partition has its record", || read() == [(0, format!("of {partition}"))]);
+        assert_eq!(read_once_served(&broker, partition), [(0, format!("of {partition}"))]);
     }
     assert_eq!(broker.stop(), Some(0));
 
@@ -258,7 +263,7 @@ fn a_partition_that_has_moved_to_an_unmounted_disk_is_not_recreated_by_later_sta
     std::fs::remove_dir_all(&dirs.all[1]).unwrap();
     std::fs::rename(&away, &dirs.all[1]).unwrap();
     let broker = dirs.start();
-    eventually("the partition has its record", || broker.client().read_all("t", 0) == [(0, "kept".to_owned())]);
+    assert_eq!(read_once_served(&broker, 0), [(0, "kept".to_owned())]);
 }
 
 #[test]
@@ -290,6 +295,6 @@ fn a_moved_partition_is_not_recreated_while_one_of_two_missing_disks_is_back() {
         }
 
         let broker = Broker::start(&root, &[&setting]);
-        eventually("the partition has its record", || broker.client().read_all("t", 0) == [(0, "kept".to_owned())]);
+        assert_eq!(read_once_served(&broker, 0), [(0, "kept".to_owned())]);
     }
 }
