@@ -107,9 +107,8 @@ pub(super) fn handle(
         };
         send_response(to, keys.into_iter().map(one).collect(), out);
     };
-    // The first request creates the coordinator's topic. Without a controller, it would block the fetches behind it.
+    // The first request creates the coordinator's topic.
     match key_type {
-        _ if broker.replicas.is_isolated() => then(broker, (), out),
         GROUP => GroupCoordinator::ensure_topic(cx!(broker, out), respond(then)),
         _ => TxnCoordinator::enable(cx!(broker, out), respond(then)),
     }

@@ -10,7 +10,7 @@ mod encoded;
 pub(super) use crate::types::is_coordinator_topic as is_internal;
 
 use super::{Api, Context, required_fields};
-use crate::broker::{Access, Broker, Caller, LiveBroker, respond};
+use crate::broker::{Access, Broker, CREATION_MS, Caller, LiveBroker, respond};
 use crate::change_log::Change;
 use crate::error::ErrorCode;
 use crate::event::Level;
@@ -18,7 +18,7 @@ use crate::message;
 use crate::meta::{Command, DryRun, NewTopic, Reply, TopicImage, check_topic_name};
 use crate::security::acl::{CLUSTER_NAME, Operation, ResourceKind};
 use crate::step::Effect;
-use crate::types::{Millis, Uuid};
+use crate::types::Uuid;
 use crate::wire::Str;
 use encoded::Topic;
 use std::collections::BTreeSet;
@@ -93,10 +93,6 @@ message! {
 /// Bit set of all cluster operations: create, alter, describe, cluster action, describe configs, alter configs,
 /// idempotent write.
 pub(super) const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
-
-/// Maximum wait for auto-created topics, in milliseconds. It is short because the response may also cover existing
-/// topics.
-const CREATION_MS: Millis = 2_000;
 
 /// The request's parameters, kept while topics are being created.
 struct MetadataParams {

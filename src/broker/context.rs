@@ -8,6 +8,7 @@ use super::remote::ReadResult;
 use super::security::{AllowedCache, AuditLog};
 use super::share::StateCall;
 use super::share::dead_letter::DeadLetters;
+use super::topic_creation::CREATION_MS;
 use super::txn::{MarkerWrite, TxnResult};
 use crate::change_log::{Change, ChangeLog};
 use crate::collections::SmallMap;
@@ -473,6 +474,16 @@ impl<'s, 'a> Cx<'s, 'a> {
             command,
             call,
         );
+    }
+
+    /// Sends a command that creates a coordinator's topic or enables its feature. The client's fetches may wait behind the
+    /// request that needs it, so the command fails soon, and at once if there is no controller. Clients try again.
+    pub fn send_first_use(&mut self, command: Command, call: ControllerCall) {
+        if self.status.controller.is_none() {
+            return self.complete(Box::new(call), None);
+        }
+        let wait_ms = self.settings.cluster.request_timeout_ms.clamp(1, CREATION_MS);
+        self.send_to_controller_until(self.now.saturating_add(wait_ms), command, call);
     }
 
     pub fn send_to_controller_until(&mut self, deadline: Millis, command: Command, call: ControllerCall) {

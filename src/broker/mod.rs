@@ -84,7 +84,7 @@ pub(crate) use share::dead_letter::{DEAD_LETTER_TIMEOUT_MS, DeadLetterBatch};
 pub(crate) use share::{FetchLimits, PartitionResult, Requester, ShareRequest, ShareResult};
 pub(crate) use share::{ShareCoordinator, StateCall};
 pub(crate) use topic_creation::{
-    create_internal_topic, create_missing_topics, internal_replication_factor, internal_topic_problem,
+    CREATION_MS, create_internal_topic, create_missing_topics, internal_replication_factor, internal_topic_problem,
 };
 pub(crate) use txn::{MarkerWrite, TxnCoordinator, Verification, write_markers};
 

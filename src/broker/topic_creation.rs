@@ -7,6 +7,10 @@ use crate::group::OFFSETS_TOPIC;
 use crate::meta::{Command, DryRun, NewTopic};
 use crate::share::SHARE_STATE_TOPIC;
 use crate::txn::STATE_TOPIC;
+use crate::types::Millis;
+
+/// The longest wait for a topic that is created automatically. It is short, because the client may also use existing topics.
+pub(crate) const CREATION_MS: Millis = 2_000;
 
 /// Creates a coordinator's topic. `operation` continues whatever the result.
 pub(crate) fn create_internal_topic(cx: &mut Cx<'_, '_>, mut topic: NewTopic, operation: Callback<()>) {
@@ -22,7 +26,7 @@ pub(crate) fn create_internal_topic(cx: &mut Cx<'_, '_>, mut topic: NewTopic, op
         topic.replication_factor = brokers;
     }
     let command = Command::CreateTopics { topics: vec![topic], dry_run: DryRun::No };
-    cx.send_to_controller(command, ControllerCall::InternalTopic(operation));
+    cx.send_first_use(command, ControllerCall::InternalTopic(operation));
 }
 
 /// The `configured` replication factor, unless `internal.topics.allow.fewer.replicas` lowers it.

@@ -194,7 +194,7 @@ impl ShareCoordinator {
             Some(_) => finish_preparing(cx, needs_topic, operation),
             None => {
                 let command = FirstUse::command(feature::SHARE.limited_to_brokers(cx.image));
-                cx.send_to_controller(command, ControllerCall::EnableShareGroups { needs_topic, operation });
+                cx.send_first_use(command, ControllerCall::EnableShareGroups { needs_topic, operation });
             }
         }
     }

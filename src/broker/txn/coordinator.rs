@@ -165,7 +165,7 @@ impl TxnCoordinator {
         if cx.image.feature_level(feature::TRANSACTION.name).is_some() {
             return TxnCoordinator::ensure_topic(cx, operation);
         }
-        cx.send_to_controller(FirstUse::command(feature::TRANSACTION), ControllerCall::EnableTransactions(operation));
+        cx.send_first_use(FirstUse::command(feature::TRANSACTION), ControllerCall::EnableTransactions(operation));
     }
 
     pub fn on_enabled(&mut self, cx: &mut Cx<'_, '_>, reply: Option<meta::Reply>, operation: Callback<()>) {

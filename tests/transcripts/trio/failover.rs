@@ -35,3 +35,25 @@ fn a_failed_broker_stays_listed_briefly_for_the_clients_of_its_topics() {
         assert_eq!(listed(&mut world, at, Some(&["t"])), others);
     }
 }
+
+/// A consumer's fetches wait behind its FindCoordinator.
+#[test]
+fn the_first_use_of_a_coordinator_hardly_waits_for_a_lost_quorum() {
+    let share_key = format!("g:{}:0", Uuid([7; 16]).to_text());
+    for (key_type, key) in [(0, "g"), (1, "t"), (2, share_key.as_str())] {
+        let mut world = cluster();
+        let request = FindCoordinatorRequest { key_type, coordinator_keys: vec![key.into()], ..Default::default() };
+        let controller = world.controller(1);
+        IDS.into_iter().filter(|id| *id != controller).for_each(|id| world.kill(id));
+        let conn = world.connect(controller);
+
+        // At first, the node still takes itself for the controller.
+        for wait_ms_max in [2_100, 100] {
+            let asked_at = world.now;
+            let response = world::call::<FindCoordinator>(&mut world, conn, 6, &request);
+            assert_eq!(ErrorCode::from_code(response.coordinators[0].error_code), ErrorCode::CoordinatorNotAvailable);
+            assert!(world.now - asked_at <= wait_ms_max, "key type {key_type} waits {} ms", world.now - asked_at);
+            world.run(10_000, |_| false);
+        }
+    }
+}
