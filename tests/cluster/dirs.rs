@@ -42,6 +42,14 @@ pub fn move_replica(client: &mut Client, dir: &Path, partition: i32) -> i16 {
     client.call::<AlterReplicaLogDirs, _>(2, &request, |response| response.results[0].partitions[0].error_code)
 }
 
+/// Whether the metadata log has a record that a directory has served.
+fn has_served(metadata_dir: &Path, dir: &Path) -> bool {
+    let properties = std::fs::read_to_string(dir.join("meta.properties")).unwrap();
+    let id = properties.lines().find_map(|line| line.strip_prefix("directory.id=")).unwrap();
+    let log = std::fs::read(metadata_dir.join("__cluster_metadata-0/00000000000000000000.log")).unwrap();
+    String::from_utf8_lossy(&log).contains(&format!("served:{id}"))
+}
+
 /// The partition of a directory that is back gets its leader a moment after the start.
 fn read_once_served(broker: &Broker, partition: i32) -> Vec<(i64, String)> {
     eventually("the partition has a record", || broker.client().offset("t", partition, -1) > 0);
@@ -277,7 +285,9 @@ fn a_moved_partition_is_not_recreated_while_one_of_two_missing_disks_is_back() {
         assert_eq!(broker.client().create("t", 1, &[]), 0);
         assert_eq!(broker.client().produce("t", 0, -1, &batch(&["kept"])), (0, 0));
         assert_eq!(broker.stop(), Some(0));
-        assert_eq!(Broker::start(&root, &[&setting]).stop(), Some(0));
+        let broker = Broker::start(&root, &[&setting]);
+        eventually("the metadata knows the new disks", || dirs.iter().all(|dir| has_served(&dirs[0], dir)));
+        assert_eq!(broker.stop(), Some(0));
 
         let holder = 3 - returning;
         std::fs::rename(dirs[0].join("t-0"), dirs[holder].join("t-0")).unwrap();
