@@ -32,6 +32,7 @@ mod moves;
 mod open;
 mod probe;
 mod query;
+mod read_job;
 mod recover;
 mod reserve;
 mod roll;

@@ -1,11 +1,12 @@
 //! The node's queries. Reads whose indexes and batches are in the page cache are located at once; the rest are jobs.
 
 use super::context::cx;
-use super::job::{Outcome, Work, Worker};
+use super::job::{Work, Worker};
 use super::lookup::{Lookup, TimeQuery};
+use super::read_job::ReadJob;
 use super::{StorageManager, storage_error};
 use crate::event::{DirUse, Level, QueryResult, Read, StorageError, StorageQuery, locate_each};
-use crate::log::{CopyRing, Disk, DiskErrorKind, DiskFile, DiskResult, Log};
+use crate::log::{CopyRing, Disk, DiskErrorKind, DiskResult, Log};
 use crate::record::RecordError;
 use crate::record::inspect::LogValidator;
 use crate::step::Input;
@@ -32,33 +33,6 @@ pub(super) struct LocateQuery {
     max_bytes: u32,
     /// Logs that are not cached and are left for a later fetch, because the reads before them fill the response.
     skipped: BTreeSet<LogId>,
-}
-
-pub(super) struct ReadJob<D: Disk> {
-    pub dir: Option<usize>,
-    token: u64,
-    dir_name: String,
-    file: D::File,
-    range: FileRange,
-}
-
-impl<D: Disk> ReadJob<D> {
-    pub fn run(self) -> Outcome<D> {
-        let mut bytes = vec![0; self.range.len as usize];
-        let result = match self.file.read_at(&mut bytes, self.range.position) {
-            Ok(read) if read == bytes.len() => Ok(bytes),
-            Ok(read) => {
-                let segment = self.range.segment;
-                let name = &self.dir_name;
-                Err(StorageError::new(format!(
-                    "read only {read} of {} bytes from segment {segment} of {name}",
-                    bytes.len()
-                )))
-            }
-            Err(error) => Err(StorageError::new(error.what)),
-        };
-        Outcome::Read { token: self.token, range: self.range, result }
-    }
 }
 
 /// Validates batches. The request is answered even if a codec panics, because its connection and shutdown wait for it.
@@ -248,7 +222,8 @@ impl<D: Disk> StorageManager<D> {
         let file =
             self.file_of(&range).map_err(StorageError::new).inspect_err(|error| self.report_failed_read(error))?;
         let dir_name = self.entry(read.log).map(|entry| entry.name.dir_name()).unwrap_or_default();
-        Ok(Some(ReadJob { dir: self.entry(read.log).map(|entry| entry.dir), token, dir_name, file, range }))
+        let dir = self.entry(read.log).map(|entry| entry.dir);
+        Ok(Some(ReadJob { dir, token, dir_name, file, range, offsets: read.offset..read.upto }))
     }
 
     /// Logs the failure of a [`StorageQuery::Content`], of which a client gets only the error code.

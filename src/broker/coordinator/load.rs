@@ -10,7 +10,6 @@ use crate::broker::context::Event;
 use crate::broker::{Cx, ReplicaManager};
 use crate::event::{Level, QueryResult, Read, StorageQuery};
 use crate::pacing::Backoff;
-use crate::record::batch;
 use crate::types::{LogId, Millis, Offset, Partition};
 
 /// The size of the reads of all loading partitions together, because one pass of the event loop may replay them all.
@@ -171,14 +170,10 @@ impl<S: Shard> CoordinatorRuntime<S> {
         if replicas.leader_at(state.log, -1).is_ok_and(|leader| load.next < leader.start()) {
             return self.continue_load(cx, replicas, partition);
         }
-        let mut content = content.map_err(|error| error.message);
-        let suspect = content.as_ref().map_or(Some(load.next), |batches| first_damage(batches, load.next, load.end));
-        if let Some(offset) = suspect {
+        if content.is_err() {
             cx.emit(Event::DamageSuspected(state.log, load.next..read.upto));
-            if content.is_ok() && is_replicated(cx, S::TOPIC, partition) {
-                content = Err(format!("the batch at offset {offset} is damaged"));
-            }
         }
+        let content = content.map_err(|error| error.message);
         match content.and_then(|batches| state.shard.replay(&batches).map_err(|error| error.to_string())) {
             Ok(loaded) => {
                 // Compaction may have left no batches in the remaining range.
@@ -230,37 +225,4 @@ impl<S: Shard> CoordinatorRuntime<S> {
 fn is_replicated(cx: &Cx<'_, '_>, topic: &str, partition: Partition) -> bool {
     let known = cx.image.topic(topic).and_then(|topic| cx.image.partition(topic.id, partition));
     known.is_some_and(|known| known.replicas.len() > 1)
-}
-
-/// The offset at which batches that were read from `start` stop being intact. No batch begins at or after `end`.
-fn first_damage(batches: &[u8], start: Offset, end: Offset) -> Option<Offset> {
-    let mut next = start;
-    for found in batch::batches(batches) {
-        let Ok(header) = found.and_then(|(_, bytes)| batch::check(bytes)) else { return Some(next) };
-        // The checksum does not cover the base offset. Only the first batch may begin before the wanted offset.
-        let lowest = if next == start { 0 } else { next };
-        if !(lowest..end).contains(&header.base_offset) || header.next_offset() <= next {
-            return Some(next);
-        }
-        next = header.next_offset();
-    }
-    (next == start && !batches.is_empty()).then_some(start)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::record::compact::filler;
-
-    #[test]
-    fn damage_is_found_inside_and_outside_the_checksum() {
-        let intact = [filler(0, 4, 1), filler(5, 9, 1)].concat();
-        assert_eq!(first_damage(&intact, 2, 10), None);
-        let second = intact.len() / 2;
-        for (position, offset) in [(30, 0), (9, 0), (second + 30, 5), (second + 3, 5), (second + 7, 5)] {
-            let mut bytes = intact.clone();
-            bytes[position] ^= 1;
-            assert_eq!(first_damage(&bytes, 0, 10), Some(offset), "byte {position}");
-        }
-    }
 }

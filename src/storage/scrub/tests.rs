@@ -129,6 +129,21 @@ fn a_first_read_does_not_hide_damage_just_before_its_offset() {
 }
 
 #[test]
+fn the_nodes_own_read_finds_damage_in_the_page_cache() {
+    let (mut h, intact) = Harness::filled();
+    h.disk.tamper(SEGMENT, |bytes| bytes[3 * SIZE + 90] ^= 1);
+    for offset in [0, 0, 3] {
+        h.submit(Effect::Ask { token: 1, question: StorageQuery::Content(read_from(offset)) });
+    }
+    let [QueryResult::Content(Err(_)), QueryResult::Content(Ok(before)), QueryResult::Content(Err(_))] = &h.results[..]
+    else {
+        panic!("{:?}", h.results);
+    };
+    assert_eq!(before[..], intact[..3 * SIZE]);
+    assert_eq!(h.damage, [(3, 4)]);
+}
+
+#[test]
 fn any_flipped_bit_costs_one_batch_until_it_is_repaired() {
     let (mut h, intact) = Harness::filled();
     for (n, bit) in [0, 4, 9].into_iter().flat_map(|n: usize| (0..8 * SIZE).map(move |bit| (n, bit))) {

@@ -107,6 +107,7 @@ pub const PRESETS: &[Preset] = &[
         &[&[WaitingRecords, DeadLetters]],
         100,
     ),
+    preset("damaged-queue", &[ShareGroup, DamagedFile], &[NODE, &[WaitingRecords, DeadLetters]], 20),
     preset("tiered", &[Bucket, TieredTopics, BucketErrors], &[NODE, CRASHES, CLUSTER, &[Restore, Transactions]], 20),
     preset("mirror", &[Standby, Transactions, Commits], &[NODE, CRASHES, CLUSTER, &[Compaction, Failover]], 15),
     preset("lost-quorum", &[RecoverQuorum, Commits], &[NODE, CRASHES, &[DedicatedControllers]], 50),
