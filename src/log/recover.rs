@@ -226,10 +226,13 @@ impl<D: Disk> Log<D> {
                 found.epochs.clone_from(&epochs);
                 segment = self.scan_segment(&file, Segment::empty(base, now), next_base, found)?;
             }
-            let is_suspect = u64::from(segment.size) < length && self.end < kept_to;
+            let is_whole = u64::from(segment.size) == length;
+            let is_suspect = !is_whole && self.end < kept_to;
+            // The end of a whole segment is known, so a wrong leader epoch in its last batch gets a mark, too.
+            let end = if is_whole { Some(self.end) } else { None };
             if self.damage.is_kept
                 && (is_suspect || self.has_unknown_epoch(&found.epochs[epochs.len()..], recovery_point)?)
-                && self.mark_segment(i, None, &|damage| damage.end <= kept_to)?
+                && self.mark_segment(i, end, &|damage| damage.end <= kept_to)?
             {
                 found.epochs = epochs;
                 segment = self.scan_segment(&file, Segment::empty(base, now), next_base, found)?;

@@ -197,6 +197,22 @@ fn recovery_and_truncation_keep_the_batches_after_unmarked_damage() {
 }
 
 #[test]
+fn recovery_adopts_no_damaged_leader_epoch() {
+    for offset in [0, 4, 9] {
+        let (h, intact) = Harness::filled();
+        h.manager.close().unwrap();
+        h.disk.take_away(".kafka_cleanshutdown");
+        let start = offset as usize * SIZE;
+        h.disk.tamper(SEGMENT, |bytes| bytes[start + 13] ^= 0x80);
+        let mut h = Harness::open(h.disk);
+        assert_eq!(h.damage, [(offset, offset + 1)]);
+        h.repair(offset..offset + 1, &intact[start..start + SIZE]);
+        assert_eq!(h.read(0).unwrap(), intact);
+        assert_eq!(h.disk.image()["t-0/leader-epoch-checkpoint"], b"0\n1\n3 0\n");
+    }
+}
+
+#[test]
 fn the_repair_of_damage_that_a_replay_has_passed_outdates_the_state() {
     let (mut h, intact) = Harness::filled();
     h.disk.tamper(SEGMENT, |bytes| bytes[300..400].fill(0));
