@@ -82,7 +82,12 @@ impl Scenario {
 
     /// A further cluster of the same run, such as a standby. It has the faults that leave its disks intact.
     pub fn derive(&self, name: &str, fixed: &[Part], drawn: &[Part]) -> Scenario {
-        let seed = stream(self.seed, name).bits();
+        let mut seeds = stream(self.seed, name);
+        let mut seed = seeds.bits();
+        // The last three digits tell the producers of the two clusters apart.
+        while seed % 1_000 == self.seed % 1_000 {
+            seed = seeds.bits();
+        }
         let is_wanted = |part: &Part| {
             let is_inherited = part.class() == Class::Fault && !parts::DESTRUCTIVE.contains(part);
             let is_drawn = drawn.contains(part) && stream(seed, part).one_in(2);

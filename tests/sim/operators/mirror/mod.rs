@@ -35,6 +35,8 @@ struct Pair {
     rng: Rng,
     /// Offsets at which the target has accepted the operator's writes during the cutover.
     early_writes: Vec<Offset>,
+    /// A request to pause the mirror got no response, so it may still take effect.
+    has_abandoned_pause: bool,
 }
 
 pub fn run(source: Cluster) -> Result<(), String> {
@@ -60,7 +62,15 @@ impl Pair {
         target.formatted_id = Uuid([8; 16]);
         target.oracle.label = "standby: ";
         let rng = source.scenario.stream(Part::Standby);
-        Pair { source, target, link: Link::default(), reverse_link: Link::default(), rng, early_writes: Vec::new() }
+        Pair {
+            source,
+            target,
+            link: Link::default(),
+            reverse_link: Link::default(),
+            rng,
+            early_writes: Vec::new(),
+            has_abandoned_pause: false,
+        }
     }
 
     fn migrate(&mut self, cutover: MirrorAction) -> Result<(), String> {

@@ -1,6 +1,7 @@
 //! The operator's requests, one at a time, and the crashes at the steps of the cutover.
 
 use super::{GROUPS, Pair};
+use crate::checks::exemptions::Exemption;
 use crate::checks::oracle::transactions::TopicPartition;
 use crate::workloads::client::{frame, read};
 use crate::world::Cluster;
@@ -100,7 +101,10 @@ impl Pair {
 
     pub(super) fn try_alter(&mut self, action: MirrorAction, request: AlterMirrorRequest<'_>) -> Result<(), String> {
         let request = AlterMirrorRequest { name: NAME.into(), action: action as i8, ..request };
-        let bytes = self.ask((Side::Target, None), 0, &request).ok_or(format!("{action:?} gets no response"))?;
+        let Some(bytes) = self.ask((Side::Target, None), 0, &request) else {
+            self.has_abandoned_pause |= action == MirrorAction::Pause;
+            return Err(format!("{action:?} gets no response"));
+        };
         let response: AlterMirrorResponse<'_> = read(&bytes, 0);
         self.target.oracle.trace(|| format!("{} operator: {action:?}: {response:?}", self.target.now));
         if response.error_code == 0 { Ok(()) } else { Err(format!("{action:?} gets {response:?}")) }
@@ -177,6 +181,9 @@ impl Pair {
             if !is_in(&["promoting", "stopping", "stopped"]) {
                 is_requested = false;
                 pair.skip_lost_records(mirror);
+            }
+            if Exemption::LateRequest.when(mirror.state == "paused" && pair.has_abandoned_pause) {
+                pair.try_alter(MirrorAction::Resume, AlterMirrorRequest::default())?;
             }
             Err(format!("the cutover is not complete: {mirror:?}"))
         })
