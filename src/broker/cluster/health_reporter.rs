@@ -111,7 +111,7 @@ fn add_largest_sizes(state: &NodeState, replicas: &ReplicaManager, report: &mut 
 }
 
 fn dir_reports(state: &NodeState, replicas: &ReplicaManager) -> Vec<DirReport> {
-    let withholds_epochs = replicas.has_unrecorded_suspect(state);
+    let withholds_epochs = replicas.has_unrecorded_suspect(state) || replicas.is_saving_dir_epochs(state);
     let reports = state.dir_health.iter().filter_map(|(index, health)| {
         Some(DirReport {
             id: replicas.dirs().id_if_online(*index)?,

@@ -7,12 +7,13 @@ use super::ReplicaManager;
 use super::integrity::Loss;
 use super::log_dirs::LogLocation;
 use super::loss::{is_sole, partition_of};
-use crate::broker::context::Cx;
+use crate::broker::context::{Cx, NodeState};
 use crate::log::DirEpoch;
 use crate::meta::{NO_LEADER, directory};
 use crate::planted::Flaw;
 use crate::step::Effect;
 use crate::types::{LogId, Millis};
+use std::collections::BTreeMap;
 
 /// The time over which changes to the lists of outdated logs are collected for one write.
 const SAVE_DELAY_MS: Millis = 20;
@@ -21,6 +22,8 @@ const SAVE_DELAY_MS: Millis = 20;
 pub(super) struct OutdatedDirs {
     /// By directory: as found at startup, and from the check on as last saved.
     stored: Vec<Option<DirEpoch>>,
+    /// By directory: the last epoch that this process has asked storage to save.
+    requested: BTreeMap<usize, i64>,
     /// The metadata log shows that its directory is an old copy, possibly from the same broker epoch.
     has_lost_metadata: bool,
     /// All logs have been checked against metadata that is current.
@@ -55,6 +58,16 @@ impl ReplicaManager {
 
     pub(crate) fn mark_metadata_dir_outdated(&mut self) {
         self.outdated_dirs.has_lost_metadata = true;
+    }
+
+    /// Whether a working directory has yet to store its epoch. The directories of one run must report theirs together,
+    /// because only equal epochs show that a log can have moved from one to the other afterwards.
+    pub(crate) fn is_saving_dir_epochs(&self, state: &NodeState) -> bool {
+        state.dir_health.iter().any(|(dir, health)| {
+            let is_working =
+                self.dirs.id_if_online(*dir).is_some() && health.stalled_since.is_none() && !health.is_full;
+            is_working && health.epoch != self.outdated_dirs.requested.get(dir).copied()
+        })
     }
 
     /// Checks all logs once the broker has registered, in the step before it asks to be unfenced.
@@ -136,6 +149,7 @@ impl ReplicaManager {
                 DirEpoch { epoch: stored.as_ref().map_or(0, |stored| stored.epoch).max(broker_epoch), outdated_logs };
             if stored.as_ref() != Some(&epoch) {
                 *stored = Some(epoch.clone());
+                self.outdated_dirs.requested.insert(dir, epoch.epoch);
                 cx.out.push(Effect::SaveDirEpoch { dir, epoch });
             }
         }

@@ -51,6 +51,10 @@ pub fn unmount_after_move(scenario: Scenario) -> Result<(), String> {
             }
             cluster.hosts[0].stays_down = false;
             cluster.hosts[0].loses_mount = target == 1;
+            if target == 0 && cluster.rng.one_in(2) {
+                // The run may end when only the first disk has stored its epoch.
+                cluster.impose(Condition::SlowDisk { host: 0, dir: 1, sync_ms: Some(START_MS) }, 4 * START_MS);
+            }
             cluster.start(0);
         }
         for ms in 1..=START_MS {
