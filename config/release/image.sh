@@ -2,7 +2,7 @@
 # config/release/image.sh [OPTION…] TAG NAME: builds the container image NAME from the programs in the release archive of
 # the Git tag TAG, starts it, and waits until its broker is healthy. It pushes nothing.
 #
-#   config/release/build.sh && config/release/image.sh v0.8.0 kq
+#   config/release/build.sh && config/release/image.sh v0.9.0 kq
 #
 # --archive FILE   the release archive (default: the one for TAG and this machine that build.sh wrote to target/dist)
 # --base IMAGE     a local image of Debian 12 to build on (default: the Containerfile's, from its registry)

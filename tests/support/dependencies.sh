@@ -66,7 +66,7 @@ system_packages() {
     javac_17 || need "$(jdk_package)" "Java 17 or later runs Apache Kafka, its tools and its Java client"
     command -v mvn >/dev/null || need maven "fetches Apache Kafka's jars"
   fi
-  if wants semver || { wants rolling-upgrade && [ -z "${KQ_RELEASE_BIN:-}" ]; } || { wants fleet && [ -n "${KQ_SOAK:-}" ]; }; then
+  if wants baseline || { wants rolling-upgrade && [ -z "${KQ_RELEASE_BIN:-}" ]; } || { wants fleet && [ -n "${KQ_SOAK:-}" ]; }; then
     command -v git >/dev/null || need git "extracts the releases from the history"
   fi
   if wants upgrade; then
@@ -201,11 +201,6 @@ from_conda() { # directory, packages
   RATTLER_CACHE_DIR=$CACHE/rattler/cache "$CACHE/rattler/bin/python" tests/support/conda_install.py "$@"
 }
 install_sysroots() { from_conda "$1" sysroot_linux-{64,aarch64}=2.17; }
-# Its own profile takes several times as long to build.
-install_cargo-semver-checks() {
-  env -u RUSTFLAGS -u RUSTC_WORKSPACE_WRAPPER -u CARGO_TARGET_DIR "${CARGO[@]}" install --locked --root "$1" \
-    --config=profile.release.{lto=false,opt-level=0,codegen-units=4} "cargo-semver-checks@$CARGO_SEMVER_CHECKS"
-}
 install_helm() { from_conda "$1" "kubernetes-helm=$HELM"; }
 install_kubernetes() { from_conda "$1" "kubernetes-"{server,client}"=$KUBERNETES" etcd actionlint docker-compose; }
 # conda-forge has a binary. Building one takes minutes.
@@ -274,7 +269,6 @@ downloads() {
     [ -z "${KQ_SOAK:-}" ] || hash kube-apiserver kubectl etcd actionlint docker-compose 2>/dev/null || tool kubernetes "$KUBERNETES"
   fi
   if [ ${#MISSING[@]} = 0 ] && wants portable; then tool sysroots 2.17; fi
-  if [ ${#MISSING[@]} = 0 ] && wants semver && [ -n "${KQ_SOAK:-}" ]; then tool cargo-semver-checks "$CARGO_SEMVER_CHECKS"; fi
 }
 
 prepare() {

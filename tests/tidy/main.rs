@@ -8,7 +8,6 @@ mod docs;
 mod files;
 mod layers;
 mod patches;
-mod released;
 mod removal;
 mod settings;
 mod statements;

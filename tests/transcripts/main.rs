@@ -6,7 +6,6 @@
 #[path = "../support/node.rs"]
 pub mod node;
 
-mod released;
 mod script_runner;
 mod security;
 mod telemetry;

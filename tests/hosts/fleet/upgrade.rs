@@ -25,6 +25,7 @@ pub const STORIES: &[Story] = &[
     ("soak_upgrade_from_0_5", 3, from_fifth_release),
     ("soak_upgrade_from_0_6", 3, from_sixth_release),
     ("soak_upgrade_from_0_7", 3, from_seventh_release),
+    ("soak_upgrade_from_0_8", 3, from_eighth_release),
 ];
 
 /// Installs two releases locally and starts a cluster with the first.
@@ -157,6 +158,10 @@ fn from_sixth_release(stage: &mut Stage) {
 fn from_seventh_release(stage: &mut Stage) {
     upgrade_released(stage, "81c761be", "0.7.0");
     stage.run("topic describe -C prod java").exits_with(0).prints("on disk on all in-sync replicas but one");
+}
+
+fn from_eighth_release(stage: &mut Stage) {
+    upgrade_released(stage, "8f3909f0", "0.8.0");
 }
 
 /// Deploys with the real kq and kqd of a release. Under load, this build then upgrades the cluster, rolls it back,
