@@ -11,7 +11,7 @@ REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
 CONTAINERFILE = REPOSITORY / "config/container/Containerfile"
 IMAGE_SCRIPT = REPOSITORY / "config/release/image.sh"
 # What the image's scripts, Testcontainers and the tests' health checks run.
-PROGRAMS = ["bash", "curl", "flock", "hostname", "nc", "readlink", "sed", "sh", "sleep", "tee", "tr", "true"]
+PROGRAMS = ["bash", "curl", "flock", "hostname", "mkdir", "nc", "readlink", "sed", "sh", "sleep", "tee", "tr", "true"]
 
 
 @dataclasses.dataclass

@@ -102,6 +102,7 @@ def test_bitnami_with_users_and_certificates(engine, tmp_path):
         "KAFKA_CFG_ADVERTISED_LISTENERS": "", "KAFKA_CFG_INTER_BROKER_LISTENER_NAME": "INSIDE",
         "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP": "CLIENT:SASL_SSL,CONTROLLER:SASL_PLAINTEXT,INSIDE:PLAINTEXT",
         "KAFKA_CLIENT_USERS": "alice,bob", "KAFKA_CLIENT_PASSWORDS_FILE": "/run/secrets/passwords", "KAFKA_TLS_TYPE": "PEM",
+        "KAFKA_CONTROLLER_PASSWORD": "voters",
     }, volumes=volumes).wait_for()
     for mechanism in ["PLAIN", "SCRAM-SHA-512"]:
         login = {"security.protocol": "SASL_SSL", "ssl.ca.pem": files["ca.crt"], "sasl.mechanism": mechanism,
@@ -138,6 +139,8 @@ def test_buffers_follow_the_memory_limit(engine, files, requests, cleaner):
     ({"KAFKA_CFG_NUM_PARTITIONS": "x"}, "KAFKA_CFG_NUM_PARTITIONS: Invalid value x"),
     ({"HOSTNAME_COMMAND": "docker info"}, "HOSTNAME_COMMAND failed"),
     ({"KAFKA_CFG_LISTENERS": "SASL_PLAINTEXT://:9092", "KAFKA_CLIENT_USERS": "a,b"}, "KAFKA_CLIENT_USERS has 2 entries"),
+    ({"KAFKA_CFG_ZOOKEEPER_CONNECT": "localhost:2181", "KAFKA_ZOOKEEPER_PROTOCOL": "SASL", "KAFKA_ZOOKEEPER_USER": "kq"},
+     "hint: set KAFKA_ZOOKEEPER_PASSWORD"),
 ])
 def test_a_bad_variable_is_named(engine, env, message):
     assert engine.start(env).wait_for(message).process.wait() == 2

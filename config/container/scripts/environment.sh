@@ -12,8 +12,8 @@ prepare_environment() {
   drop_embedded_zookeeper
   if is_bitnami; then read_bitnami_variables; fi
   default_listeners
-  if is_bitnami; then secure_as_bitnami; fi
   default_log_dirs
+  if is_bitnami; then secure_as_bitnami; fi
   default_broker_id
   default_replication
 }

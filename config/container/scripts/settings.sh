@@ -2,6 +2,7 @@
 # Reads and sets broker settings in the places where `kqd --env` looks for them. The other scripts source this file.
 
 fail() { printf 'kqd: %s\n' "$*" >&2; exit 2; }
+warn() { printf 'kqd: warning: %s\n' "$*" >&2; }
 
 config_file=''
 for candidate in /mnt/shared/config "${KAFKA_MOUNTED_CONF_DIR:-/bitnami/kafka/config}" /opt/kafka/config; do
@@ -20,10 +21,19 @@ if [ -n "$config_file" ]; then
   done < <(LC_ALL=C sed -E 's/\x00//g; 1s/^[\x80-\xff]+//; s/\r/\n/g' "$config_file")
 fi
 
+# variable_suffix KEY: leaves the name of the setting's variable, without its prefix, in $suffix.
+variable_suffix() {
+  suffix=${1^^}
+  suffix=${suffix//_/__}
+  suffix=${suffix//-/___}
+  suffix=${suffix//./_}
+}
+
 # is_set KEY: whether a variable or the file has the setting. Leaves its value in $value.
 is_set() {
-  local suffix=${1^^} name
-  for name in {KAFKA_CFG_,KAFKA_}"${suffix//./_}"; do
+  local suffix name
+  variable_suffix "$1"
+  for name in {KAFKA_CFG_,KAFKA_}"$suffix"; do
     if [ -v "$name" ]; then value=${!name}; return 0; fi
   done
   value=${file_settings[$1]-}
@@ -35,8 +45,8 @@ has_value() { is_set "$1" && [ -n "$value" ]; }
 
 # override KEY VALUE
 override() {
-  local suffix=${1^^}
-  suffix=${suffix//./_}
+  local suffix
+  variable_suffix "$1"
   unset "KAFKA_CFG_$suffix"
   export "KAFKA_$suffix=$2"
 }
