@@ -1,4 +1,5 @@
 """Renders the Helm chart, and runs its pods as a kubelet would: their command, variables, volumes and probes."""
+import base64
 import json
 import signal
 import subprocess
@@ -16,9 +17,9 @@ EVERYTHING = {
 }
 
 
-def helm(*arguments, values):
+def helm(*arguments, values, chart=CHART):
     values = json.dumps({"image": {"repository": "kq"}, **values})
-    return subprocess.run(["helm", *arguments, "kq", CHART, "--namespace", "shop", "--values", "-"], input=values,
+    return subprocess.run(["helm", *arguments, "kq", chart, "--namespace", "shop", "--values", "-"], input=values,
                           capture_output=True, text=True, check=False)
 
 
@@ -27,6 +28,11 @@ def render(values, *arguments):
     done = helm("template", *arguments, values=values)
     assert done.returncode == 0, done.stderr
     return {(item["kind"], item["metadata"]["name"]): item for item in yaml.safe_load_all(done.stdout) if item}
+
+
+def settings(objects):
+    """The lines of the brokers' server.properties."""
+    return set(objects["ConfigMap", "kq"]["data"]["server.properties"].splitlines())
 
 
 class StatefulSet:
@@ -42,7 +48,10 @@ class StatefulSet:
             if ordinal not in self.claims:
                 self.claims[ordinal] = self.engine.volume(files={"lost+found/.keep": ""})
             return self.claims[ordinal]
-        source = next(volume for volume in self.pod["volumes"] if volume["name"] == name)
+        return self.project(next(volume for volume in self.pod["volumes"] if volume["name"] == name))
+
+    def project(self, source):
+        """A volume with the entries of a ConfigMap or Secret, or an empty one."""
         files = {}
         if "configMap" in source:
             files = self.objects["ConfigMap", source["configMap"]["name"]]["data"]
@@ -80,6 +89,36 @@ class StatefulSet:
         for kind in ["startupProbe", "readinessProbe", "livenessProbe"]:
             for ordinal in ordinals:
                 eventually(f"pod {ordinal} passes its {kind}", lambda ordinal=ordinal, kind=kind: self.passes(ordinal, kind))
+
+    def start_job(self, name):
+        pod = self.objects["Job", name]["spec"]["template"]["spec"]
+        container, sources = pod["containers"][0], {volume["name"]: volume for volume in pod["volumes"]}
+        mounts = {mount["mountPath"]: self.project(sources[mount["name"]]) for mount in container["volumeMounts"]}
+        return self.engine.start(hostname=name, command=container["command"] + container["args"], volumes=mounts)
+
+    def secret(self, reference):
+        if rendered := self.objects.get(("Secret", reference["name"])):
+            return base64.b64decode(rendered["data"][reference["key"]]).decode()
+        return self.secrets[reference["name"]][reference["key"]]
+
+    def scrape(self, ordinal, without=()):
+        """Asks a pod for its metrics from another host, as the PodMonitor says, but without the named fields.
+
+        Returns the status, which is 0 without a response, and the body.
+        """
+        endpoint = self.objects["PodMonitor", "kq"]["spec"]["podMetricsEndpoints"][0]
+        tls, host, port = endpoint["tlsConfig"], endpoint["tlsConfig"]["serverName"], self.port(endpoint["port"])
+        references = {"cacert": tls["ca"]["secret"]}
+        if "cert" in tls and "cert" not in without:
+            references.update(cert=tls["cert"]["secret"], key=tls["keySecret"])
+        directory = self.engine.volume(files={option: self.secret(reference) for option, reference in references.items()})
+        options = [word for option in references for word in [f"--{option}", directory / option]]
+        if "basicAuth" in endpoint and "basicAuth" not in without:
+            options += ["--user", ":".join(self.secret(endpoint["basicAuth"][key]) for key in ["username", "password"])]
+        done = subprocess.run(["curl", "--silent", "--noproxy", "*", "--max-time", "10", "--write-out", "%{http_code}", *options,
+                               "--resolve", f"{host}:{port}:{self.pods[ordinal].address}",
+                               f"{endpoint['scheme']}://{host}:{port}/metrics"], capture_output=True, text=True, check=False)
+        return int(done.stdout[-3:]), done.stdout[:-3]
 
     def port(self, name):
         return next(port["containerPort"] for port in self.pod["containers"][0]["ports"] if port["name"] == name)

@@ -6,14 +6,17 @@ import threading
 import time
 
 import pytest
-from chart import EVERYTHING, StatefulSet, helm, render
+from chart import EVERYTHING, StatefulSet, helm, render, settings
 from confluent_kafka import Producer
 from image import REPOSITORY
 from workload import QUICK, certificates, consume, metadata
 
-from engine import GATEWAY, TIMEOUT_S, eventually
+from engine import GATEWAY, TIMEOUT_S, eventually, http
 
 SERVERS = ",".join(f"kq-{ordinal}.kq-nodes.shop.svc.cluster.local:9092" for ordinal in range(3))
+POD_MONITOR = {"metrics": {"podMonitor": {"enabled": True}}}
+SASL = {"sasl": {"existingSecret": "kq-sasl"}}
+CERTIFICATES = {"tls": {"existingSecret": "kq-tls", "clientAuth": "required"}}
 
 
 @contextlib.contextmanager
@@ -42,14 +45,22 @@ def load(login, acknowledged):
     assert (producer.flush(TIMEOUT_S), errors) == (0, [])
 
 
+def assert_only_prometheus_reads_metrics(cluster):
+    status, page = cluster.scrape(1)
+    assert status == 200 and "kqd_bytes_in_total" in page
+    assert cluster.scrape(1, without=["basicAuth"])[0] == 401
+    assert http(f"http://{cluster.pods[1].address}:9644/metrics") == (400, "This port needs TLS: use an https:// URL.\n")
+    assert cluster.kq("acl", "list", "-o", "tsv") == "User:kq-metrics\tALLOW\tDESCRIBE\tCLUSTER\tkafka-cluster\tLITERAL\t*\n"
+
+
 def test_a_secured_cluster_survives_a_rolling_update_new_addresses_and_an_empty_volume(engine, tmp_path):
     files = certificates(tmp_path, "*.kq-nodes.shop.svc.cluster.local", "kq.shop.svc.cluster.local", "outside.test")
-    secrets = {"kq-tls": files, "kq-sasl": {"admin-password": "admin $ecret,1\n", "node-password": "node secret"}}
+    passwords = {"admin-password": "admin $ecret,1\n", "node-password": "node secret", "metrics-password": "metrics secret"}
     login = {"security.protocol": "SASL_SSL", "ssl.ca.pem": files["ca.crt"], "sasl.mechanism": "SCRAM-SHA-512",
              "sasl.username": "admin", "sasl.password": "admin $ecret,1"}
-    config = {"offsets.topic.num.partitions": 3, "http.security.listener": "CLIENT",
-              "broker.session.timeout.ms": 4000, "broker.heartbeat.interval.ms": 500}
-    cluster = StatefulSet(engine, render({**EVERYTHING, "config": config}), secrets)
+    config = {"offsets.topic.num.partitions": 3, "broker.session.timeout.ms": 4000, "broker.heartbeat.interval.ms": 500}
+    cluster = StatefulSet(engine, render({**EVERYTHING, **POD_MONITOR, "config": config}), {"kq-tls": files, "kq-sasl": passwords})
+    job = cluster.start_job("kq-metrics-user")
     cluster.start(0, 1, 2)
     cluster.kq("topic", "create", "orders", "-p", "3")
     cluster.kq("schema", "config", "--compatibility", "full")
@@ -59,6 +70,8 @@ def test_a_secured_cluster_survives_a_rolling_update_new_addresses_and_an_empty_
         for ordinal in [2, 1, 0]:
             assert cluster.pods[ordinal].stop() == 0
             cluster.start(ordinal)
+    assert job.process.wait(TIMEOUT_S) == 0
+    assert_only_prometheus_reads_metrics(cluster)
     # After a crash, this topic is offline until pod 2 is back. That halts an update, but leaves the other pods ready.
     cluster.kq("topic", "create", "logs", "--replica-assignment", "2:0,2:1", "--wait")
     cluster.kill(0, 1, 2)
@@ -104,11 +117,27 @@ def test_values_become_settings():
             "log.cleaner.min.cleanable.ratio=0.25", r"ssl.principal.mapping.rules=RULE:^CN=(\\w+)$/$1/\n",
             "super.users=User:admin;User:kq-node;User:ops", "remote.log.storage.url=s3://logs/shop",
             "schema.registry.listener=:8081",
-            } <= set(objects["ConfigMap", "kq"]["data"]["server.properties"].splitlines())
+            } <= settings(objects)
     container = objects["StatefulSet", "kq"]["spec"]["template"]["spec"]["containers"][0]
     assert container["envFrom"] == [{"secretRef": {"name": "keys"}}]
     assert {"name": "registry", "containerPort": 8081} in container["ports"]
     assert [port["targetPort"] for port in objects["Service", "kq"]["spec"]["ports"]] == ["client", "registry"]
+
+
+@pytest.mark.parametrize(("values", "listeners", "fields"), [
+    ({"tls": {"existingSecret": "kq-tls", "clientAuth": "requested"}}, [], []),
+    (SASL, ["CLIENT"], ["basicAuth"]),
+    (CERTIFICATES, ["CLIENT"], ["scheme", "tlsConfig"]),
+    ({**SASL, **CERTIFICATES, "metrics": {"login": False}}, [], []),
+    ({**SASL, "config": {"http.security.listener": "INTERNAL"}}, ["INTERNAL"], []),
+])
+def test_metrics_need_a_login_where_clients_do(values, listeners, fields):
+    metrics = {**values.get("metrics", {}), "podMonitor": {"enabled": True, "tlsSecret": "prometheus-tls"}}
+    objects = render({**values, "metrics": metrics})
+    assert [line.split("=")[1] for line in settings(objects) if line.startswith("http.security.listener=")] == listeners
+    endpoint = objects["PodMonitor", "kq"]["spec"]["podMetricsEndpoints"][0]
+    assert sorted(endpoint.keys() - {"port", "relabelings"}) == fields
+    assert (("Job", "kq-metrics-user") in objects) == ("basicAuth" in fields)
 
 
 @pytest.mark.parametrize(("values", "message"), [
@@ -118,6 +147,8 @@ def test_values_become_settings():
     ({"config": {"listeners": "PLAINTEXT://:1"}}, "must not have listeners"),
     ({"external": {"enabled": True, "type": "NodePort"}}, "would admit anyone"),
     ({"external": {"enabled": True, "allowUnauthenticated": True}}, "must name each load balancer"),
+    ({"metrics": {"login": True}}, "metrics.login needs clients that log in"),
+    ({**CERTIFICATES, **POD_MONITOR}, "set metrics.podMonitor.tlsSecret"),
 ])
 def test_bad_values_are_refused(values, message):
     done = helm("template", values=values)

@@ -11,7 +11,7 @@ from chart import EVERYTHING, StatefulSet, helm, render
 from image import REPOSITORY, run
 from workload import assert_works, certificates, consume, metadata, produce
 
-from engine import GATEWAY, eventually
+from engine import GATEWAY, eventually, http
 
 SERVER = "kq.shop.svc.cluster.local:9092"
 
@@ -46,8 +46,11 @@ def test_actionlint_and_compose_accept_their_files():
 
 
 @pytest.fixture
-def api_server(sandbox, tmp_path, monkeypatch):
-    """Starts etcd and kube-apiserver, and points kubectl and helm at them. Yields the server's certificates."""
+def api_server(engine, tmp_path, monkeypatch):
+    """Starts etcd and kube-apiserver, and points kubectl and helm at them. Yields the server's certificates.
+
+    etcd needs the name localhost, which the engine puts in the hosts file.
+    """
     run("openssl", "genrsa", "-out", tmp_path / "accounts.key", "2048")
     (tmp_path / "tokens.csv").write_text("test-token,admin,1,system:masters\n")
     commands = [
@@ -107,6 +110,37 @@ def test_the_api_server_accepts_the_chart_and_tells_a_pod_its_zone(engine, api_s
         assert [file.read_text() for file in volumes["run"].iterdir()] == rack
 
 
+def test_an_upgrade_keeps_the_metrics_as_open_or_closed_as_they_are(api_server, tmp_path):
+    def needs_login(*arguments, values, **options):
+        done = helm(*arguments, values=values, **options)
+        assert done.returncode == 0, done.stderr
+        installed = json.loads(run("kubectl", "get", "configmap/kq", "--output=json"))
+        return "http.security.listener=CLIENT" in installed["data"]["server.properties"].splitlines()
+
+    run("kubectl", "create", "namespace", "shop")
+    # The chart of release 0.8.0 left the port open.
+    run("git", "archive", "--output", tmp_path / "old.tgz", "8f3909f0:config/helm", "kq", cwd=REPOSITORY)
+    sasl = {"sasl": {"existingSecret": "kq-sasl"}}
+    for secured in [sasl, {"tls": {"existingSecret": "kq-tls", "clientAuth": "required"}}]:
+        assert not needs_login("install", values=secured, chart=tmp_path / "old.tgz")
+        assert not needs_login("upgrade", "--reuse-values", values={})
+        assert not needs_login("upgrade", values=secured)
+        assert needs_login("upgrade", "--reuse-values", values={"metrics": {"login": True}})
+        run("helm", "uninstall", "kq")
+        assert needs_login("upgrade", "--install", values=secured)
+        assert needs_login("upgrade", "--reuse-values", values={})
+        assert needs_login("upgrade", values=secured)
+        assert not needs_login("upgrade", values={})
+        assert needs_login("upgrade", values=secured)
+        run("helm", "uninstall", "kq")
+
+    monitored = {**sasl, "metrics": {"podMonitor": {"enabled": True}}}
+    run("kubectl", "create", "secret", "generic", "kq-sasl", "--from-literal=admin-password=a")
+    assert "add metrics-password to the Secret kq-sasl" in helm("install", values=monitored).stderr
+    # Without the Prometheus Operator, the API server does not know that kind.
+    apply((item for (kind, _), item in render(monitored).items() if kind != "PodMonitor"), "--dry-run=server")
+
+
 def test_scaling_up_and_down_as_documented(engine):
     cluster = StatefulSet(engine, render({"config": {"offsets.topic.num.partitions": 3}}))
     cluster.start(0, 1, 2)
@@ -130,9 +164,13 @@ def test_one_pod_with_client_certificates_and_tiered_storage(engine, tmp_path):
     files = certificates(tmp_path, "*.kq-nodes.shop.svc.cluster.local", "kq.shop.svc.cluster.local")
     values = {"replicas": 1, "controllers": 1, "tls": {"existingSecret": "tls", "combinedKey": "both.pem", "clientAuth": "required"},
               "tieredStorage": {"url": "file:///bucket"}, "extraVolumes": [{"name": "bucket", "emptyDir": {}}],
-              "extraVolumeMounts": [{"name": "bucket", "mountPath": "/bucket"}]}
-    cluster = StatefulSet(engine, render(values), {"tls": {**files, "both.pem": files["tls.key"] + files["tls.crt"]}})
+              "extraVolumeMounts": [{"name": "bucket", "mountPath": "/bucket"}],
+              "metrics": {"podMonitor": {"enabled": True, "tlsSecret": "prometheus"}}}
+    secrets = {"tls": {**files, "both.pem": files["tls.key"] + files["tls.crt"]}, "prometheus": files}
+    cluster = StatefulSet(engine, render(values), secrets)
     cluster.start(0)
+    assert (cluster.scrape(0)[0], cluster.scrape(0, without=["cert"])[0]) == (200, 0)
+    assert http(f"http://{cluster.pods[0].address}:9644/metrics")[0] == 400
     cluster.kq("cluster", "health")
     assert_works(SERVER, {"security.protocol": "SSL", "ssl.ca.pem": files["ca.crt"], "ssl.key.pem": files["tls.key"],
                           "ssl.certificate.pem": files["tls.crt"]})

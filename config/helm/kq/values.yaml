@@ -56,6 +56,7 @@ tls:
 
 sasl:
   # A Secret with admin-password and node-password. It turns on SCRAM for clients, and logins between the nodes.
+  # The PodMonitor also needs metrics-password there.
   existingSecret: ""
   # With SASL: denies users other than admin whatever no ACL allows.
   acls: true
@@ -87,12 +88,17 @@ tieredStorage:
   existingSecret: ""
 
 metrics:
+  # Whether metrics need the TLS and the login of a client. With auto they do if clients need SASL or a certificate, but
+  # `helm upgrade` leaves the open port of such an installation open. `helm template` cannot see an installation.
+  login: auto
   # Adds the prometheus.io annotations to the pods.
   annotations: true
   # A PodMonitor for the Prometheus Operator.
   podMonitor:
     enabled: false
     labels: {}
+    # With tls.clientAuth=required: a Secret with the tls.crt and tls.key of Prometheus.
+    tlsSecret: ""
 
 serviceAccount:
   # For example, the role that may use the bucket.

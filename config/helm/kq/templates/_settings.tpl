@@ -45,6 +45,9 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 {{- $_ := set $defaults "schema.registry.listener" ":8081" }}
 {{- $_ := set $defaults "schema.registry.security.listener" "CLIENT" }}
 {{- end }}
+{{- if include "kq.metricsNeedLogin" . }}
+{{- $_ := set $defaults "http.security.listener" "CLIENT" }}
+{{- end }}
 {{- if .Values.tieredStorage.url }}
 {{- $_ := set $defaults "remote.log.storage.url" .Values.tieredStorage.url }}
 {{- end -}}

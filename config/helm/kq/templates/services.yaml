@@ -32,8 +32,7 @@ spec:
     - {name: http, port: 9644, targetPort: http}
 {{- with .Values.external }}
 {{- if .enabled }}
-{{- $hasCertificates := and $.Values.tls.existingSecret (eq $.Values.tls.clientAuth "required") }}
-{{- if not (or $.Values.sasl.existingSecret $hasCertificates .allowUnauthenticated) }}
+{{- if not (or (include "kq.isSecured" $) .allowUnauthenticated) }}
 {{- fail "external.enabled would admit anyone (hint: set sasl.existingSecret, or external.allowUnauthenticated)" }}
 {{- end }}
 {{- if and (eq .type "LoadBalancer") (not (contains "{id}" .host)) }}

@@ -38,29 +38,18 @@ spec:
         {{- if .Values.metrics.annotations }}
         prometheus.io/scrape: "true"
         prometheus.io/port: "9644"
+        {{- if and .Values.tls.existingSecret (include "kq.metricsNeedLogin" .) }}
+        prometheus.io/scheme: https
+        {{- end }}
         {{- end }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
-      serviceAccountName: {{ $name }}
-      automountServiceAccountToken: false
-      # The variables of a Service whose name starts with "kafka" would be taken for settings.
-      enableServiceLinks: false
+      {{- include "kq.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | int }}
-      {{- $context := .Values.podSecurityContext | default dict }}
-      {{- $openShift := .Capabilities.APIVersions.Has "security.openshift.io/v1" }}
-      {{- if kindIs "bool" .Values.openShift }}{{ $openShift = .Values.openShift }}{{ end }}
-      {{- if $openShift }}{{ $context = omit $context "runAsUser" "runAsGroup" "fsGroup" }}{{ end }}
-      securityContext: {{- toYaml $context | nindent 8 }}
       {{- range $field := list "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
       {{- with get $.Values $field }}
       {{ $field }}: {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- end }}
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets:
-        {{- range . }}
-        - name: {{ quote . }}
-        {{- end }}
       {{- end }}
       topologySpreadConstraints:
         {{- range list .Values.rack.nodeLabel "kubernetes.io/hostname" | uniq }}
