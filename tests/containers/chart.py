@@ -15,6 +15,7 @@ EVERYTHING = {
     "tls": {"existingSecret": "kq-tls"}, "sasl": {"existingSecret": "kq-sasl"}, "clusterId": "shop",
     "external": {"enabled": True, "type": "NodePort", "host": "outside.test"}, "schemaRegistry": {"enabled": True},
 }
+INSECURE = {"insecure": True}
 
 
 def helm(*arguments, values, chart=CHART):

@@ -6,7 +6,7 @@ import threading
 import time
 
 import pytest
-from chart import EVERYTHING, StatefulSet, helm, render, settings
+from chart import EVERYTHING, INSECURE, StatefulSet, helm, render, settings
 from confluent_kafka import Producer
 from image import REPOSITORY
 from workload import QUICK, certificates, consume, metadata
@@ -98,7 +98,7 @@ def test_a_secured_cluster_survives_a_rolling_update_new_addresses_and_an_empty_
 
 
 def test_the_objects_let_a_quorum_form_and_scale_without_a_restart():
-    objects, larger = render({}), render({"replicas": 5})
+    objects, larger = render(SASL), render({**SASL, "replicas": 5})
     spec = objects["StatefulSet", "kq"]["spec"]
     pod, nodes = spec["template"]["spec"], objects["Service", spec["serviceName"]]["spec"]
     assert (spec["podManagementPolicy"], nodes["clusterIP"], nodes["publishNotReadyAddresses"]) == ("Parallel", "None", True)
@@ -125,7 +125,7 @@ def test_values_become_settings():
 
 
 @pytest.mark.parametrize(("values", "listeners", "fields"), [
-    ({"tls": {"existingSecret": "kq-tls", "clientAuth": "requested"}}, [], []),
+    ({**INSECURE, "tls": {"existingSecret": "kq-tls", "clientAuth": "requested"}}, [], []),
     (SASL, ["CLIENT"], ["basicAuth"]),
     (CERTIFICATES, ["CLIENT"], ["scheme", "tlsConfig"]),
     ({**SASL, **CERTIFICATES, "metrics": {"login": False}}, [], []),
@@ -143,6 +143,7 @@ def test_metrics_need_a_login_where_clients_do(values, listeners, fields):
 @pytest.mark.parametrize(("values", "message"), [
     ({"image": {"repository": ""}}, "set image.repository"),
     ({"replica": 5}, "'replica' not allowed"),
+    ({"insecure": "false"}, "want boolean"),
     ({"replicas": 1}, "at least controllers"),
     ({"config": {"listeners": "PLAINTEXT://:1"}}, "must not have listeners"),
     ({"external": {"enabled": True, "type": "NodePort"}}, "would admit anyone"),
@@ -151,15 +152,34 @@ def test_metrics_need_a_login_where_clients_do(values, listeners, fields):
     ({**CERTIFICATES, **POD_MONITOR}, "set metrics.podMonitor.tlsSecret"),
 ])
 def test_bad_values_are_refused(values, message):
-    done = helm("template", values=values)
+    done = helm("template", values={**INSECURE, **values})
     assert done.returncode != 0 and message in done.stderr
+
+
+@pytest.mark.parametrize("values", [
+    {},
+    {"tls": {"existingSecret": "kq-tls"}},
+    {"tls": {"existingSecret": "kq-tls", "clientAuth": "requested"}},
+    {"tls": {"clientAuth": "required"}},
+    {"external": {"enabled": True, "type": "NodePort", "allowUnauthenticated": True}},
+])
+def test_a_new_installation_without_a_login_is_refused(values):
+    done = helm("template", values=values)
+    assert done.returncode != 0
+    for way in ["sasl.existingSecret", "tls.clientAuth=required", "insecure=true"]:
+        assert way in done.stderr
+    assert render(values, "--is-upgrade") == render({**values, **INSECURE})
+
+
+def test_insecure_turns_no_login_off():
+    assert render({**EVERYTHING, **INSECURE}) == render(EVERYTHING)
 
 
 @pytest.mark.parametrize(("value", "has_api", "user"), [
     ("auto", False, 1000), ("auto", True, None), (True, False, None), (False, True, 1000),
 ])
 def test_openshift_assigns_the_user(value, has_api, user):
-    objects = render({"openShift": value}, *(["--api-versions=security.openshift.io/v1"] if has_api else []))
+    objects = render({**SASL, "openShift": value}, *(["--api-versions=security.openshift.io/v1"] if has_api else []))
     context = objects["StatefulSet", "kq"]["spec"]["template"]["spec"]["securityContext"]
     assert [context.get(key) for key in ["runAsUser", "runAsGroup", "fsGroup"]] == [user] * 3
     assert context["runAsNonRoot"]

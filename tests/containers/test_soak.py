@@ -1,13 +1,15 @@
 """Only in the soak: the image's size, the other tools' verdicts, a Kubernetes API server, and scaling."""
+import base64
 import json
 import os
+import re
 import socket
 import statistics
 import subprocess
 import time
 
 import pytest
-from chart import EVERYTHING, StatefulSet, helm, render
+from chart import EVERYTHING, INSECURE, StatefulSet, helm, render
 from image import REPOSITORY, run
 from workload import assert_works, certificates, consume, metadata, produce
 
@@ -95,13 +97,13 @@ def test_the_api_server_accepts_the_chart_and_tells_a_pod_its_zone(engine, api_s
               "tieredStorage": {"url": "s3://logs/shop", "existingSecret": "keys"}}
     balanced = {**EVERYTHING, "external": {"enabled": True, "host": "kq-{id}.test", "annotations": {"name": "kq-{id}.test"}}}
     for values in [{}, {"replicas": 1, "controllers": 1}, EVERYTHING, balanced, placed]:
-        apply(render(values).values(), "--dry-run=server")
-    for action, values in [("install", {}), ("upgrade", {"replicas": 5})]:
+        apply(render({**INSECURE, **values}).values(), "--dry-run=server")
+    for action, values in [("install", INSECURE), ("upgrade", {"replicas": 5})]:
         done = helm(action, values=values)
         assert done.returncode == 0, done.stderr
     assert "controllers must stay 3" in helm("upgrade", values={"replicas": 5, "controllers": 5}).stderr
 
-    cluster = StatefulSet(engine, render({}))
+    cluster = StatefulSet(engine, render(INSECURE))
     token = run("kubectl", "create", "token", cluster.pod["serviceAccountName"])
     for labels, rack in [({"topology.kubernetes.io/zone": "west-1b"}, ["west-1b\n"]), ({}, [])]:
         apply([{"apiVersion": "v1", "kind": "Node", "metadata": {"name": "worker", "labels": labels}}])
@@ -110,19 +112,65 @@ def test_the_api_server_accepts_the_chart_and_tells_a_pod_its_zone(engine, api_s
         assert [file.read_text() for file in volumes["run"].iterdir()] == rack
 
 
-def test_an_upgrade_keeps_the_metrics_as_open_or_closed_as_they_are(api_server, tmp_path):
+def installed(name):
+    return json.loads(run("kubectl", "get", name, "--output=json"))
+
+
+@pytest.fixture
+def old_chart(tmp_path):
+    """The chart of release 0.8.0, which required no login and left the metrics port open."""
+    run("git", "archive", "--output", tmp_path / "old.tgz", "8f3909f0:config/helm", "kq", cwd=REPOSITORY)
+    return tmp_path / "old.tgz"
+
+
+def test_the_first_example_of_the_manual_gives_a_closed_cluster(engine, api_server):
+    example = re.search(r"```sh\n(.*?)```", (REPOSITORY / "docs/kubernetes.md").read_text(), re.DOTALL)[1]
+    run("kubectl", "create", "namespace", "shop")
+    # The remaining commands need a kubelet.
+    run("bash", "-ec", example[:example.index("kubectl rollout")], cwd=REPOSITORY)
+    objects = {("StatefulSet", "kq"): installed("statefulset/kq"), ("ConfigMap", "kq"): installed("configmap/kq")}
+    passwords = {name: base64.b64decode(text).decode() for name, text in installed("secret/kq-sasl")["data"].items()}
+    cluster = StatefulSet(engine, objects, {"kq-sasl": passwords})
+    cluster.start(0, 1, 2)
+    cluster.kq("cluster", "health")
+    assert_works(SERVER, {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "admin",
+                          "sasl.password": passwords["admin-password"]})
+    assert "requires a SASL login" in cluster.pods[0].execute("kq", "topic", "list", "-b", SERVER, code=6)
+
+
+def test_an_upgrade_needs_insecure_only_to_remove_a_login(api_server, old_chart):
+    def deploy(*arguments, values, **options):
+        done = helm(*arguments, values=values, **options)
+        assert done.returncode == 0, done.stderr
+        return installed("configmap/kq")["data"]["server.properties"]
+
+    run("kubectl", "create", "namespace", "shop")
+    assert "clients would need no login" in helm("upgrade", "--install", values={}).stderr
+    tls = {"tls": {"existingSecret": "kq-tls"}}
+    for values in [{}, tls, {**tls, "config": {"listener.name.client.ssl.client.auth": "required"}}]:
+        before = deploy("install", values=values, chart=old_chart)
+        assert deploy("upgrade", "--reuse-values", values={}) == before
+        assert deploy("upgrade", "--install", values=values) == before
+        run("helm", "uninstall", "kq")
+
+    for secured in [{"sasl": {"existingSecret": "kq-sasl"}}, {"tls": {"existingSecret": "kq-tls", "clientAuth": "required"}}]:
+        before = deploy("install", values=secured)
+        assert "would remove the login" in helm("upgrade", values={"replicas": 5}).stderr
+        assert deploy("upgrade", "--reuse-values", values={"replicas": 5}) == before
+        assert "CLIENT:PLAINTEXT" in deploy("upgrade", values=INSECURE)
+        run("helm", "uninstall", "kq")
+
+
+def test_an_upgrade_keeps_the_metrics_as_open_or_closed_as_they_are(api_server, old_chart):
     def needs_login(*arguments, values, **options):
         done = helm(*arguments, values=values, **options)
         assert done.returncode == 0, done.stderr
-        installed = json.loads(run("kubectl", "get", "configmap/kq", "--output=json"))
-        return "http.security.listener=CLIENT" in installed["data"]["server.properties"].splitlines()
+        return "http.security.listener=CLIENT" in installed("configmap/kq")["data"]["server.properties"].splitlines()
 
     run("kubectl", "create", "namespace", "shop")
-    # The chart of release 0.8.0 left the port open.
-    run("git", "archive", "--output", tmp_path / "old.tgz", "8f3909f0:config/helm", "kq", cwd=REPOSITORY)
     sasl = {"sasl": {"existingSecret": "kq-sasl"}}
     for secured in [sasl, {"tls": {"existingSecret": "kq-tls", "clientAuth": "required"}}]:
-        assert not needs_login("install", values=secured, chart=tmp_path / "old.tgz")
+        assert not needs_login("install", values=secured, chart=old_chart)
         assert not needs_login("upgrade", "--reuse-values", values={})
         assert not needs_login("upgrade", values=secured)
         assert needs_login("upgrade", "--reuse-values", values={"metrics": {"login": True}})
@@ -130,7 +178,7 @@ def test_an_upgrade_keeps_the_metrics_as_open_or_closed_as_they_are(api_server, 
         assert needs_login("upgrade", "--install", values=secured)
         assert needs_login("upgrade", "--reuse-values", values={})
         assert needs_login("upgrade", values=secured)
-        assert not needs_login("upgrade", values={})
+        assert not needs_login("upgrade", values=INSECURE)
         assert needs_login("upgrade", values=secured)
         run("helm", "uninstall", "kq")
 
@@ -142,7 +190,7 @@ def test_an_upgrade_keeps_the_metrics_as_open_or_closed_as_they_are(api_server, 
 
 
 def test_scaling_up_and_down_as_documented(engine):
-    cluster = StatefulSet(engine, render({"config": {"offsets.topic.num.partitions": 3}}))
+    cluster = StatefulSet(engine, render({**INSECURE, "config": {"offsets.topic.num.partitions": 3}}))
     cluster.start(0, 1, 2)
     cluster.kq("topic", "create", "orders", "-p", "8")
     values = [str(number) for number in range(1000)]

@@ -45,6 +45,10 @@ rack:
   # DoNotSchedule makes the even spread over that label, and over nodes, a requirement.
   whenUnsatisfiable: ScheduleAnyway
 
+# Allows a new installation without SASL or required client certificates, in which any pod can read every topic. It turns
+# nothing off. `helm upgrade` needs it only to remove a login.
+insecure: false
+
 tls:
   # A Secret with tls.crt, tls.key and ca.crt. It turns on TLS for all listeners.
   existingSecret: ""

@@ -12,9 +12,9 @@ installed ConfigMap shows this. The values cannot, and Release.IsInstall would u
   {{- end }}
   {{- if .Values.metrics.login }}true{{ end }}
 {{- else if and (include "kq.isSecured" .) (not (hasKey .Values.config "http.security.listener")) }}
-  {{- $installed := lookup "v1" "ConfigMap" .Release.Namespace (include "kq.name" .) | dig "data" "server.properties" "" }}
+  {{- $installed := include "kq.installedSettings" . }}
   {{- $lines := splitList "\n" $installed }}
-  {{- $wasSecured := or (contains "=CLIENT:SASL_" $installed) (has "listener.name.client.ssl.client.auth=required" $lines) }}
+  {{- $wasSecured := include "kq.settingsNeedLogin" $installed }}
   {{- if or (not $wasSecured) (has "http.security.listener=CLIENT" $lines) }}true{{ end }}
 {{- end }}
 {{- end }}

@@ -1,4 +1,5 @@
 {{- $name := include "kq.name" . }}
+{{- include "kq.requireLogin" . }}
 {{- if lt (int .Values.replicas) (int .Values.controllers) }}
 {{- fail "replicas must be at least controllers (hint: for one pod, set both to 1)" }}
 {{- end }}
