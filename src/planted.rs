@@ -129,6 +129,10 @@ flaws! {
     SetOfOneKept,
     /// An overdue stop names the follower that has synced most, and not the one with the longest log.
     MostSyncedSucceeds,
+    /// A broker goes on acknowledging `acks=1` records at once, although its followers are about to stop with it.
+    DrainSkipped,
+    /// A sole replica acknowledges its first records before any checkpoint mentions them.
+    FirstSyncUnrecorded,
     /// A broker reports only the leaders that it cannot fetch from, and not the brokers that it cannot call.
     FailedCallsIgnored,
     /// A coordinator answers OffsetFetch without confirming that it still leads.

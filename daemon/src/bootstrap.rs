@@ -96,6 +96,17 @@ pub fn discover_cluster_id(
     }
 }
 
+/// Whether one of the other controllers says that it belongs to this cluster.
+///
+/// # Errors
+/// This node's credentials cannot be read.
+pub fn find_running_cluster(settings: &BrokerSettings, cluster_id: Uuid) -> Result<bool, String> {
+    let connector = Connector::for_node(settings, &settings.security.controller)?;
+    let others = other_controllers(&settings.cluster);
+    let mut found = others.iter().filter_map(|(host, port)| query_node(&connector, host, *port, CONTROLLERS).ok());
+    Ok(found.any(|found| found.id == cluster_id))
+}
+
 /// Whether a broker of the cluster responds at this address.
 pub fn is_broker_running(settings: &BrokerSettings, host: &str, port: u16, cluster_id: Uuid) -> bool {
     Connector::for_node(settings, &settings.security.inter_broker)

@@ -18,7 +18,8 @@
 //! ```text
 //!  7  compat                              released names that the product does not use
 //!  6  startup  ports  start_watch         from the settings to a running broker
-//!  6  bootstrap  recovery                 finds a running cluster; reads stored metadata and rebuilds a lost quorum
+//!  5  bootstrap  recovery                 finds a running cluster; reads stored metadata and rebuilds a lost quorum
+//!  5  cluster_id_file                     keeps a node without its disks from forming a new cluster
 //!  5  event_loop                          wait, take the requests and completions, step the core, execute its effects
 //!  5  internal                            items for the CLI
 //!  4  admin  registry                     HTTP routes: health checks, probes, metrics and reloads; the schema registry
@@ -33,6 +34,7 @@
 mod admin;
 mod bootstrap;
 mod cli;
+mod cluster_id_file;
 mod compat;
 mod disk;
 mod environment;
@@ -95,6 +97,7 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         let _ = writeln!(std::io::stdout(), "the configuration is valid");
         return ExitCode::SUCCESS;
     }
+    internal::keep_new_files_private();
     // A closed stdout is not an error.
     let print = |line: String| drop(writeln!(std::io::stdout(), "{line}"));
     let ended = if options.describe_metadata {

@@ -2,6 +2,7 @@
 
 use crate::bootstrap::{discover_cluster_id, is_broker_running, is_signalled};
 use crate::cli::{LoadedConfig, Options};
+use crate::cluster_id_file::ClusterIdFile;
 use crate::disk::{self, LogDirs, StorageWorkers, StoredCluster};
 use crate::event_loop::{Completion, EffectExecutor, EventLoop, ListenSocket, LoopExit, SIGNAL_DEBOUNCE};
 use crate::http::calls::LoopHandle;
@@ -82,10 +83,17 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     let required_id = loaded.cluster_id;
     let cluster_name = loaded.cluster_name;
     let topics = loaded.topics;
+    let id_file = ClusterIdFile::open(&settings, options.config.as_deref())
+        .inspect_err(|why| log_failed_start(options, &settings, why))?;
     let id = |stored, new_id: &mut dyn FnMut() -> Result<Uuid, String>| {
-        cluster_id(&settings, &signals, require_cluster_id(stored, required_id)?, new_id)
+        let mut stored = require_cluster_id(stored, required_id)?;
+        if let Some(file) = &id_file {
+            stored = file.apply_to(&settings, stored)?;
+        }
+        cluster_id(&settings, &signals, stored, new_id)
     };
-    let dirs = match disk::open_all(&settings, options.accept_lost_logs, id, || random.id()) {
+    let awaited = id_file.as_ref().map_or(Ok(()), |file| file.await_cluster_or_disks(&settings, &signals));
+    let dirs = match awaited.and_then(|()| disk::open_all(&settings, options.accept_lost_logs, id, || random.id())) {
         // Nothing has been changed yet, so this is a clean stop.
         Err(why) if is_signalled(&signals) => {
             eprintln!("kqd: {why}");
@@ -118,6 +126,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     own_name::warn_if_loopback(&settings, &endpoints);
     let LogDirs { cluster_id, loaded, ids, unusable, locks: _locks, has_partitions, placeholders, .. } = dirs;
     let resolve = |dir: &String| std::fs::canonicalize(dir).unwrap_or_else(|_| dir.into());
+    let has_joined = has_partitions || id_file.as_ref().is_some_and(|file| file.id.is_some());
     let config = EngineConfig {
         settings: Arc::clone(&settings),
         cluster_id,
@@ -126,7 +135,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
         entropy: Some(entropy),
         is_cluster_id_placeholder: required_id.is_none() && settings.cluster.new_cluster_id() == Some(cluster_id),
         cluster_name,
-        log_dirs: LogDirFacts { ids, has_partitions, ..LogDirFacts::default() },
+        log_dirs: LogDirFacts { ids, has_joined, ..LogDirFacts::default() },
         accepts_lost_logs: options.accept_lost_logs,
         accepts_damaged_metadata: options.accept_damaged_metadata,
         log_level: if options.debug { Level::Debug } else { Level::Info },
@@ -153,6 +162,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     let network = Network::new(cores, poller.epoll(), Arc::clone(&settings), network_events);
     let mut executor = EffectExecutor::new(storage, workers, network, mailbox, settings, options.clone(), tls);
     executor.placeholders = placeholders;
+    executor.cluster_id_file = id_file;
     executor.remote = remote;
     executor.telemetry = telemetry;
     let mut drive = EventLoop::new(node, poller, executor, sockets, signals)?;

@@ -162,7 +162,7 @@ async fn read_cluster(
     })?;
     let client = client.map_err(failed)?;
     retry(timeout, async || check_zookeeper_version(&client).await).await.map_err(failed)?;
-    let found = find_id(&client, acls(security), timeout, stored, new_id).await;
+    let found = find_id(&client, acls(security), timeout, &stored, new_id).await;
     let is_own_cluster = found.as_ref().is_ok_and(|id| stored.id.is_none_or(|known| known == *id));
     let restricted = match security.set_acl && is_own_cluster {
         true => retry(timeout, async || restrict_znodes(&client, !settings.chroot.is_empty()).await).await,
@@ -200,7 +200,7 @@ async fn find_id(
     client: &Client,
     acls: Acls<'static>,
     timeout: Duration,
-    stored: StoredCluster,
+    stored: &StoredCluster,
     new_id: impl FnOnce() -> Result<Uuid, String>,
 ) -> Result<Uuid, ClusterIdError> {
     let exists = async |path: &str| {
@@ -236,6 +236,9 @@ async fn find_id(
                  check zookeeper.connect, including its chroot; if ZooKeeper was emptied, keep the log directories \
                  and follow the runbook \"Recover from the loss of ZooKeeper's data\")"
             )));
+        }
+        if let Some(refusal) = &stored.refusal {
+            return Err(ClusterIdError::Other(format!("this ZooKeeper path holds no cluster; {refusal}")));
         }
         if let Some(new_id) = new_id.take() {
             cluster_id = Some(new_id().map_err(ClusterIdError::Other)?);

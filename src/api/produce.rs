@@ -236,7 +236,8 @@ fn delay(
     let is_local = acks == 1 || offsets.iter().any(|&(log, _)| broker.replicas.is_only_in_sync_replica(log));
     let deadline = broker.state.now.saturating_add(wait_ms(timeout_ms, is_local));
     let is_offered = || offsets.iter().any(|(log, _)| broker.replicas.has_open_offer(&broker.state, *log));
-    let wait_for = if acks == 1 && !is_offered() { WaitFor::Appended } else { WaitFor::Committed };
+    let is_draining = broker.replicas.is_draining(broker.state.now);
+    let wait_for = if acks == 1 && !is_draining && !is_offered() { WaitFor::Appended } else { WaitFor::Committed };
     let waits = offsets.iter().map(|&(log, until)| (log, wait_for(until)));
     broker.replicas.delay_until_all(cx!(broker, out), waits, deadline, operation);
 }

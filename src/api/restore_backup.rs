@@ -13,6 +13,8 @@ use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 
+pub use crate::broker::backup::DELETED_SINCE;
+
 pub enum RestoreBackup {}
 
 impl Api for RestoreBackup {

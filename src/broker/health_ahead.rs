@@ -12,7 +12,7 @@ use crate::meta::replication_index::PartitionCounts;
 use crate::metrics::{self, Sink};
 use crate::placement::redundancy::{cannot_spare_replica, internal_topics, raised_internal_factor, spare_replica_hint};
 use crate::placement::voters::VitalRack;
-use crate::types::NodeId;
+use crate::types::{NodeId, TopicId};
 use std::collections::BTreeSet;
 
 const DAY_MS: u64 = 86_400_000;
@@ -32,6 +32,7 @@ impl HealthView<'_> {
     pub(super) fn early_warnings(&self) -> Vec<Problem> {
         let mut warnings = self.internal_topic_warnings();
         warnings.extend(self.without_spare().iter().take(SPARE_WARNINGS_MAX).map(|found| self.spare_warning(found)));
+        warnings.extend(self.few_replicas_warning());
         warnings.extend(self.vital_rack_warning());
         warnings.extend(self.evidence.certificates.iter().filter_map(|expiry| self.certificate_warning(expiry)));
         warnings
@@ -67,6 +68,39 @@ impl HealthView<'_> {
             Some(Problem { is_warning: true, ..self.problem("internal_topic_replicas", cause, &hint) })
         });
         warnings.collect()
+    }
+
+    /// The topics with fewer replicas than a new one would get, as after a cluster has grown.
+    fn few_replicas_warning(&self) -> Option<Problem> {
+        if !self.status.is_controller {
+            return None;
+        }
+        let image = &self.state.image;
+        let default = usize::try_from(self.state.settings.default_replication_factor).unwrap_or(1);
+        let wanted = default.min(image.brokers().count());
+        let below = image.replication().iter().take_while(|(replication, _)| replication.factor < wanted);
+        let mut ids: BTreeSet<TopicId> = below.flat_map(|(_, counts)| counts.by_topic.keys().copied()).collect();
+        // These have a setting and a warning of their own.
+        for (name, _) in internal_topics(&self.state.internal.registry_topic) {
+            if let Some(topic) = image.topic(name) {
+                ids.remove(&topic.id);
+            }
+        }
+
+        let named = ids.iter().take(TOPICS_NAMED_MAX).filter_map(|id| image.topic_by_id(*id));
+        let names: Vec<&str> = named.map(|topic| topic.name.as_str()).collect();
+        let mut hint = format!("run `kq topic alter {} --replication-factor {wanted}`", names.join(" "));
+        let subject = match ids.len() {
+            0 => return None,
+            1 => format!("topic {} has", names[0]),
+            count if count == names.len() => format!("topics {} have", names.join(", ")),
+            count => {
+                hint.push_str("; `kq topic list` shows each topic's replication factor");
+                format!("topics {} and {} more have", names.join(", "), count - names.len())
+            }
+        };
+        let cause = format!("{subject} fewer replicas than the default of {wanted}");
+        Some(Problem { is_warning: true, ..self.problem("few_replicas", cause, &hint) })
     }
 
     /// Only brokers register a rack, so this cannot see the racks of dedicated controllers.

@@ -66,6 +66,7 @@ impl Broker {
                 self.lag_searches.on_found(cx, (replicas, &self.share_partitions), token, result);
             }
             Input::Ensemble(event) => metadata.on_zookeeper_event(cx, event),
+            Input::Drain => replicas.drain(cx.now),
             Input::Stop => {
                 if self.share_partitions.prepare_stop(cx, replicas) {
                     replicas.prepare_stop(cx);

@@ -69,7 +69,7 @@ impl BatchChanges {
             }
             MetadataRecord::RegisterBroker(r) => {
                 let reason = match image.broker(r.broker_id) {
-                    Some(known) if known.epoch == r.broker_epoch => "its defaults for retention changed",
+                    Some(known) if known.epoch == r.broker_epoch => "its defaults were reloaded",
                     Some(_) => "restart",
                     None => "new broker",
                 };

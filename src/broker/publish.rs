@@ -10,7 +10,7 @@ use crate::event::Level;
 use crate::log_message::LogMessage;
 use crate::meta::mirror::MirroredTopicField;
 use crate::meta::tables::TableRecord;
-use crate::meta::{Image, MetadataRecord, NO_LEADER, Reply, ResourceType};
+use crate::meta::{Image, MetadataRecord, NO_LEADER, Reply, ResourceType, SecurityChange};
 use crate::step::Effect;
 use crate::types::{LogId, TopicId};
 use std::collections::BTreeSet;
@@ -95,6 +95,9 @@ impl Broker {
             opening.extend(self.apply_record(record, out));
         }
         self.apply_configs(&records[configured..], out);
+        if records.iter().any(may_revoke_login) {
+            self.security.sessions.close_revoked(&self.state, out);
+        }
         self.reply_when_open(opening, replies, out);
     }
 
@@ -190,6 +193,7 @@ impl Broker {
         }
         *self.state.image_mut() = image;
         self.check_cluster_id(out);
+        self.security.sessions.close_revoked(&self.state, out);
         self.cluster.lifecycle.expedite_heartbeat(self.state.now);
         self.groups.topics_changed();
         self.brokers_changed(out);
@@ -284,4 +288,12 @@ impl Broker {
         self.fetch.consumers.set_slots(state.settings.max_incremental_fetch_session_cache_slots.max(0) as usize);
         out.push(Effect::Settings { settings: state.settings.clone() });
     }
+}
+
+fn may_revoke_login(record: &MetadataRecord) -> bool {
+    matches!(
+        record,
+        MetadataRecord::Security(SecurityChange::Credential { credential: None, .. })
+            | MetadataRecord::Table(TableRecord::DelegationToken(..))
+    )
 }

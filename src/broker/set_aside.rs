@@ -158,6 +158,9 @@ fn awaits_replacement(state: &NodeState, stray: &Stray) -> bool {
 
 /// The permission to remove a stray, if there is evidence for one.
 fn release_of(cx: &Cx<'_, '_>, replicas: &ReplicaManager, stray: &Stray) -> Option<Removal> {
+    if stray.is_put_back {
+        return None;
+    }
     // A crash during the creation of a log leaves an empty directory without an id.
     let is_unfinished = stray.name.topic_id.is_zero() && stray.bytes == 0;
     let named = cx.image.topic(&stray.name.topic).filter(|_| is_unfinished);

@@ -81,7 +81,7 @@ impl Node {
     /// Records that the log directories hold partitions, so that the node never forms a new cluster. Call before
     /// startup.
     pub fn mark_partitions_found(&mut self) {
-        self.engine.broker.metadata.mark_partitions_found();
+        self.engine.broker.metadata.mark_joined();
     }
 
     /// Sets the log directory ids, by index, before startup. A broker that restarts with the same ids is assumed to

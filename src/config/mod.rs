@@ -64,7 +64,7 @@ pub use roles::Roles;
 pub use setting::{Dynamic, Kind, Rule, Setting, Use};
 pub use share::{ShareGroupSettings, ShareOffsetReset, ShareSettings};
 #[doc(hidden)]
-pub use share_waits::share_wait_warnings;
+pub use share_waits::{share_wait_expiry, share_wait_warnings};
 #[doc(hidden)]
 pub use shell::shell_quoted;
 pub use throttled::ThrottledReplicas;

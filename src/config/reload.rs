@@ -12,10 +12,12 @@ use std::collections::BTreeSet;
 const VOTERS: &str = declared!(Broker, "controller.quorum.voters");
 /// Its default is derived from the number of voters. It is read only when the offsets topic is created.
 const OFFSETS_REPLICATION_FACTOR: &str = declared!(Broker, "offsets.topic.replication.factor");
+/// It is read only when a topic is created.
+const DEFAULT_REPLICATION_FACTOR: &str = declared!(Broker, "default.replication.factor");
+const MIN_ISR: &str = declared!(Broker, "min.insync.replicas");
 /// Dynamic settings whose static value a broker registers with the controller at startup. The controller bases leader
 /// eligibility and replica placement on the registered value, so the broker must keep using it.
-const REGISTERED: [&str; 3] =
-    [declared!(Broker, "min.insync.replicas"), declared!(Broker, "log.flush.interval.messages"), CORDONED_LOG_DIRS];
+const REGISTERED: [&str; 3] = [MIN_ISR, declared!(Broker, "log.flush.interval.messages"), CORDONED_LOG_DIRS];
 
 /// The names of the settings that a new configuration file changes, sorted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -45,10 +47,15 @@ impl BrokerSettings {
         let changed: BTreeSet<&str> = names.filter(|name| old.get(name) != new.get(name)).collect();
         let voters_are_live =
             changed.contains(VOTERS) && can_follow(self.node_id, &self.cluster.voters, &file.cluster.voters);
+        let has_current_voters = voters_are_live || !changed.contains(VOTERS);
         let is_live = |name: &str| match name {
-            VOTERS | OFFSETS_REPLICATION_FACTOR => voters_are_live,
+            VOTERS => voters_are_live,
+            DEFAULT_REPLICATION_FACTOR => true,
+            // A leader that waits for more replicas than the controller expects endangers no record. It registers again.
+            MIN_ISR => file.topic.min_insync_replicas > self.topic.min_insync_replicas,
+            OFFSETS_REPLICATION_FACTOR => has_current_voters,
             // These defaults follow the offsets topic's. They are read only when their state log is created.
-            _ if STATE_LOGS.as_flattened().contains(&name) => voters_are_live,
+            _ if STATE_LOGS.as_flattened().contains(&name) => has_current_voters,
             // Synonyms change together. If `log.retention.ms` were removed before its replacement `log.retention.hours`
             // takes effect, the default retention would delete data in the meantime.
             _ => {
@@ -121,9 +128,17 @@ mod tests {
 
     #[test]
     fn settings_that_are_registered_with_the_controller_need_a_restart() {
-        let new = "min.insync.replicas=2\nlog.flush.interval.messages=9\ncordoned.log.dirs=*";
-        let settings = check("", new, &[], &[CORDONED_LOG_DIRS, "log.flush.interval.messages", "min.insync.replicas"]);
-        assert_eq!(settings, check("", "", &[], &[]));
+        let old = "min.insync.replicas=2";
+        let new = "min.insync.replicas=1\nlog.flush.interval.messages=9\ncordoned.log.dirs=*";
+        let settings = check(old, new, &[], &[CORDONED_LOG_DIRS, "log.flush.interval.messages", MIN_ISR]);
+        assert_eq!(settings, check(old, old, &[], &[]));
+    }
+
+    #[test]
+    fn the_replication_defaults_of_a_grown_cluster_need_no_restart() {
+        let new = "default.replication.factor=3\nmin.insync.replicas=2";
+        let settings = check("", new, &[DEFAULT_REPLICATION_FACTOR, MIN_ISR], &[]);
+        assert_eq!((settings.default_replication_factor, settings.topic.min_insync_replicas), (3, 2));
     }
 
     #[test]

@@ -42,7 +42,18 @@ impl WaitTimes {
         self.delay + waits.take(retries).map(|wait| wait + wait / 5).sum::<Millis>()
     }
 
-    /// `retention` has the topic's limits in milliseconds and in bytes, if it deletes records.
+    /// The warning that records expire while they wait. `retention` has the topic's limits in milliseconds and in bytes, if it
+    /// deletes records.
+    fn expiry_conflict(self, deliveries: i64, topic: &str, retention: Option<(Millis, i64)>) -> Option<String> {
+        let total = self.total(deliveries);
+        let (retention_ms, _) = retention.filter(|(ms, _)| total > 0 && (0..=total).contains(ms))?;
+        Some(format!(
+            "topic {} may delete records that still wait: its retention.ms is {retention_ms}, and the group's \
+             delay and retries take up to {total} ms; raise retention.ms or shorten the waits",
+            excerpt(topic)
+        ))
+    }
+
     fn warnings(
         self,
         deliveries: i64,
@@ -50,15 +61,7 @@ impl WaitTimes {
         retention: Option<(Millis, i64)>,
         is_create_time: bool,
     ) -> Vec<String> {
-        let total = self.total(deliveries);
-        let mut warnings = Vec::new();
-        if let Some((retention_ms, _)) = retention.filter(|(ms, _)| total > 0 && (0..=total).contains(ms)) {
-            warnings.push(format!(
-                "topic {} may delete records that still wait: its retention.ms is {retention_ms}, and the group's \
-                 delay and retries take up to {total} ms; raise retention.ms or shorten the waits",
-                excerpt(topic)
-            ));
-        }
+        let mut warnings = Vec::from_iter(self.expiry_conflict(deliveries, topic, retention));
         if let Some((_, bytes)) = retention.filter(|(_, bytes)| self.delay > 0 && *bytes >= 0) {
             warnings.push(format!(
                 "topic {} deletes delayed records if a partition gets more than its retention.bytes of {bytes} within \
@@ -94,16 +97,27 @@ impl ShareGroupSettings {
 /// the values of DescribeConfigs by name, including the defaults.
 #[doc(hidden)]
 pub fn share_wait_warnings(topic_name: &str, group: &Configs, topic: &Configs) -> Vec<String> {
-    let deletes = topic
-        .get(declared!(Topic, "cleanup.policy"))
-        .is_none_or(|policy| setting::list(policy).any(|item| item == "delete"));
-    let limit = |name| number(topic, name).unwrap_or(-1);
-    let retention =
-        deletes.then(|| (limit(declared!(Topic, "retention.ms")), limit(declared!(Topic, "retention.bytes"))));
     let is_create_time =
         topic.get(declared!(Topic, "message.timestamp.type")).is_some_and(|kind| kind.trim() == "CreateTime");
-    let deliveries = number(group, declared!(Group, "share.delivery.count.limit")).unwrap_or(5);
-    WaitTimes::read(group).warnings(deliveries, topic_name, retention, is_create_time)
+    WaitTimes::read(group).warnings(deliveries(group), topic_name, retention(topic), is_create_time)
+}
+
+/// The one of [`share_wait_warnings`] that is certain to cost records: they expire while they wait.
+pub fn share_wait_expiry(topic_name: &str, group: &Configs, topic: &Configs) -> Option<String> {
+    WaitTimes::read(group).expiry_conflict(deliveries(group), topic_name, retention(topic))
+}
+
+fn deliveries(group: &Configs) -> i64 {
+    number(group, declared!(Group, "share.delivery.count.limit")).unwrap_or(5)
+}
+
+fn retention(topic: &Configs) -> Option<(Millis, i64)> {
+    let policy = topic.get(declared!(Topic, "cleanup.policy"));
+    if policy.is_some_and(|policy| setting::list(policy).all(|item| item != "delete")) {
+        return None;
+    }
+    let limit = |name| number(topic, name).unwrap_or(-1);
+    Some((limit(declared!(Topic, "retention.ms")), limit(declared!(Topic, "retention.bytes"))))
 }
 
 /// Whether a group overrides one of these configs. Any value counts, because a release that does not know a stored

@@ -57,8 +57,8 @@ pub struct LogDirFacts {
     pub real_paths: Vec<String>,
     /// The index in `ids` of a `metadata.log.dir` that is not in `log.dirs`.
     pub metadata_only: Option<usize>,
-    /// They hold partitions, so the node never forms a new cluster.
-    pub has_partitions: bool,
+    /// They hold partitions, or the node has recorded its cluster's ID elsewhere. It then never forms a new cluster.
+    pub has_joined: bool,
     /// Some are unusable, and their partitions stay offline.
     pub is_incomplete: bool,
     /// The broker epoch in which they were last closed cleanly.
@@ -119,8 +119,8 @@ impl EngineConfig {
         if self.is_cluster_id_placeholder {
             metadata.mark_cluster_id_as_placeholder();
         }
-        if self.log_dirs.has_partitions {
-            metadata.mark_partitions_found();
+        if self.log_dirs.has_joined {
+            metadata.mark_joined();
         }
         if self.accepts_damaged_metadata {
             metadata.accept_damaged_metadata();

@@ -75,6 +75,11 @@ impl Status<'_> {
         }
     }
 
+    /// Whether a mirror knows how copying ended, if the topic ever was a copy.
+    pub fn has_mirror(&self, name: &str) -> bool {
+        self.broker.state.image.mirrored_row(name).is_some()
+    }
+
     /// Why a topic takes no records, if it is fenced or mirrored.
     #[doc(hidden)]
     pub fn why_read_only(&self, name: &str) -> Option<String> {

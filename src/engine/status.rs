@@ -206,6 +206,11 @@ impl<'e> Status<'e> {
         self.broker.cache().before_restart()
     }
 
+    /// The acknowledged records that a stop of all replicas could lose. See `Input::Drain`.
+    pub fn undrained_records(&self) -> i64 {
+        self.broker.replicas.undrained_records()
+    }
+
     /// This broker's progress in catching up after a restart.
     pub fn after_restart(&self) -> AfterRestart {
         self.broker.cache().after_restart(self.is_ready())

@@ -17,6 +17,8 @@ pub enum CloseKind {
     /// The broker's metadata may be stale, and the client keeps asking for it.
     #[doc(hidden)]
     StaleMetadata,
+    /// The SCRAM user of the connection was deleted, or its delegation token has expired.
+    RevokedLogin,
 }
 
 impl fmt::Display for CloseKind {
@@ -27,6 +29,7 @@ impl fmt::Display for CloseKind {
             CloseKind::FailedLogin => "SASL authentication failed",
             CloseKind::InvalidRequest => "invalid request",
             CloseKind::StaleMetadata => "metadata may be stale",
+            CloseKind::RevokedLogin => "the login was revoked",
         })
     }
 }

@@ -39,6 +39,8 @@ pub struct LogConfig {
     pub producer_id_expiration_ms: i64,
     /// `max.message.bytes`: the largest batch that may be appended; the caller enforces it.
     pub max_message_bytes: u32,
+    /// No other replica could show that this log has had records, so its first sync counts only once a checkpoint does.
+    pub is_sole_replica: bool,
 }
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
@@ -63,6 +65,7 @@ impl Default for LogConfig {
             preallocate: false,
             producer_id_expiration_ms: DAY_MS,
             max_message_bytes: 1_048_588,
+            is_sole_replica: false,
         }
     }
 }

@@ -20,6 +20,8 @@ use crate::types::{Epoch, Millis, Offset, TopicId};
 use std::ops::Range;
 
 const NOTE_FILE: &str = ".kq_set_aside";
+/// An empty file, which keeps [`Stray::is_put_back`] true after a crash.
+const PUT_BACK_FILE: &str = ".kq_put_back";
 const CHUNK_BYTES: u64 = 1 << 20;
 /// How far a preallocated segment is searched for batches after a cut. The rest is usually unused.
 const PREALLOCATED_SEARCH_BYTES: u64 = 4 << 20;
@@ -37,6 +39,8 @@ pub struct Stray {
     pub last_epoch: Option<Epoch>,
     /// The directory is a replica that has kept records which its leader lacked.
     pub has_older_records: bool,
+    /// The directory has appeared since a clean stop, so an operator has put it there.
+    pub is_put_back: bool,
 }
 
 /// An order to set a whole log aside, before its directory is emptied or deleted.
@@ -71,6 +75,13 @@ fn segment_bases<D: Disk>(disk: &D, folder: &str) -> DiskResult<Vec<Offset>> {
 }
 
 impl Stray {
+    /// Records that an operator has put the directory there. If that fails, only this process knows. Blocks.
+    pub(crate) fn mark_put_back<D: Disk>(&mut self, disk: &D) {
+        if self.bytes > 0 && !std::mem::replace(&mut self.is_put_back, true) {
+            let _ = disk.create(&format!("{}/{PUT_BACK_FILE}", self.folder)).and_then(|_| disk.sync_dir(&self.folder));
+        }
+    }
+
     /// Describes a stray directory, or a partition directory that is not open. Blocks.
     pub(crate) fn describe<D: Disk>(disk: &D, folder: &str) -> DiskResult<Stray> {
         let note = read_optional(disk, &format!("{folder}/{NOTE_FILE}"), METADATA_BYTES_MAX)?.unwrap_or_default();
@@ -99,6 +110,7 @@ impl Stray {
         let topic_id = topic_id_of(disk, folder)?.unwrap_or(TopicId::ZERO);
         let epochs = read_epochs(disk, folder)?.unwrap_or_default();
         Ok(Stray {
+            is_put_back: disk.open(&format!("{folder}/{PUT_BACK_FILE}")).is_ok(),
             folder: folder.to_owned(),
             last_epoch: epochs.iter().rfind(|(_, start)| *start < end).map(|(epoch, _)| *epoch),
             has_older_records: false,

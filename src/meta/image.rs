@@ -13,6 +13,7 @@ use crate::config::security::Mechanism;
 use crate::placement::load::BrokerLoads;
 use crate::security::authorizer::Acls;
 use crate::security::quota_config::QuotaConfigs;
+use crate::security::sasl::CredentialForms;
 use crate::security::sasl::scram::ScramCredential;
 use crate::types::{Epoch, NodeId, Partition, ProducerId, TopicId, Uuid};
 use std::collections::BTreeMap;
@@ -251,6 +252,16 @@ impl Image {
     /// Looks up a user's credential for a SCRAM mechanism.
     pub fn scram_credential(&self, user: &str, mechanism: Mechanism) -> Option<ScramCredential> {
         self.security.credentials.get(&(user.to_owned(), mechanism)).cloned()
+    }
+
+    /// Whether a user has a credential for any SCRAM mechanism.
+    pub(crate) fn has_scram_user(&self, user: &str) -> bool {
+        let has = |mechanism: Mechanism| self.security.credentials.contains_key(&(user.to_owned(), mechanism));
+        super::SCRAM_MECHANISMS.into_iter().any(|(_, mechanism)| has(mechanism))
+    }
+
+    pub(crate) fn credential_forms(&self) -> &CredentialForms {
+        &self.security.credential_forms
     }
 
     /// The user of each SCRAM credential, sorted. A user with both mechanisms appears twice.

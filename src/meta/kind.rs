@@ -106,6 +106,8 @@ impl Kind {
             Kind::Table(Table::RestoredTopic) => (Consulted, Untouched),
             // Tokens are valid only with this cluster's secret key.
             Kind::Table(Table::DelegationToken | Table::TokenOwner) => (Omitted, Untouched),
+            // Each cluster makes its own.
+            Kind::Table(Table::DecoyKey) => (Omitted, Untouched),
             // A copy has clients of its own.
             Kind::Table(Table::TopicUsage) => (Omitted, Untouched),
             // These concern this cluster's brokers.

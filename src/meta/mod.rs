@@ -10,6 +10,7 @@ pub(crate) mod commit_set;
 #[doc(hidden)]
 pub mod comparison;
 pub(crate) mod controller;
+mod decoy_key;
 pub(crate) mod delegation_token;
 mod dir_epochs;
 pub mod directory;

@@ -4,6 +4,7 @@ use crate::config::security::Mechanism;
 use crate::security::acl::Acl;
 use crate::security::authorizer::Acls;
 use crate::security::quota_config::{QuotaConfigs, QuotaEntity, QuotaKind};
+use crate::security::sasl::CredentialForms;
 use crate::security::sasl::scram::ScramCredential;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,6 +54,7 @@ pub(super) struct SecurityImage {
     pub acls: Acls,
     pub quotas: QuotaConfigs,
     pub credentials: BTreeMap<(String, Mechanism), ScramCredential>,
+    pub credential_forms: CredentialForms,
     initial_users: BTreeSet<(String, Mechanism)>,
     /// The number of entries of all types, and the size of their names.
     pub entries: usize,
@@ -92,11 +94,15 @@ impl SecurityImage {
             SecurityChange::AddAcl(acl) => self.acls.insert(acl),
             SecurityChange::RemoveAcl(acl) => self.acls.remove(&acl),
             SecurityChange::Quota { entity, kind, limit } => self.quotas.set(&entity, kind, limit),
-            SecurityChange::Credential { user, mechanism, credential: Some(credential) } => {
-                self.credentials.insert((user, mechanism), credential);
-            }
-            SecurityChange::Credential { user, mechanism, credential: None } => {
-                self.credentials.remove(&(user, mechanism));
+            SecurityChange::Credential { user, mechanism, credential } => {
+                let key = (user, mechanism);
+                if let Some(old) = self.credentials.remove(&key) {
+                    self.credential_forms.remove(mechanism, &old);
+                }
+                if let Some(new) = credential {
+                    self.credential_forms.add(mechanism, &new);
+                    self.credentials.insert(key, new);
+                }
             }
             SecurityChange::InitialUserApplied { user, mechanism } => {
                 self.initial_users.insert((user, mechanism));

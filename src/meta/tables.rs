@@ -13,6 +13,7 @@ use super::backup_state::{BackupState, ClusterKey};
 use super::codec::fields::{Row, Text, parse_key};
 use super::codec::{bad_field, stored_field, unknown_record};
 use super::commit_set::{CommitDefaults, CommitSets};
+use super::decoy_key::DecoyKey;
 use super::delegation_token::{OwnedTokens, TokenRow};
 use super::dir_epochs::DirEpochs;
 use super::handover::Handovers;
@@ -161,6 +162,8 @@ tables! {
     commit_defaults: CommitDefaults(ClusterKey, CommitDefaults) = 109, secret: false;
     /// The replicas of which one need not have synced a committed record. A rollback needs this table to be empty.
     commit_sets: CommitSets(TopicId, CommitSets) = 110, secret: false;
+    /// The key from which the salts of unknown SCRAM users are made up.
+    decoy_key: DecoyKey(ClusterKey, DecoyKey) = 111, secret: true;
 }
 
 impl Tables {

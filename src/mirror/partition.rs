@@ -39,6 +39,16 @@ pub(super) enum LastBatch {
     Known(Option<BatchHeader>),
 }
 
+/// One fetch at the source's log start. It shows whether the batches that an earlier leader copied were converted, because old
+/// formats precede the current one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum FormatProbe {
+    Wanted,
+    Fetching { offset: Offset, since: Millis },
+    Answered,
+    Unanswered,
+}
+
 #[derive(Debug)]
 pub(super) struct Copy {
     pub topic: Arc<str>,
@@ -79,6 +89,7 @@ pub(super) struct Copy {
     pub is_stalled: bool,
     /// The source has sent messages of format 0 or 1, which take more space as batches.
     pub has_converted: bool,
+    format_probe: FormatProbe,
     pub failure: Option<String>,
     pub delay: Option<String>,
 }
@@ -110,6 +121,7 @@ impl Copy {
             progress: (now, -1),
             is_stalled: false,
             has_converted: false,
+            format_probe: FormatProbe::Wanted,
             failure: None,
             delay: None,
         }
@@ -132,7 +144,41 @@ impl Copy {
     pub fn fetch_offset(&self, leader: &Leader) -> Option<Offset> {
         let is_ready = self.is_active() && !self.needs_start && matches!(self.last_batch, LastBatch::Known(_));
         let end = leader.end();
-        is_ready.then(|| if self.batch_to_verify(end).is_some() { end - 1 } else { end.max(self.skip_to) })
+        is_ready.then(|| match self.probed_offset() {
+            Some(offset) => offset,
+            None if self.batch_to_verify(end).is_some() => end - 1,
+            None => end.max(self.skip_to),
+        })
+    }
+
+    fn probed_offset(&self) -> Option<Offset> {
+        match self.format_probe {
+            FormatProbe::Fetching { offset, .. } if self.is_verified => Some(offset),
+            _ => None,
+        }
+    }
+
+    /// Whether the log may hold converted batches, and so be larger than the source's.
+    pub fn may_have_converted(&self) -> bool {
+        self.has_converted || self.format_probe != FormatProbe::Answered
+    }
+
+    /// Begins the probe if a size limit makes the format matter. `end` is the log end before the last response.
+    fn probe_format(&mut self, cx: &Cx<'_, '_>, log: LogId, end: Offset) {
+        if self.format_probe != FormatProbe::Wanted {
+            return;
+        }
+        if self.has_converted || self.source_start >= end {
+            self.format_probe = FormatProbe::Answered;
+        } else if cx.replicas.hosted(log).is_some_and(|hosted| hosted.settings.retention_bytes >= 0) {
+            self.format_probe = FormatProbe::Fetching { offset: self.source_start.max(0), since: cx.now };
+        }
+    }
+
+    fn on_probed(&mut self, data: &PartitionData<'_>) {
+        let first = batch::batches(records_of(data)).next().and_then(Result::ok);
+        self.has_converted |= first.is_some_and(|(header, _)| is_converted(&header));
+        self.format_probe = if first.is_some() { FormatProbe::Answered } else { FormatProbe::Wanted };
     }
 
     /// Starts over from the source's metadata, since the source may change before the next response.
@@ -166,6 +212,10 @@ impl Copy {
 
     /// Judges the copy by its result alone. A lag that cannot be known counts as one.
     pub fn check_progress(&mut self, now: Millis, high_watermark: Offset, is_wanted: bool) {
+        // A source that cannot serve its oldest records must not hold up the newest.
+        if matches!(self.format_probe, FormatProbe::Fetching { since, .. } if now - since > SILENCE_MS_MAX) {
+            self.format_probe = FormatProbe::Unanswered;
+        }
         let is_known = self.is_active() && self.source_end >= 0 && now - self.contact_at <= SILENCE_MS_MAX;
         let is_complete = is_known && high_watermark >= self.source_end;
         if !is_wanted || is_complete || high_watermark != self.progress.1 {
@@ -243,6 +293,10 @@ impl Copy {
         use ErrorCode::{
             FencedLeaderEpoch, LeaderNotAvailable, NotLeaderOrFollower, OffsetNotAvailable, UnknownLeaderEpoch,
         };
+        if self.probed_offset().is_some() {
+            self.on_probed(data);
+            return 0;
+        }
         match ErrorCode::from_code(data.error_code) {
             ErrorCode::None => {}
             ErrorCode::OffsetOutOfRange => {
@@ -293,6 +347,7 @@ impl Copy {
             self.source_start = data.log_start_offset;
             self.window = if appended > 0 { end } else { self.window };
             self.note_progress(cx.wall_clock(), log_end(cx, log));
+            self.probe_format(cx, log, end);
         }
         appended
     }

@@ -23,6 +23,8 @@ pub struct CopiedSettings {
     pub copied: BTreeMap<String, String>,
     /// The names of the source's other overrides.
     pub skipped: Vec<String>,
+    /// The source's `min.insync.replicas`, whether it is an override or a default.
+    pub min_isr: Option<usize>,
     /// The values of all settings that could be copied, including defaults.
     pub(crate) effective: BTreeMap<String, String>,
     /// The names in `copied` that are the source's defaults.
@@ -36,6 +38,9 @@ pub fn copied_settings(described: &[DescribeConfigsResourceResult<'_>]) -> Copie
     let difference = difference.and_then(|entry| entry.value.as_deref()?.parse::<i64>().ok()).filter(|ms| *ms >= 0);
     for entry in described.iter().filter(|entry| difference.is_none() || entry.name != TIMESTAMP_DIFFERENCE) {
         let name = &*entry.name;
+        if name == declared!(Topic, "min.insync.replicas") {
+            settings.min_isr = entry.value.as_deref().and_then(|value| value.trim().parse().ok());
+        }
         let setting = topic::find(name).filter(|_| !is_local_setting(name));
         let value = entry.value.as_deref().map(|value| current_spelling(name, value));
         let value = value.filter(|value| setting.is_some_and(|setting| setting.check(value).is_ok()));

@@ -24,7 +24,7 @@ pub(super) fn needed_bytes(state: &NodeState, replicas: &ReplicaManager, log: Lo
     let kept = copy.source_start.clamp(leader.start(), leader.end())..end;
     let bytes = estimate_bytes(size, copy.first_offset, kept)?;
     // A full source exceeds its limit by up to a segment, and the copy's first segment may begin earlier.
-    let margin = if copy.has_converted { 0 } else { 2 * u64::from(hosted.settings.segment_bytes) };
+    let margin = if copy.may_have_converted() { 0 } else { 2 * u64::from(hosted.settings.segment_bytes) };
     (bytes > limit.saturating_add(margin)).then(|| (bytes + bytes / 10).next_multiple_of(MIB) as i64)
 }
 
@@ -53,9 +53,21 @@ pub fn is_warning_of(topic: &str, warning: &str) -> bool {
     warning.starts_with(&subject(topic))
 }
 
+/// The `retention.bytes` that such a warning asks for.
+pub fn needed_by(warning: &str) -> Option<i64> {
+    warning.rsplit_once("retention.bytes=")?.1.trim_end_matches(['`', ')']).parse().ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_warning_carries_its_topic_and_the_limit() {
+        let text = warning("orders", 1 << 40);
+        assert!(is_warning_of("orders", &text) && !is_warning_of("order", &text));
+        assert_eq!(needed_by(&text), Some(1 << 40));
+    }
 
     #[test]
     fn the_estimate_includes_records_that_were_not_measured() {

@@ -27,6 +27,11 @@ impl Leader {
         self.high_watermark() >= self.acknowledged_end()
     }
 
+    /// The number of acknowledged records that an ISR member may lack.
+    pub(crate) fn uncommitted_acknowledged(&self) -> Offset {
+        (self.acknowledged_end() - self.high_watermark()).max(0)
+    }
+
     /// Whether an ISR member has all acknowledged records.
     pub(crate) fn has_acknowledged(&self, node: NodeId) -> bool {
         self.has_reached(node, self.acknowledged_end())

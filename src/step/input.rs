@@ -194,6 +194,8 @@ pub enum Input<'a> {
     ReaderTurn,
     /// `Engine::deadline` has been reached.
     Tick,
+    /// This broker is about to stop together with its followers.
+    Drain,
     /// Shutdown was requested: finish delayed requests and accept no new ones.
     Stop,
 }

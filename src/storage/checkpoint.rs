@@ -1,7 +1,7 @@
 //! Schedules flush jobs with the checkpoint files that are due, and applies their results.
 
 use super::delete::DirRemoval;
-use super::flush::{FlushJob, FlushResult, Task};
+use super::flush::{FirstSync, FlushJob, FlushResult, Task};
 use super::hold::Held;
 use super::job::{Work, Worker};
 use super::wal::Request;
@@ -17,6 +17,22 @@ use std::sync::Arc;
 
 /// Delay before checkpoints that failed on a full disk are written again.
 const RETRY_MS: Millis = 1_000;
+
+impl<D: Disk> Entry<D> {
+    /// Whether the log's records could vanish with its directory, and leave no trace.
+    fn needs_checkpoint(&self) -> bool {
+        let is_sole_replica = self.log.as_ref().is_some_and(|log| log.config().is_sole_replica);
+        is_sole_replica
+            && !self.is_checkpointed
+            && self.unsynced_recovery.is_none()
+            && !Flaw::FirstSyncUnrecorded.is_planted()
+    }
+
+    /// The recovery point to checkpoint for a log that ends at `end` and is synced up to `synced`.
+    pub(super) fn checkpointed_point(&self, end: Offset, synced: Offset) -> Offset {
+        self.missing_range.filter(|range| range.0 == end).map_or(synced, |range| range.1)
+    }
+}
 
 impl<D: Disk> StorageManager<D> {
     /// Starts a flush job for each directory that has tasks or due checkpoints.
@@ -68,7 +84,12 @@ impl<D: Disk> StorageManager<D> {
             });
         }
         if due.recovery_points || has_deletions {
-            tasks.push(Task::Checkpoint(RECOVERY_POINTS, self.recovery_points(dir)));
+            let points = self.recovery_points(dir);
+            for synced in due.first_syncs {
+                let point = self.entry(synced.0).and_then(|entry| points.get(&checkpoint_key(&entry.name)));
+                tasks.push(Task::FirstSync(FirstSync { synced, is_checkpointed: point > Some(&0) }));
+            }
+            tasks.push(Task::Checkpoint(RECOVERY_POINTS, points));
         }
         if due.cleaner_offsets || has_deletions {
             tasks.push(Task::Checkpoint(CLEANED, self.cleaner_offsets(dir)));
@@ -119,6 +140,13 @@ impl<D: Disk> StorageManager<D> {
         if !result.synced.is_empty() {
             self.schedule_checkpoint(now);
         }
+        // A full disk may have refused the checkpoint. The records are on disk all the same, and coordinators must go on.
+        for FirstSync { synced: (log, generation, end), is_checkpointed } in result.first_syncs {
+            if let Some(entry) = self.entry(log).filter(|entry| entry.generation == generation) {
+                entry.is_checkpointed |= is_checkpointed && result.has_recorded_recovery_points;
+            }
+            self.out.inputs.push(Input::Synced { log, generation, result: sync_error.clone().map_or(Ok(end), Err) });
+        }
         for (log, generation, end) in result.synced {
             if self.moves.is_promoting(log) {
                 // A sync error is reported only once, and the promotion's job may have got it.
@@ -132,6 +160,12 @@ impl<D: Disk> StorageManager<D> {
             // A log that has moved away meanwhile was synced in its new directory.
             let has_left = entry.as_ref().is_some_and(|entry| entry.dir != dir);
             let result = if has_left { Ok(()) } else { sync_error.clone().map_or(Ok(()), Err) };
+            if result.is_ok() && end > 0 && entry.as_ref().is_some_and(|entry| entry.needs_checkpoint()) && !has_left {
+                let due = &mut self.dirs[dir].due;
+                due.recovery_points = true;
+                due.first_syncs.push((log, generation, end));
+                continue;
+            }
             let input = match entry.and_then(|entry| entry.unsynced_recovery.take()) {
                 Some(opened) => {
                     self.awaiting_sync -= 1;

@@ -85,6 +85,8 @@ pub(super) struct DueCheckpoints {
     pub cleaner_offsets: bool,
     /// Log start offsets that the node is told about once they are durable.
     pub advanced_starts: Vec<LogOffset>,
+    /// The first syncs of sole replicas, which the node learns of once the recovery points are durable.
+    pub first_syncs: Vec<LogOffset>,
     /// Deleted logs that the checkpoints still mention.
     pub deleted: Vec<String>,
 }

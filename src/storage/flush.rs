@@ -28,7 +28,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// A log, its generation, and an offset in it.
 pub(super) type LogOffset = (LogId, u32, Offset);
 
+/// A sync that has waited for a checkpoint.
+pub(super) struct FirstSync {
+    pub synced: LogOffset,
+    /// That checkpoint shows that the log has records.
+    pub is_checkpointed: bool,
+}
+
 pub(super) enum Task<D: Disk> {
+    /// Reports a sync after the recovery points that precede this task.
+    FirstSync(FirstSync),
     Sync {
         log: LogId,
         generation: u32,
@@ -167,6 +176,7 @@ pub(super) struct FlushResult<D: Disk> {
     /// Only the checkpoints were not written, so `advanced_starts` and `released` do not count.
     pub checkpoint_failure: Option<DiskError>,
     pub has_recorded_recovery_points: bool,
+    pub first_syncs: Vec<FirstSync>,
     pub dir_epoch: Option<DiskResult<DirEpoch>>,
     /// A line for each deleted log that was set aside.
     pub set_aside: Vec<String>,
@@ -224,6 +234,7 @@ impl<D: Disk> FlushResult<D> {
             failure,
             checkpoint_failure: None,
             has_recorded_recovery_points: false,
+            first_syncs: Vec::new(),
             dir_epoch: None,
             set_aside: Vec::new(),
         }

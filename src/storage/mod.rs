@@ -171,6 +171,8 @@ struct Entry<D: Disk> {
     keeps_loss: bool,
     /// The result of recovery, withheld from the node until the recovered data is on disk.
     unsynced_recovery: Option<Box<Opened>>,
+    /// The checkpoint on disk has a recovery point above 0, so a start would notice that the log's directory is missing.
+    is_checkpointed: bool,
     /// A job is opening, truncating or promoting the log.
     in_job: bool,
     /// The source directory, while the log is being promoted in `dir`. The other one, if that ended in a disk error.
@@ -179,13 +181,6 @@ struct Entry<D: Disk> {
     promotions: u32,
     /// The target of a move that starts once the current job is done.
     deferred_move: Option<usize>,
-}
-
-impl<D: Disk> Entry<D> {
-    /// The recovery point to checkpoint for a log that ends at `end` and is synced up to `synced`.
-    fn checkpointed_point(&self, end: Offset, synced: Offset) -> Offset {
-        self.missing_range.filter(|range| range.0 == end).map_or(synced, |range| range.1)
-    }
 }
 
 impl<D: Disk> StorageManager<D> {

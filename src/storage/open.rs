@@ -72,6 +72,7 @@ impl<D: Disk> StorageManager<D> {
                 keeps_loss: false,
                 start_reason,
                 unsynced_recovery: None,
+                is_checkpointed: recovery_point > Some(0),
                 in_job: online,
                 leaving: None,
                 promotions: 0,

@@ -7,6 +7,7 @@ use super::job::Work;
 use super::strays::quarantine_unwanted;
 use super::{StorageManager, Worker, checkpoint_key, storage_error};
 use crate::event::Level;
+use crate::log::parse_dir_name;
 use crate::log::{Disk, DiskErrorKind, Stray, StrayCursor, is_stray_dir};
 use crate::removal::Removal;
 use crate::step::{Input, SetAsideCommand, SetAsideEvent};
@@ -41,7 +42,7 @@ impl Strays {
 }
 
 pub(super) enum SetAsideJob<D: Disk> {
-    List { dir: usize, disk: D, strays: Strays, unopened: BTreeSet<String> },
+    List { dir: usize, disk: D, strays: Strays, unopened: BTreeSet<String>, put_back: BTreeSet<String> },
     Read { token: u64, disk: D, folder: String, from: StrayCursor },
 }
 
@@ -57,7 +58,7 @@ impl<D: Disk> SetAsideJob<D> {
                 let result = Stray::read(&disk, &folder, from, READ_BYTES).map_err(|error| storage_error(&error));
                 SetAsideResult { event: SetAsideEvent::Read { token, result }, warnings: Vec::new() }
             }
-            SetAsideJob::List { dir, disk, strays: Strays { known, discards, wanted, .. }, unopened } => {
+            SetAsideJob::List { dir, disk, strays: Strays { known, discards, wanted, .. }, unopened, put_back } => {
                 let mut warnings = wanted.map(|wanted| quarantine_unwanted(&disk, &wanted)).unwrap_or_default();
                 warnings.extend(discards.iter().filter_map(|(stray, removal)| discard(&disk, stray, *removal)));
                 let mut known = known.unwrap_or_default();
@@ -71,7 +72,11 @@ impl<D: Disk> SetAsideJob<D> {
                     Ok(at) => Some(known[at].clone()),
                     Err(_) => Stray::describe(&disk, name).ok(),
                 };
-                let strays = names.iter().filter_map(describe).collect();
+                let mut strays: Vec<Stray> = names.iter().filter_map(describe).collect();
+                strays
+                    .iter_mut()
+                    .filter(|stray| put_back.contains(&stray.folder))
+                    .for_each(|stray| stray.mark_put_back(&disk));
                 SetAsideResult { event: SetAsideEvent::Listed { dir, strays }, warnings }
             }
         }
@@ -130,7 +135,15 @@ impl<D: Disk> StorageManager<D> {
             let discards = std::mem::take(&mut state.strays.discards);
             let wanted = state.strays.wanted.take();
             let strays = Strays { known: Some(known.clone()), discards, wanted, ..Strays::default() };
-            let job = SetAsideJob::List { dir, disk: state.disk.clone(), strays, unopened: state.unopened.clone() };
+            // A clean stop checkpoints every log.
+            let is_checkpointed = |name: &String| {
+                parse_dir_name(name)
+                    .is_none_or(|(topic, index)| state.recovery_points.contains_key(&(topic.to_owned(), index)))
+            };
+            let put_back =
+                state.unopened.iter().filter(|name| state.was_clean && !is_checkpointed(name)).cloned().collect();
+            let job =
+                SetAsideJob::List { dir, disk: state.disk.clone(), strays, unopened: state.unopened.clone(), put_back };
             self.spawn(Worker::Recovery(dir), Work::SetAside(Box::new(job)));
         }
     }

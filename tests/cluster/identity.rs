@@ -38,3 +38,23 @@ fn variables_configure_the_broker_only_with_the_flag() {
     let (id, brokers) = describe(&broker);
     assert!(id != Uuid::from_text(CLUSTER_ID) && brokers == [1], "{id:?} {brokers:?}");
 }
+
+#[test]
+fn a_node_that_knows_its_cluster_forms_no_new_one_on_an_empty_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("cluster.id");
+    let setting = format!("cluster.id.file={}", file.display());
+    let broker = Broker::start(&dir.path().join("mounted"), &[&setting]);
+    let id = describe(&broker).0.expect("a cluster ID");
+    assert_eq!(broker.stop(), Some(0));
+    assert_eq!(std::fs::read_to_string(&file).unwrap().trim(), id.to_text());
+
+    let (code, why) = run_to_exit(command(&dir.path().join("unmounted"), &[&setting]));
+    assert!(code == Some(1) && why.contains(&format!("`rm {}`", file.display())), "{why}");
+    assert_eq!(describe(&Broker::start(&dir.path().join("mounted"), &[&setting])).0, Some(id));
+
+    std::fs::remove_file(&file).unwrap();
+    assert_ne!(describe(&Broker::start(&dir.path().join("unmounted"), &[&setting])).0, Some(id));
+    let (code, why) = run_to_exit(command(&dir.path().join("mounted"), &[&setting]));
+    assert!(code == Some(1) && why.contains(&format!("its data belongs to cluster {id}")), "{why}");
+}

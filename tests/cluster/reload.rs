@@ -115,7 +115,7 @@ fn a_file_cannot_shorten_the_retention_of_a_protected_topic() {
     let broker = start(dir.path(), &file(1), &[]);
     // The value that counts comes from a reload.
     assert_eq!(reload(&broker, dir.path(), &file(8_000_000_000_000)), success(&["log.retention.ms"], &[]));
-    broker.wait_for_log("its defaults for retention changed");
+    broker.wait_for_log("its defaults were reloaded");
     assert_eq!(broker.client().create("t", 1, &[("deletion.protection.enable", "true")]), 0);
     assert_eq!(broker.client().create("other", 1, &[]), 0);
     for topic in ["t", "other"] {

@@ -463,6 +463,25 @@ fn directories_and_ensembles_that_do_not_belong_together_are_refused() {
 }
 
 #[test]
+fn only_a_node_with_the_digest_login_can_read_the_protected_znodes() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = start_zookeeper(dir.path());
+    let connect = connect_to(&zookeeper);
+    let node = |id: &str, login: &str| {
+        let login = format!("zookeeper.digest.login={login}");
+        command(&dir.path().join(id), &[&format!("node.id={id}"), &connect, "zookeeper.set.acl=true", &login])
+    };
+    let first = Broker::run(node("1", "kq:secret"), &dir.path().join("1"));
+    let without_login = command(&dir.path().join("2"), &["node.id=2", &connect]);
+    for stranger in [without_login, node("2", "kq:guess")] {
+        let (code, why) = run_to_exit(stranger);
+        assert!(code == Some(1) && !why.contains("guess"), "{why}");
+    }
+    assert_eq!(Broker::run(node("2", "kq:secret"), &dir.path().join("2")).stop(), Some(0));
+    assert!(!first.server_log().contains("kq:secret"));
+}
+
+#[test]
 fn a_change_that_an_old_tool_writes_to_zookeeper_is_reported_once() {
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = start_zookeeper(dir.path());

@@ -68,6 +68,8 @@ flaws! {
     flaw_unsynced_tombstone_expires: UnsyncedTombstoneExpires, "lagging-tombstones";
     flaw_set_of_one_kept: SetOfOneKept, "set-of-one";
     flaw_most_synced_succeeds: MostSyncedSucceeds, "lagging-stop";
+    flaw_drain_skipped: DrainSkipped, "cluster-stop";
+    flaw_first_sync_unrecorded: FirstSyncUnrecorded, "new-sole-replica";
     flaw_failed_calls_ignored: FailedCallsIgnored, "one-way-firewall";
     flaw_offsets_unconfirmed: OffsetsUnconfirmed, "deposed-coordinator";
     flaw_start_offset_unchecked: StartOffsetUnchecked, "lost-jobs";

@@ -21,8 +21,8 @@ const DAEMON: Layered = Layered { source: "daemon/src/", machines: None, allows_
 const COMPAT: &str = "compat";
 
 /// The modules of `cli/src` that every other may import, and that import only each other.
-const CLI_BASE: [&str; 11] =
-    ["diff", "failure", "password", "pattern", "report", "safety", "shell", "signal", "stall", "time", "units"];
+const CLI_BASE: [&str; 12] =
+    ["diff", "failure", "loss", "password", "pattern", "report", "safety", "shell", "signal", "stall", "time", "units"];
 
 /// The other modules of `cli/src`, each with the modules that it may import.
 const CLI_IMPORTS: [(&str, &str); 14] = [

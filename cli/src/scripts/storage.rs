@@ -83,6 +83,7 @@ pub fn main(words: &[OsString]) -> u8 {
 }
 
 fn format_dirs(options: &FormatOptions) -> Result<(), String> {
+    kqd::internal::keep_new_files_private();
     let settings = load(&options.config)?;
     let features = options.features()?;
     options.check_quorum(&settings)?;

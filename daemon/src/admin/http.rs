@@ -1,7 +1,7 @@
-//! The routes of `http.listener`: `/healthz`, `/readyz`, `/metrics`, `/probe/pre-restart`, `/probe/post-restart` and
-//! `/config/reload`. The event loop builds every answer, so none succeeds while it is stuck.
+//! The routes of `http.listener`: `/healthz`, `/readyz`, `/metrics`, `/probe/pre-restart`, `/probe/post-restart`,
+//! `/config/reload` and `/drain`. The event loop builds every answer, so none succeeds while it is stuck.
 
-use crate::admin::reload;
+use crate::admin::{probes, reload};
 use crate::http::calls::{Detail, HttpRoute, LocalNode, LoopHandle, Unresponsive};
 use crate::http::{Authenticator, Client, Limits, Page};
 use axum::extract::State;
@@ -56,6 +56,7 @@ pub fn router(event_loop: LoopHandle, logins: Option<Authenticator>) -> Router {
     }
     let post_only = || async { text("405 Method Not Allowed", "POST only\n") };
     let router = router.route("/config/reload", post(reload_config).fallback(post_only));
+    let router = router.route("/drain", post(drain).fallback(post_only));
     router.fallback(unknown).with_state(Arc::new(Admin { event_loop, logins }))
 }
 
@@ -82,6 +83,13 @@ async fn reload_config(State(admin): State<Arc<Admin>>, Extension(client): Exten
     match client.is_on_this_host {
         true => answer(admin.event_loop.begin(|node, reply| node.begin_reload(reply)).await),
         false => answer(Ok(reload::forbidden().into())),
+    }
+}
+
+async fn drain(State(admin): State<Arc<Admin>>, Extension(client): Extension<Client>) -> Response {
+    match client.is_on_this_host {
+        true => answer(admin.event_loop.begin(|node, reply| _ = reply.send(probes::drain(node.drain()).into())).await),
+        false => answer(Ok(text("403 Forbidden", "only this host may drain its broker\n"))),
     }
 }
 

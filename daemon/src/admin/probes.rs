@@ -25,6 +25,11 @@ pub fn post_restart(found: &AfterRestart) -> HttpResponse {
     probe_response(found.broker, &found.reasons, &details)
 }
 
+/// `POST /drain`: the number of acknowledged records that are not committed yet.
+pub fn drain(undrained_records: i64) -> HttpResponse {
+    ("200 OK", "application/json", format!("{}\n", json!({ "undrained_records": undrained_records })))
+}
+
 fn probe_response(broker: i32, reasons: &[String], details: &[(&str, Value)]) -> HttpResponse {
     let ok = reasons.is_empty();
     let mut body = json!({ "broker": broker, "ok": ok, "reasons": reasons });

@@ -93,12 +93,14 @@ impl LogDirs {
 }
 
 /// The cluster that the log directories belong to.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct StoredCluster {
     /// `None` if no directory is formatted.
     pub id: Option<Uuid>,
     /// Whether a directory holds a partition or the metadata log. If not, the cluster may not exist yet.
     pub has_logs: bool,
+    /// Why the node must not create the cluster, if something other than its logs shows that the cluster exists.
+    pub refusal: Option<String>,
 }
 
 pub(super) struct LockedDir {
@@ -187,7 +189,7 @@ pub fn open_all(
     let has_logs = contents.has_partitions || contents.has_metadata_log;
     let placeholder = settings.cluster.new_cluster_id().map(Uuid::to_text);
     let id = stored_cluster_id(&dirs, &metas, placeholder.as_deref())?;
-    let cluster_id = cluster_id(StoredCluster { id, has_logs }, &mut new_id)?;
+    let cluster_id = cluster_id(StoredCluster { id, has_logs, refusal: None }, &mut new_id)?;
     let mut all = LogDirs {
         cluster_id,
         loaded: Vec::new(),

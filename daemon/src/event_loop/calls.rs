@@ -43,6 +43,11 @@ impl LocalNode for EventLoop {
         self.request_reload(reply);
     }
 
+    fn drain(&mut self) -> i64 {
+        self.step(Input::Drain);
+        self.node.status().undrained_records()
+    }
+
     fn admit_own_connection(&mut self, socket: OwnedFd) {
         self.admit_trusted(socket);
     }

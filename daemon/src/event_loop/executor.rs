@@ -6,6 +6,7 @@ use super::shared_ranges::SharedRanges;
 use crate::admin::reload::ConfigReader;
 use crate::admin::{health, probes};
 use crate::cli::Options;
+use crate::cluster_id_file::ClusterIdFile;
 use crate::disk::{Placeholders, RealDisk, RealFile, StorageWorkers};
 use crate::http::HttpResponse;
 use crate::http::calls::{HttpRoute, LoopCall};
@@ -57,6 +58,8 @@ pub struct EffectExecutor {
     pub storage: StorageManager<RealDisk>,
     /// Directories that need the cluster ID once the node knows it.
     pub placeholders: Placeholders,
+    /// Taken once the node is ready, and so part of a cluster.
+    pub cluster_id_file: Option<ClusterIdFile>,
     workers: StorageWorkers,
     /// Results that wait for [`EffectExecutor::perform`], so that no compaction is installed between locating a file
     /// range and opening its file.
@@ -119,6 +122,7 @@ impl EffectExecutor {
             zookeeper,
             storage,
             placeholders: Placeholders::default(),
+            cluster_id_file: None,
             workers,
             cold_fetches: Vec::new(),
             redispatched: Vec::new(),
@@ -425,7 +429,7 @@ fn log_close(link: Option<&ClientConnection>, kind: CloseKind, reason: &str) {
     let (limit, level) = match kind {
         // A planned change of a leader or the controller causes these, and the client then reconnects.
         CloseKind::FailedProduce | CloseKind::ForwardingTimeout => (&ROUTINE_CLOSES, Level::Info),
-        CloseKind::StaleMetadata => (&ROUTINE_CLOSES, Level::Info),
+        CloseKind::StaleMetadata | CloseKind::RevokedLogin => (&ROUTINE_CLOSES, Level::Info),
         CloseKind::FailedLogin => (&FAILED_LOGINS, Level::Warn),
         _ => (&INVALID_REQUESTS, Level::Warn),
     };

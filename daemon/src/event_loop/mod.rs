@@ -183,6 +183,12 @@ impl EventLoop {
         loop {
             if on_ready.is_some() && self.node.status().is_ready() {
                 self.executor.ready = true;
+                // This blocks once in a node's life.
+                if let Some((file, id)) = self.executor.cluster_id_file.take().zip(self.node.status().cluster_id())
+                    && let Err(why) = file.record(id)
+                {
+                    self.executor.fatal = Some(why);
+                }
                 // Listen first: a client may connect as soon as readiness is announced.
                 self.update_accept_interest();
                 if self.executor.fatal.is_none()

@@ -59,6 +59,9 @@ pub trait LocalNode {
     /// Starts reading the configuration, or refuses the request.
     fn begin_reload(&mut self, reply: oneshot::Sender<Page>);
 
+    /// Begins or prolongs a drain, and returns [`Status::undrained_records`].
+    fn drain(&mut self) -> i64;
+
     /// Admits a connection from a service of this process to a standalone node, without TLS or a login.
     fn admit_own_connection(&mut self, socket: OwnedFd);
 

@@ -142,6 +142,11 @@ impl Replay {
     fn precedes_jump(&self, leader: &Leader) -> bool {
         self.epoch_jumps.is_some_and(|jumps| jumps != leader.epoch_jumps())
     }
+
+    /// Whether the topic has got no record since a mirror stopped copying it.
+    fn ends_before_jump(&self, leader: &Leader) -> bool {
+        self.epochs.map_or(0, |(last, _)| kq::engine::Status::epoch_jumps(last)) < leader.epoch_jumps()
+    }
 }
 
 /// The last append, whose response may have been lost. Only the log shows for certain what became of it.
@@ -336,7 +341,9 @@ impl Follower {
         if self.replay.topic_id.is_some_and(|id| id != leader.topic_id) || self.replay.precedes_jump(&leader) {
             return Ok(());
         }
-        if self.topic.end_of_partial_copy()? == Some(at.offset) {
+        // Once the mirror is deleted, only the leader epochs show that the topic was a copy, which may have been cut off.
+        let is_former_copy = self.replay.ends_before_jump(&leader) && !self.topic.has_mirror()?;
+        if is_former_copy || self.topic.end_of_partial_copy()? == Some(at.offset) {
             // The copy may also lack the source's own skip after an earlier failover, so each skip is longer.
             let count = LOST_IDS_MAX * leader.epoch_jumps().max(1);
             // This overtakes the change, which is then decided again.

@@ -202,6 +202,11 @@ impl Topic {
         self.ask_node(|status, name| status.end_of_partial_copy(name))
     }
 
+    /// See [`Status::has_mirror`].
+    pub fn has_mirror(&self) -> Result<bool, Failure> {
+        self.ask_node(|status, name| status.has_mirror(name))
+    }
+
     /// Calls a function with this broker's node and the topic's name.
     fn ask_node<T: Send + 'static>(&self, question: fn(Status<'_>, &str) -> T) -> Result<T, Failure> {
         let name = self.settings.name.clone();

@@ -49,6 +49,9 @@ pub fn zookeeper_connector(security: &ZooKeeperSecurity) -> Result<Connector, St
         let options = tls_options(settings).map_err(|why| format!("cannot set up TLS for ZooKeeper: {why}"))?;
         connector = connector.with_tls(options);
     }
+    if let Some(login) = &security.digest_login {
+        connector = connector.with_auth("digest", login.expose().as_bytes());
+    }
     if let Some((username, password)) = &security.digest {
         connector = connector.with_sasl(SaslOptions::digest_md5(username.clone(), password.expose().to_owned()));
     } else if kerberos::has_zookeeper_login() {

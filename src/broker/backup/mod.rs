@@ -31,6 +31,7 @@ mod verify;
 pub(crate) use copy::is_being_restored;
 pub(crate) use metadata::{Backup, has_metadata};
 pub(crate) use offsets::{GroupOffset, StoredOffsets};
+pub use plan::DELETED_SINCE;
 pub(crate) use plan::PartitionPlan;
 pub(crate) use points::{Order, Phase, Report};
 pub(crate) use requests::{BackupList, BackupRequest};

@@ -166,6 +166,10 @@ pub(super) fn warnings(topic: &TopicBackup, partitions: &[PartitionPlan], cuts: 
     all
 }
 
+/// Follows the count in the warning that a restore to an earlier time lacks records. kq asks before such a restore.
+pub const DELETED_SINCE: &str =
+    "offset(s) that it had then were deleted since, so groups that had not read them skip them";
+
 /// Warns of the records that the topic had at an earlier point, and that were deleted since.
 pub(super) fn deleted_since(
     point: &stored::Point,
@@ -177,7 +181,5 @@ pub(super) fn deleted_since(
         Some((part.offsets.start.min(then.end) - then.start).max(0))
     });
     let count: Offset = deleted.sum();
-    (count > 0).then(|| {
-        format!("{count} offset(s) that it had then were deleted since, so groups that had not read them skip them")
-    })
+    (count > 0).then(|| format!("{count} {DELETED_SINCE}"))
 }

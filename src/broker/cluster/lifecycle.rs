@@ -13,6 +13,7 @@ use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::controller::cordon::log_dir_features;
 use crate::meta::controller::security::security_features;
+use crate::meta::controller::{registered_min_isr, static_min_isr};
 use crate::meta::feature::SUPPORTED;
 use crate::meta::retention_defaults::{registered_retention, retention_features};
 use crate::meta::topic_usage::LOST_USAGE_FEATURE;
@@ -308,7 +309,7 @@ impl BrokerLifecycle {
                 // A registration names the cluster.
                 ..0 if node.metadata.awaits_cluster_id() => self.due = cx.now.saturating_add(FAST_HEARTBEAT_MS),
                 ..0 => self.register(cx, node),
-                // Heartbeats go on in between, because a controller of release 0.4.0 does not record the change.
+                // Heartbeats go on in between, because a controller of an earlier release may not record the change.
                 _ if !std::mem::take(&mut self.has_just_registered) && self.has_new_defaults(cx) => {
                     self.register(cx, node)
                 }
@@ -317,10 +318,14 @@ impl BrokerLifecycle {
         }
     }
 
-    /// Whether a reload has changed the defaults for retention that this broker has registered.
+    /// Whether a reload has changed the defaults that this broker has registered.
     fn has_new_defaults(&self, cx: &Cx<'_, '_>) -> bool {
-        let own = self.own_registration(cx).filter(|_| self.shutdown == ShutdownState::Running);
-        own.is_some_and(|own| registered_retention(&own.features) != retention_in_file(&cx.state.file_settings))
+        let file = &cx.state.file_settings;
+        let Some(own) = self.own_registration(cx).filter(|_| self.shutdown == ShutdownState::Running) else {
+            return false;
+        };
+        let has_higher_min_isr = static_min_isr(own).is_some_and(|min_isr| min_isr < registered_min_isr(file));
+        has_higher_min_isr || registered_retention(&own.features) != retention_in_file(file)
     }
 
     /// Makes the next request due, so that the controller learns of a reload.

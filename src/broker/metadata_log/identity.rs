@@ -15,8 +15,8 @@ use crate::types::Uuid;
 pub(super) struct ClusterIdentity {
     /// The cluster id is the placeholder.
     is_placeholder: bool,
-    /// The directories hold partitions, so the node has been part of a cluster.
-    has_partitions: bool,
+    /// The node has been part of a cluster.
+    has_joined: bool,
 }
 
 impl MetadataLog {
@@ -28,8 +28,8 @@ impl MetadataLog {
         self.controller.set_initial_features(features);
     }
 
-    pub fn mark_partitions_found(&mut self) {
-        self.identity.has_partitions = true;
+    pub fn mark_joined(&mut self) {
+        self.identity.has_joined = true;
     }
 
     /// Whether the node's cluster id is a placeholder that is yet to be replaced.
@@ -40,9 +40,9 @@ impl MetadataLog {
     /// Passes the cluster id to a newly opened quorum.
     pub(super) fn introduce_cluster(&mut self, cx: &mut Cx<'_, '_>) {
         self.set_quorum_cluster_id(cx, cluster_id(cx));
-        if self.identity.has_partitions && self.quorum_mut().is_some_and(|quorum| quorum.join_only()) {
-            let message = "this node has partitions but no metadata, so it waits for its cluster and does not form a new \
-                 one (hint: if a majority of the quorum has lost its metadata, run kq cluster recover)";
+        if self.identity.has_joined && self.quorum_mut().is_some_and(|quorum| quorum.join_only()) {
+            let message = "this node has been part of a cluster but has no metadata, so it waits for that cluster and does \
+                 not form a new one (hint: if a majority of the quorum has lost its metadata, run kq cluster recover)";
             cx.log(Level::Warn, message.to_owned());
         }
     }

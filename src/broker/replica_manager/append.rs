@@ -107,6 +107,7 @@ impl ReplicaManager {
         summary: Option<ValidationSummary>,
     ) -> Result<AppendInfo, BatchRejection> {
         let now = cx.now;
+        let awaited_acks = if self.is_draining(now) { -1 } else { acks };
         let next_producer_id = cx.image.next_producer_id();
         let (earliest, latest) = cx.state.clocks();
         let wall_time = cx.state.wall_time();
@@ -190,7 +191,7 @@ impl ReplicaManager {
         let leader = hosted.leader_mut()?;
         let accepted = leader.accept(now, &header)?;
         let mut info = append(cx, leader, accepted, &header, bytes);
-        leader.note_produced(info.end, acks);
+        leader.note_produced(info.end, awaited_acks);
         if is_new_producer {
             cx.state.memory.note_created(StateKind::Producers);
         }

@@ -90,6 +90,7 @@ impl ReplicaManager {
         let mut hosted = HostedReplica::new(name.clone(), generation, settings, lead_after);
         hosted.internal = cx.state.internal_topic_settings(&name.topic, &hosted.settings);
         hosted.remote.settings = hosted.internal.remote;
+        hosted.is_sole_replica = known.replication_factor() == 1;
         let config = hosted.log_config(cx.settings.producer_id_expiration_ms);
         hosted.integrity = Integrity::new(if_missing);
         let must_exist = hosted.integrity.must_exist();

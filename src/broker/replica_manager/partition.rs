@@ -31,6 +31,8 @@ pub struct HostedReplica {
     pub name: LogName,
     /// Storage completions with a different generation are stale.
     pub generation: u32,
+    /// The partition had no other replica when this one was added.
+    pub is_sole_replica: bool,
     /// Index of the log directory, once known.
     pub dir: Option<usize>,
     /// The effective topic settings.
@@ -116,6 +118,7 @@ impl HostedReplica {
             kept_producers: None,
             producers_complete_from: ProducerId::MAX,
             mirror_state: None,
+            is_sole_replica: false,
             source_start: 0,
             remote: RemoteState::default(),
             stopped_in_epoch: None,
@@ -200,7 +203,10 @@ impl HostedReplica {
 
     /// The log's settings. The retention of a tiered log is left to the remote log manager.
     pub(super) fn log_config(&self, producer_id_expiration_ms: i64) -> Arc<LogConfig> {
-        let config = log_config(&self.settings, producer_id_expiration_ms);
+        let config = LogConfig {
+            is_sole_replica: self.is_sole_replica,
+            ..log_config(&self.settings, producer_id_expiration_ms)
+        };
         let is_tiered = self.remote.settings.is_tiered;
         Arc::new(if is_tiered { LogConfig { delete: false, compact: false, ..config } } else { config })
     }
@@ -226,6 +232,7 @@ fn log_config(settings: &TopicSettings, producer_id_expiration_ms: i64) -> LogCo
         retention_bytes: settings.retention_bytes,
         delete: settings.delete,
         compact: settings.compact,
+        is_sole_replica: false,
         min_compaction_lag_ms: settings.min_compaction_lag_ms,
         max_compaction_lag_ms: settings.max_compaction_lag_ms,
         delete_retention_ms: settings.delete_retention_ms,

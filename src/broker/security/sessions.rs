@@ -1,5 +1,6 @@
 //! The principal of each connection, and the progress of its SASL login or re-authentication (KIP-368).
 
+use super::Quoted;
 use super::token_credentials::{TokenCredentials, valid_token};
 use crate::broker::NodeState;
 use crate::config::security::{Mechanism, SaslSettings};
@@ -7,10 +8,11 @@ use crate::event::{CloseKind, Peer};
 use crate::security::principal::Principal;
 use crate::security::sasl::scram::ScramCredential;
 use crate::security::sasl::{
-    AcceptedTicket, Entropy, Failure, GssAcceptor, Server, Step, TokenValidator, Users, ValidToken,
+    AcceptedTicket, Decoys, Entropy, Failure, GssAcceptor, Server, Step, TokenValidator, Users, ValidToken,
 };
 use crate::step::Effect;
 use crate::types::{ConnId, Millis};
+use aws_lc_rs::hmac;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -67,6 +69,7 @@ struct ListenerUsers<'a> {
     validator: Option<&'a Arc<dyn TokenValidator>>,
     tokens: &'a TokenCredentials,
     acceptor: Option<&'a Arc<dyn GssAcceptor>>,
+    entropy: &'a Entropy,
 }
 
 impl Users for ListenerUsers<'_> {
@@ -76,6 +79,15 @@ impl Users for ListenerUsers<'_> {
 
     fn scram_credential(&self, user: &str, mechanism: Mechanism) -> Option<ScramCredential> {
         self.attempt.state.image.scram_credential(user, mechanism)
+    }
+
+    fn decoys(&self) -> Decoys<'_> {
+        let image = &self.attempt.state.image;
+        let key = match image.decoy_key() {
+            Some(key) => hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes()),
+            None => self.entropy.decoy_key(),
+        };
+        Decoys { key, forms: image.credential_forms() }
     }
 
     fn delegation_token_credential(&self, id: &str, mechanism: Mechanism, salt: &[u8]) -> Option<ScramCredential> {
@@ -111,6 +123,21 @@ enum Phase {
     },
 }
 
+/// What a connection has logged in with, as far as the cluster's metadata can withdraw it.
+#[derive(Debug, Default)]
+enum Credential {
+    #[default]
+    External,
+    Scram {
+        user: String,
+    },
+    /// `expires_at` is the token's wall-clock expiry at the login.
+    DelegationToken {
+        id: String,
+        expires_at: Millis,
+    },
+}
+
 #[derive(Debug, Default)]
 struct Session {
     /// It stays through a re-authentication, even one that fails, because queued requests are authorized with it.
@@ -118,7 +145,7 @@ struct Session {
     phase: Phase,
     /// Set once a SASL login has succeeded.
     mechanism: Option<Mechanism>,
-    uses_delegation_token: bool,
+    credential: Credential,
     expires_at: Option<Millis>,
     reauthenticated_at: Option<Millis>,
 }
@@ -129,6 +156,8 @@ pub(crate) struct Sessions {
     by_conn: BTreeMap<ConnId, Session>,
     /// The response to each failed login and the effect that closes its connection, by the time when they are due.
     delayed_failures: BTreeMap<(Millis, ConnId), Vec<Effect<'static>>>,
+    /// When the next token expires that was shortened after a connection had logged in with it.
+    revocation_at: Option<Millis>,
     entropy: Entropy,
     validator: Option<Arc<dyn TokenValidator>>,
     acceptor: Option<Arc<dyn GssAcceptor>>,
@@ -142,6 +171,7 @@ impl Sessions {
         Sessions {
             by_conn: BTreeMap::new(),
             delayed_failures: BTreeMap::new(),
+            revocation_at: None,
             entropy: Entropy::new(seed.map(u64::to_be_bytes).as_flattened()),
             validator: None,
             acceptor: None,
@@ -194,7 +224,7 @@ impl Sessions {
 
     /// Whether the connection's last login was with a delegation token.
     pub fn uses_delegation_token(&self, conn: ConnId) -> bool {
-        self.by_conn.get(&conn).is_some_and(|session| session.uses_delegation_token)
+        self.by_conn.get(&conn).is_some_and(|session| matches!(session.credential, Credential::DelegationToken { .. }))
     }
 
     /// A random id for a delegation token.
@@ -219,6 +249,41 @@ impl Sessions {
             && entry.key().0 <= now
         {
             out.extend(entry.remove());
+        }
+    }
+
+    /// When [`Sessions::close_revoked`] is due without a change of the metadata.
+    pub fn revocation_deadline(&self) -> Option<Millis> {
+        self.revocation_at
+    }
+
+    /// Closes the connections whose SCRAM user has no credential left, or whose delegation token is no longer valid. Kafka
+    /// serves them until they log in again, which by default is never.
+    pub fn close_revoked(&mut self, state: &NodeState, out: &mut Vec<Effect<'_>>) {
+        let mut token_expiries: BTreeMap<&str, Option<Millis>> = BTreeMap::new();
+        let mut revoked = Vec::new();
+        let mut first_expiry: Option<Millis> = None;
+        for (conn, session) in self.by_conn.iter().filter(|(_, it)| !matches!(it.phase, Phase::Closing { .. })) {
+            match &session.credential {
+                Credential::External => {}
+                Credential::Scram { user } if state.image.has_scram_user(user) => {}
+                Credential::Scram { user } => revoked.push((*conn, format!("user {} was deleted", Quoted(user)))),
+                Credential::DelegationToken { id, expires_at } => {
+                    let lookup = || valid_token(state, id).map(|token| token.expires_at);
+                    match *token_expiries.entry(id).or_insert_with(lookup) {
+                        None => revoked.push((*conn, format!("delegation token {id} has expired"))),
+                        Some(at) if at < *expires_at => first_expiry = first_expiry.into_iter().chain([at]).min(),
+                        Some(_) => {}
+                    }
+                }
+            }
+        }
+
+        // A token is still valid in the millisecond of its expiry.
+        self.revocation_at = first_expiry.map(|at| state.now.saturating_add(at - state.wall_time() + 1));
+        for (conn, reason) in revoked {
+            self.close(conn);
+            out.push(Effect::close(conn, CloseKind::RevokedLogin, reason));
         }
     }
 
@@ -282,8 +347,9 @@ impl Sessions {
             validator: self.validator.as_ref(),
             acceptor: self.acceptor.as_ref(),
             tokens: &self.tokens,
+            entropy: &self.entropy,
         };
-        let failure = match server.step(token, &users, &self.entropy) {
+        let failure = match server.step(token, &users) {
             Ok(Step::Challenge(server, token)) => {
                 // Recorded now, because the client need not respond to the challenge.
                 if let Some(failure) = server.pending_failure() {
@@ -293,18 +359,21 @@ impl Sessions {
                 return Ok((token, 0));
             }
             Ok(Step::Done { user, expires_at, token }) => {
-                let (principal, expires_at) = if uses_delegation_token {
+                let (principal, expires_at, credential) = if uses_delegation_token {
                     let valid = valid_token(attempt.state, &user).expect("this step has found the token's credential");
-                    (valid.owner, Some(valid.expires_at))
+                    let credential = Credential::DelegationToken { id: valid.id, expires_at: valid.expires_at };
+                    (valid.owner, Some(valid.expires_at), credential)
+                } else if mechanism.is_scram() {
+                    (Principal::user(&user), expires_at, Credential::Scram { user: user.clone() })
                 } else {
-                    (Principal::user(&user), expires_at)
+                    (Principal::user(&user), expires_at, Credential::External)
                 };
                 if session.mechanism.is_none() || session.principal.as_ref() == Some(&principal) {
                     let lifetime_ms = lifetime_ms(attempt, mechanism, expires_at);
                     session.expires_at = lifetime_ms.map(|lifetime_ms| attempt.state.now.saturating_add(lifetime_ms));
                     session.principal = Some(principal);
                     session.mechanism = Some(mechanism);
-                    session.uses_delegation_token = uses_delegation_token;
+                    session.credential = credential;
                     session.phase = Phase::Active;
                     return Ok((token, lifetime_ms.unwrap_or(0)));
                 }

@@ -276,6 +276,7 @@ const EFFECTS_ELSEWHERE: &[&str] = &[
     "controller.quorum.bootstrap.servers",
     "controller.quorum.voters",
     "cordoned.log.dirs",
+    "cluster.id.file",
     "metadata.log.dir",
     "host.name",
     "http.security.listener",

@@ -344,6 +344,8 @@ pub struct ZooKeeperSecurity {
     pub tls: Option<TlsSettings>,
     /// The user name and password for SASL DIGEST-MD5, from the `Client` section of the JAAS file.
     pub digest: Option<(String, Secret)>,
+    /// `zookeeper.digest.login`: `USER:PASSWORD` for the `digest` scheme.
+    pub digest_login: Option<Secret>,
     /// `zookeeper.set.acl`: whether new znodes are restricted to the node's identity.
     pub set_acl: bool,
 }

@@ -138,7 +138,7 @@ fn a_jaas_file_has_sections_for_listeners_and_zookeeper() {
     let truststore = Some(TrustStore::File { path: "/z".into(), password: None });
     let tls = Some(TlsSettings { truststore, ..TlsSettings::default() });
     let digest = Some(("admin".to_owned(), Secret::new("hunter2")));
-    assert_eq!(security.zookeeper, ZooKeeperSecurity { tls, digest, set_acl: true });
+    assert_eq!(security.zookeeper, ZooKeeperSecurity { tls, digest, digest_login: None, set_acl: true });
 }
 
 #[test]

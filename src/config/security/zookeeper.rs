@@ -9,6 +9,7 @@ use crate::config::key::declared;
 
 const DIGEST_MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule";
 const SET_ACL: &str = declared!(Broker, "zookeeper.set.acl");
+const DIGEST_LOGIN: &str = declared!(Broker, "zookeeper.digest.login");
 const SECTION: &str = declared!(Broker, "zookeeper.sasl.clientconfig");
 pub(super) const SERVICE_NAME: &str = declared!(Broker, "zookeeper.sasl.client.username");
 pub(super) const SERVER_PRINCIPAL: &str = declared!(Broker, "zookeeper.server.principal");
@@ -16,17 +17,24 @@ pub(super) const SERVER_PRINCIPAL: &str = declared!(Broker, "zookeeper.server.pr
 pub(super) fn read(lookup: &Lookup<'_>) -> Result<ZooKeeperSecurity, ConfigError> {
     let tls = tls_settings(lookup)?;
     let digest = digest(lookup)?;
+    let digest_login = lookup.secret(DIGEST_LOGIN);
+    let is_pair = |login: &Secret| {
+        login.expose().split_once(':').is_some_and(|(user, password)| !user.is_empty() && !password.is_empty())
+    };
+    if digest_login.as_ref().is_some_and(|login| !is_pair(login)) {
+        return Err(ConfigError::new(format!("{DIGEST_LOGIN} must have the form USER:PASSWORD")));
+    }
     let set_acl = lookup.boolean(SET_ACL)?;
     let has_certificate = tls.as_ref().is_some_and(|tls| tls.keystore.is_some());
     let has_kerberos = kerberos_login(lookup)?.is_some();
-    if set_acl && digest.is_none() && !has_kerberos && !has_certificate {
+    if set_acl && digest.is_none() && digest_login.is_none() && !has_kerberos && !has_certificate {
         let error = lookup.invalid(SET_ACL, "ACLs need an identity, and this node does not authenticate to ZooKeeper");
         return Err(error.hint(format!(
-            "set {} to a JAAS file with a Client section, or use TLS with zookeeper.ssl.keystore.location",
+            "set {DIGEST_LOGIN}, set {} to a JAAS file with a Client section, or use TLS with zookeeper.ssl.keystore.location",
             jaas::FILE
         )));
     }
-    Ok(ZooKeeperSecurity { tls, digest, set_acl })
+    Ok(ZooKeeperSecurity { tls, digest, digest_login, set_acl })
 }
 
 fn tls_settings(lookup: &Lookup<'_>) -> Result<Option<TlsSettings>, ConfigError> {

@@ -13,6 +13,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("broker.id", Kind::Int, Some("-1"), Rule::Any, "Older name for node.id. If both are set, they must be equal."),
     Setting::new("broker.rack", Kind::String, None, Rule::Any, "Rack or availability zone of this broker. It is reported to clients in metadata."),
     Setting::new("broker.session.timeout.ms", Kind::Int, Some("9000"), Rule::Any, "Time without a heartbeat after which the controller fences a broker."),
+    Setting::new("cluster.id.file", Kind::String, None, Rule::Any, "File outside the log directories in which the node keeps its cluster's ID. With an ID there, a node whose log directories are empty may join that cluster, but never forms a new one. Defaults to cluster.id beside the configuration file, if that exists (kq only).").unlisted(),
     Setting::new("controlled.shutdown.enable", Kind::Boolean, Some("true"), Rule::Any, "Whether a broker moves its partition leaderships to other brokers before it shuts down."),
     Setting::new("controller.listener.names", Kind::List, Some("CONTROLLER"), Rule::Any, "Names of the controller listeners. They are opened only if controller.quorum.voters or controller.quorum.bootstrap.servers is set (Kafka has no default)."),
     Setting::new("controller.performance.always.log.threshold.ms", Kind::Long, Some("2000"), Rule::AtLeast(0), "Controller events that take longer than this are always logged.").unlisted().ignored(LOOP),

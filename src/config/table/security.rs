@@ -42,6 +42,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("ssl.truststore.password", Kind::Password, None, Rule::Any, "Password of the truststore file."),
     Setting::new("ssl.truststore.type", Kind::String, Some("JKS"), Rule::Any, "Format of the truststore: JKS, PKCS12 or PEM. The format of a file is detected from its content."),
     Setting::new("super.users", Kind::String, None, Rule::Any, "Principals that are allowed every operation, separated by semicolons: User:alice;User:bob."),
+    Setting::new("zookeeper.digest.login", Kind::Password, None, Rule::Any, "USER:PASSWORD for ZooKeeper's digest scheme, which needs no setup on the ensemble. With zookeeper.set.acl, only nodes with this login can read or change the znodes (kq only).").unlisted(),
     Setting::new("zookeeper.set.acl", Kind::Boolean, Some("false"), Rule::Any, "Whether znodes are protected with ACLs.").unlisted(),
     Setting::new("zookeeper.ssl.cipher.suites", Kind::List, None, Rule::Any, "Cipher suites for TLS connections to ZooKeeper.").unlisted(),
     Setting::new("zookeeper.ssl.client.enable", Kind::Boolean, None, Rule::Any, "Whether connections to ZooKeeper use TLS.").unlisted(),

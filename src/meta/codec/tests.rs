@@ -19,6 +19,7 @@ const STORED: &[(i8, &str, &str)] = &[
     (-2, "alice", "producer_byte_rate user c=1.5"),
     (-3, "alice", "SCRAM-SHA-256=4096 AQID AQID AQID"),
     (-4, "alice", "SCRAM-SHA-256="),
+    (111, "cluster", "key=a2V5"),
     (110, "$", "members:0=1,2,3"),
     (109, "cluster", "all.but.one=|voters.support="),
     (108, "2", "complete:HQsU5NsBT-2uc-Ny4jOKyg=4|served:HQsU5NsBT-2uc-Ny4jOKyg=6"),

@@ -200,7 +200,7 @@ impl Controller {
         if let Some(before) = &before {
             if before.incarnation == registration.incarnation {
                 return (
-                    self.update_retention_defaults(before.clone(), &registration),
+                    self.update_reloaded_defaults(before.clone(), &registration),
                     Reply::Registered { epoch: before.epoch },
                 );
             }

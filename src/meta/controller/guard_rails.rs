@@ -5,11 +5,10 @@ use crate::collections::CollectMap;
 use crate::config::guard_rails::is_protected;
 use crate::event::Level;
 use crate::log_message::LogMessage;
-use crate::meta::retention_defaults::{is_retention_feature, registered_retention};
 
 use crate::error::ErrorCode;
 use crate::meta::guard_rails::{GUARD_RAILS_FEATURE, violation};
-use crate::meta::{BrokerImage, MetadataRecord, Overrides, ResourceType};
+use crate::meta::{MetadataRecord, Overrides, ResourceType};
 
 impl Controller {
     /// Checks a client's new topic. What is invalid anyway passes, so that it gets Kafka's error.
@@ -60,22 +59,6 @@ impl Controller {
             self.log(Level::Warn, message.finish());
             records.push(MetadataRecord::config(ResourceType::Topic, &topic, name, Some(value)));
         }
-        records
-    }
-
-    /// The records for a running broker that registers again, because a reload has changed its defaults for retention.
-    pub(super) fn update_retention_defaults(
-        &mut self,
-        mut broker: BrokerImage,
-        registration: &Registration,
-    ) -> Vec<MetadataRecord> {
-        if registered_retention(&broker.features) == registered_retention(&registration.features) {
-            return Vec::new();
-        }
-        broker.features.retain(|feature| !is_retention_feature(feature));
-        broker.features.extend(registration.features.iter().filter(|feature| is_retention_feature(feature)).cloned());
-        let mut records = self.pin_retention(registration);
-        records.push(broker.record());
         records
     }
 

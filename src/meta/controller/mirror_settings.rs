@@ -47,11 +47,17 @@ const LOCAL_PREFIXES: [&str; 7] = [
     "remote.",
     "unclean.",
 ];
+const MIN_ISR: &str = declared!(Topic, "min.insync.replicas");
 /// These decide where a log starts.
 const RETENTION: [&str; 3] =
     [declared!(Topic, "cleanup.policy"), declared!(Topic, "retention.bytes"), declared!(Topic, "retention.ms")];
 
-/// Whether no mirror ever copies this topic setting.
+/// The `min.insync.replicas` that a copy has at least. It leaves a spare replica, so that a broker's restart stops no copy.
+pub fn copied_min_isr(of_source: usize, replicas: usize) -> usize {
+    of_source.min(replicas.saturating_sub(1))
+}
+
+/// Whether a copy never has this topic setting replaced by its source's. The minimum ISR is only ever raised.
 pub(crate) fn is_local_setting(name: &str) -> bool {
     LOCAL_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
@@ -79,7 +85,8 @@ impl Image {
         row.is_some_and(|row| {
             let is_own = row.own_settings.iter().any(|name| name == setting);
             let is_chosen = is_own && !row.held_settings.contains(setting);
-            if is_set { !is_chosen && row.state != State::Stopped && !is_local_setting(setting) } else { is_own }
+            let follows = setting == MIN_ISR || !is_local_setting(setting);
+            if is_set { !is_chosen && row.state != State::Stopped && follows } else { is_own }
         })
     }
 }
@@ -146,6 +153,27 @@ impl Controller {
         followed
     }
 
+    /// The override that raises the minimum ISR of a copy with these overrides and replicas towards its source's. Once the two
+    /// are equal, the row no longer lists the setting as skipped.
+    pub(super) fn raised_min_isr(
+        &self,
+        row: &mut MirroredTopic,
+        source: &SourceTopic,
+        (stored, replicas): (&Overrides, usize),
+    ) -> Option<(String, Option<String>)> {
+        let of_source = source.min_isr?;
+        let here = self.state.lowest_min_isr(&self.settings, stored);
+        // A standby's default must not stay with the primary.
+        let is_default = source.skipped_settings.iter().all(|name| name != MIN_ISR);
+        let keeps_own =
+            row.own_settings.iter().any(|name| name == MIN_ISR) || (is_default && self.is_reverse_mirror(&row.mirror));
+        let wanted = if keeps_own { here } else { copied_min_isr(of_source, replicas).max(here) };
+        if wanted >= of_source {
+            row.skipped_settings.retain(|name| name != MIN_ISR);
+        }
+        (wanted > here).then(|| (MIN_ISR.to_owned(), Some(wanted.to_string())))
+    }
+
     /// The overrides among `followed` that a primary has only in place of its standby's defaults.
     pub(super) fn standby_defaults(&self, mirror: &str, source: &SourceTopic, followed: &Overrides) -> Overrides {
         if !self.is_reverse_mirror(mirror) {
@@ -193,11 +221,13 @@ impl Controller {
         let dropped =
             row.copied_settings.iter().filter(|name| !followed.contains_key(*name) && !row.own_settings.contains(name));
         let changed = followed.iter().filter(|(name, value)| stored.get(*name) != Some(*value));
-        let values = changed
+        let mut values: Vec<_> = changed
             .map(|(name, value)| (name.clone(), Some(value.clone())))
             .chain(dropped.map(|name| (name.clone(), None)))
             .collect();
         row.copied_settings = followed.into_keys().collect();
+        let replicas = self.state.replication().lowest_factor(row.id).unwrap_or(1);
+        values.extend(self.raised_min_isr(row, source, (stored, replicas)));
         values
     }
 

@@ -16,6 +16,7 @@ pub(crate) struct SourceTopic {
     pub id: TopicId,
     pub partitions: i32,
     pub replication_factor: i16,
+    pub min_isr: Option<usize>,
     pub settings: Overrides,
     /// The names in `settings` that are the source's defaults.
     pub default_settings: Vec<String>,
@@ -91,25 +92,26 @@ impl Controller {
         let brokers = i16::try_from(self.state.brokers().count().max(1)).unwrap_or(i16::MAX);
         let default = i16::try_from(self.settings.default_replication_factor).unwrap_or(i16::MAX);
         let settings = self.followed_settings(mirror, &source);
-        let topic = NewTopic {
-            name: source.name.clone(),
-            partitions: source.partitions,
-            replication_factor: factor.unwrap_or(default.max(source.replication_factor.min(brokers))),
-            configs: settings.iter().map(|(name, value)| (name.clone(), Some(value.clone()))).collect(),
-            ..NewTopic::default()
-        };
-        let mut created = Vec::new();
-        let id = self.decide_one_topic(topic, &mut Default::default(), &mut created)?.id;
-        let row = MirroredTopic {
+        let replication_factor = factor.unwrap_or(default.max(source.replication_factor.min(brokers)));
+        let mut row = MirroredTopic {
             mirror: mirror.to_owned(),
-            id,
             source_id: source.id,
             attempt_at: at,
             temporary_settings: self.standby_defaults(mirror, &source, &settings),
-            copied_settings: settings.into_keys().collect(),
-            skipped_settings: source.skipped_settings,
+            copied_settings: settings.keys().cloned().collect(),
+            skipped_settings: source.skipped_settings.clone(),
             ..MirroredTopic::default()
         };
+        let min_isr = self.raised_min_isr(&mut row, &source, (&settings, replication_factor.max(1) as usize));
+        let topic = NewTopic {
+            name: source.name.clone(),
+            partitions: source.partitions,
+            replication_factor,
+            configs: settings.into_iter().map(|(name, value)| (name, Some(value))).chain(min_isr).collect(),
+            ..NewTopic::default()
+        };
+        let mut created = Vec::new();
+        row.id = self.decide_one_topic(topic, &mut Default::default(), &mut created)?.id;
         // The row comes first, so that no replica ever takes the topic for writable.
         Ok([row.records(&self.state, &source.name), created].concat())
     }

@@ -58,7 +58,7 @@ pub use command::{
 };
 pub(crate) use commit_sets::VoterSupport;
 pub use replication_policy::static_config_features;
-pub(crate) use replication_policy::{selects_page_cache, static_min_isr};
+pub(crate) use replication_policy::{registered_min_isr, selects_page_cache, static_min_isr};
 pub(crate) use tables::broker_without_tables;
 pub use topics::{TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name};
 
@@ -210,6 +210,7 @@ impl Controller {
         self.initial_users_due =
             !self.settings.security.initial_users.is_empty() || !self.initial_credentials.is_empty();
         self.apply_initial_users();
+        self.create_decoy_key();
     }
 
     /// Notes whether this node was still starting when it became the controller.
@@ -256,6 +257,7 @@ impl Controller {
         let (records, reply) = self.decide(now, command);
         self.apply(records);
         self.apply_initial_users();
+        self.create_decoy_key();
         self.pending_replies.push((token, reply));
     }
 
@@ -270,6 +272,7 @@ impl Controller {
         }
         self.expire_sessions(now);
         self.apply_initial_users();
+        self.create_decoy_key();
         if self.elections.take_due_unclean(now) {
             let records = elect::elect_where_unclean_is_allowed(self);
             self.apply(records);

@@ -6,13 +6,14 @@
 //! acknowledging them.
 
 use super::Controller;
-use super::command::{ConfigChange, Refusal};
+use super::command::{ConfigChange, Refusal, Registration};
 use super::elect::{BrokerLogs, LeaderRanks};
 use crate::config::key::declared;
 use crate::config::{BrokerSettings, TopicSettings};
 use crate::error::ErrorCode;
 use crate::meta::feature::HANDOVER_FEATURE;
 use crate::meta::image::{BrokerImage, Image, ResourceType, TopicImage};
+use crate::meta::retention_defaults::{is_retention_feature, registered_retention};
 use crate::meta::{MetadataRecord, NO_LEADER};
 use crate::planted::Flaw;
 use crate::types::NodeId;
@@ -32,9 +33,14 @@ type Features = [(String, i16, i16)];
 
 /// The features that a broker uses to register its static replication settings.
 pub fn static_config_features(file: &BrokerSettings) -> [(String, i16, i16); 2] {
-    let min_isr = i16::try_from(file.topic.min_insync_replicas).unwrap_or(i16::MAX);
+    let min_isr = registered_min_isr(file) as i16;
     let on_disk = i16::from(file.topic.flush_messages == FLUSH_EVERY_MESSAGE);
     [(MIN_ISR_FEATURE.to_owned(), min_isr, min_isr), (FLUSH_BEFORE_ACK_FEATURE.to_owned(), on_disk, on_disk)]
+}
+
+/// The `min.insync.replicas` that a broker with this file registers.
+pub(crate) fn registered_min_isr(file: &BrokerSettings) -> usize {
+    file.topic.min_insync_replicas.clamp(0, i16::MAX.into()) as usize
 }
 
 fn flushes_every_message(value: &str) -> bool {
@@ -101,6 +107,26 @@ impl ReplicationPolicy {
 }
 
 impl Controller {
+    /// The records for a running broker that registers again, because a reload has changed its defaults for retention or has
+    /// raised its minimum ISR.
+    pub(super) fn update_reloaded_defaults(
+        &mut self,
+        mut broker: BrokerImage,
+        registration: &Registration,
+    ) -> Vec<MetadataRecord> {
+        let min_isr = |features: &Features| feature_level(features, MIN_ISR_FEATURE);
+        let has_same_retention = registered_retention(&broker.features) == registered_retention(&registration.features);
+        if has_same_retention && min_isr(&broker.features) >= min_isr(&registration.features) {
+            return Vec::new();
+        }
+        let is_reloaded = |feature: &(String, i16, i16)| is_retention_feature(feature) || feature.0 == MIN_ISR_FEATURE;
+        broker.features.retain(|feature| !is_reloaded(feature));
+        broker.features.extend(registration.features.iter().filter(|feature| is_reloaded(feature)).cloned());
+        let mut records = self.pin_retention(registration);
+        records.push(broker.record());
+        records
+    }
+
     /// The replication policy of a topic.
     pub(super) fn replication_policy(&self, topic: &str) -> ReplicationPolicy {
         let settings = self.topic_settings(topic);

@@ -15,6 +15,7 @@ use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::MetadataRecord;
 use crate::meta::commit_set::COMMIT_SETS_FEATURE;
+use crate::meta::decoy_key::decoy_key_record;
 use crate::meta::feature::{CONFIRMATION_FEATURE, HANDOVER_FEATURE, LAG_TIMES_FEATURE};
 use crate::meta::feature::{
     IDENTITY_FEATURE, RECONCILE_FEATURE, REPAIR_FEATURE, SLOW_REPLICAS_FEATURE, SWITCH_FEATURE,
@@ -27,6 +28,8 @@ use crate::meta::topic_usage::USAGE_FEATURE;
 use crate::security::sasl::scram::{self, ScramCredential, salted_password};
 use crate::types::Millis;
 use aws_lc_rs::hmac;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use std::fmt;
 
 /// Maximum number of changes in one request, as in Kafka.
@@ -103,7 +106,7 @@ impl fmt::Debug for Entropy {
 }
 
 impl Controller {
-    /// Sets the secret random bytes from which the salts of the initial users are derived.
+    /// Sets the secret random bytes from which the salts of the initial users and the decoy key are derived.
     pub fn set_entropy(&mut self, entropy: [u8; 32]) {
         self.entropy = Entropy(entropy);
     }
@@ -119,6 +122,7 @@ impl Controller {
         let reply = match self.decide_security(changes) {
             Ok(records) => {
                 self.apply(records);
+                self.create_decoy_key();
                 Reply::Done
             }
             Err(refusal) => Reply::Refused(refusal),
@@ -191,6 +195,15 @@ impl Controller {
             registration.id
         );
         Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
+    }
+
+    /// Gives a cluster that has SCRAM users its decoy key, unless it has one.
+    pub(super) fn create_decoy_key(&mut self) {
+        if self.state.decoy_key().is_some() || self.state.security().credentials.is_empty() {
+            return;
+        }
+        let random = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &self.entropy.0), b"decoy key");
+        self.apply(vec![decoy_key_record(STANDARD.encode(random))]);
     }
 
     /// Creates the initial users that no controller has seen before, unless they exist.

@@ -295,6 +295,7 @@ impl TopicSync {
                     id: topic.id,
                     partitions: topic.partitions.len() as i32,
                     replication_factor: topic.partitions.first().map_or(1, |partition| partition.replicas.len() as i16),
+                    min_isr: settings.min_isr,
                     settings: settings.copied,
                     default_settings: settings.defaults,
                     effective_settings: settings.effective,

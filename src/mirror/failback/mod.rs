@@ -18,12 +18,14 @@ mod divergence;
 mod requests;
 mod rights;
 mod save;
+mod settings;
 mod stored;
 mod survey;
 
 pub use divergence::Divergence;
 pub use rights::{lacks_right, retain_copied_groups};
 pub use save::{ORIGIN_OFFSET_HEADER, saved_topic};
+pub use settings::ReplacedSetting;
 
 use crate::api::Api;
 use crate::api::alter_mirror::{AlterMirrorRequest, MirrorAction, MirrorSetting, MirrorSkip};
@@ -123,6 +125,7 @@ pub struct Plan {
     /// The cluster whose topics are truncated first, and where.
     pub truncated: Option<Side>,
     pub divergences: Vec<Divergence>,
+    pub replaced_settings: Vec<ReplacedSetting>,
     /// Its topics that the other cluster lacks. They stay as they are.
     pub kept_topics: Vec<String>,
     /// The standby's own topics, and the number of its own ACLs, users, quotas and group settings. They stay there.
@@ -207,6 +210,7 @@ impl Failback {
             for index in logs.partitions() {
                 plan.divergences.push(logs.divergence(clusters, index)?);
             }
+            plan.replaced_settings.extend(settings::replaced(clusters, active, passive, &topic)?);
         }
         conflicts::check_partial_copies(active, &plan.divergences, &self.options)?;
         rights::check_saving(clusters, active, &plan.divergences)?;

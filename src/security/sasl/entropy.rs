@@ -1,6 +1,5 @@
 //! Unpredictable values for SCRAM, derived from one secret key, because the core has no source of randomness.
 
-use crate::config::security::Mechanism;
 use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -40,14 +39,8 @@ impl Entropy {
         }
     }
 
-    /// As [`Entropy::for_user`], for a delegation token. The bytes differ from those of a user with that name, or else
-    /// comparing the two salts would show whether the user exists.
-    pub(super) fn for_token(&self, id: &str, mechanism: Mechanism) -> hmac::Tag {
-        hmac::sign(&self.key, format!("token {} {id}", mechanism.name()).as_bytes())
-    }
-
-    /// Bytes that are the same at every call for one user and mechanism, as a stored salt is.
-    pub(super) fn for_user(&self, user: &str, mechanism: Mechanism) -> hmac::Tag {
-        hmac::sign(&self.key, format!("user {} {user}", mechanism.name()).as_bytes())
+    /// The key of this node's decoys while the cluster has none.
+    pub fn decoy_key(&self) -> hmac::Key {
+        self.key.clone()
     }
 }

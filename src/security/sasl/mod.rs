@@ -4,6 +4,7 @@
 //! Kafka's frames.
 
 mod client;
+mod decoy;
 mod entropy;
 mod gs2;
 mod gssapi;
@@ -13,6 +14,7 @@ pub mod scram;
 mod server;
 
 pub use client::Client;
+pub use decoy::{CredentialForms, Decoys};
 pub use entropy::Entropy;
 pub use gssapi::{AcceptedTicket, GssAcceptor, GssContext};
 pub use server::{Failure, Server, Step, Users};

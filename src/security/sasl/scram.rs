@@ -3,7 +3,7 @@
 //! As in Kafka, passwords are UTF-8 without SASLprep, and there is no channel binding. The functions here treat any
 //! mechanism other than SCRAM-SHA-512 as SCRAM-SHA-256.
 
-use super::{Entropy, Failure, Users, gs2};
+use super::{Failure, Users, gs2};
 use crate::config::security::{Mechanism, Secret};
 use aws_lc_rs::{digest, hmac, pbkdf2};
 use base64::Engine;
@@ -112,7 +112,6 @@ impl ServerExchange {
         message: &str,
         server_nonce: &str,
         users: &dyn Users,
-        entropy: &Entropy,
     ) -> Result<(ServerExchange, Vec<u8>), Failure> {
         let malformed = || Failure::disclosed(None, "invalid SCRAM client-first-message");
         if message.len() > FIRST_MESSAGE_BYTES_MAX {
@@ -128,7 +127,7 @@ impl ServerExchange {
             is_token |= is_token_extension(key, value);
         }
         Failure::check_authorization_id(&authorization_id, &user)?;
-        let (credential, _) = credential_or_decoy(mechanism, &user, is_token, users, entropy);
+        let (credential, _) = credential_or_decoy(mechanism, &user, is_token, users);
         let nonce = format!("{client_nonce}{server_nonce}");
         let challenge = format!("r={nonce},s={},i={}", STANDARD.encode(&credential.salt), credential.iterations);
         let exchange = ServerExchange {
@@ -148,7 +147,6 @@ impl ServerExchange {
         mechanism: Mechanism,
         message: &str,
         users: &dyn Users,
-        entropy: &Entropy,
     ) -> Result<(String, Vec<u8>), Failure> {
         let refuse = |reason: &str| Failure::disclosed(Some(&self.user), reason);
         let malformed = || refuse("invalid SCRAM client-final-message");
@@ -167,7 +165,7 @@ impl ServerExchange {
             return Err(refuse("the SCRAM nonce does not match the server's"));
         }
         // A second lookup makes a password change or a deletion apply to exchanges that have already begun.
-        let (credential, is_known) = credential_or_decoy(mechanism, &self.user, self.is_token, users, entropy);
+        let (credential, is_known) = credential_or_decoy(mechanism, &self.user, self.is_token, users);
         let transcript = format!("{},{without_proof}", self.transcript);
         let signature = sign(mechanism, &credential.stored_key, &transcript);
         let stored_key = hash(mechanism, &xor(&proof, &signature));
@@ -190,16 +188,9 @@ impl ServerExchange {
 
 /// The user's credential and true, or a substitute and false. The substitute is always computed, so that both cases
 /// take about the same time.
-fn credential_or_decoy(
-    mechanism: Mechanism,
-    user: &str,
-    is_token: bool,
-    users: &dyn Users,
-    entropy: &Entropy,
-) -> (ScramCredential, bool) {
-    let random = if is_token { entropy.for_token(user, mechanism) } else { entropy.for_user(user, mechanism) };
-    let decoy =
-        ScramCredential::from_salted_password(mechanism, salt(random.as_ref()), ITERATIONS_MIN, random.as_ref());
+fn credential_or_decoy(mechanism: Mechanism, user: &str, is_token: bool, users: &dyn Users) -> (ScramCredential, bool) {
+    let decoys = users.decoys();
+    let decoy = if is_token { decoys.for_token(user, mechanism) } else { decoys.for_user(user, mechanism) };
     let stored = match is_token {
         true => users.delegation_token_credential(user, mechanism, &decoy.salt),
         false => users.scram_credential(user, mechanism),

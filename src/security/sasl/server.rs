@@ -1,7 +1,7 @@
 //! The server's side of a SASL exchange, for every mechanism.
 
 use super::scram::{ScramCredential, ServerExchange};
-use super::{AcceptedTicket, Entropy, ValidToken, oauthbearer, plain};
+use super::{AcceptedTicket, Decoys, Entropy, ValidToken, oauthbearer, plain};
 use crate::config::security::Mechanism;
 use crate::types::Millis;
 
@@ -12,6 +12,9 @@ pub trait Users {
 
     /// The stored credential of a SCRAM user.
     fn scram_credential(&self, user: &str, mechanism: Mechanism) -> Option<ScramCredential>;
+
+    /// The source of the credentials that unknown SCRAM users are shown.
+    fn decoys(&self) -> Decoys<'_>;
 
     /// The credential of a valid delegation token. Tokens have no stored salt, so `salt` offers one.
     fn delegation_token_credential(&self, _id: &str, _mechanism: Mechanism, _salt: &[u8]) -> Option<ScramCredential> {
@@ -132,7 +135,7 @@ impl Server {
     ///
     /// # Errors
     /// [`Failure`] if the token is malformed or the credentials are wrong.
-    pub fn step(self, token: &[u8], users: &dyn Users, entropy: &Entropy) -> Result<Step, Failure> {
+    pub fn step(self, token: &[u8], users: &dyn Users) -> Result<Step, Failure> {
         let Server { mechanism, state } = self;
         let text = str::from_utf8(token).map_err(|_| Failure::disclosed(None, "the SASL token is not UTF-8"));
         let challenge = |state: State, token: Vec<u8>| Step::Challenge(Server { mechanism, state }, token);
@@ -140,11 +143,11 @@ impl Server {
         match state {
             State::Plain => Ok(Step::Done { user: plain::verify(text?, users)?, expires_at: None, token: Vec::new() }),
             State::ScramFirst { nonce } => {
-                let (exchange, token) = ServerExchange::start(mechanism, text?, &nonce, users, entropy)?;
+                let (exchange, token) = ServerExchange::start(mechanism, text?, &nonce, users)?;
                 Ok(challenge(State::ScramFinal(Box::new(exchange)), token))
             }
             State::ScramFinal(exchange) => {
-                let (user, token) = exchange.finish(mechanism, text?, users, entropy)?;
+                let (user, token) = exchange.finish(mechanism, text?, users)?;
                 Ok(Step::Done { user, expires_at: None, token })
             }
             State::OAuth => {

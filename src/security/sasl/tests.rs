@@ -1,7 +1,7 @@
 //! The mechanisms against the examples of their RFCs, against each other, and with malformed input.
 
 use super::scram::{self, ClientExchange, ScramCredential, ServerExchange};
-use super::{Client, Entropy, Failure, Server, Step, Users, ValidToken, gs2};
+use super::{Client, CredentialForms, Decoys, Entropy, Failure, Server, Step, Users, ValidToken, gs2};
 use crate::config::security::Mechanism::{self, OAuthBearer, Plain, ScramSha256, ScramSha512};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -16,6 +16,8 @@ const PROOF: &str = "dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
 const SERVER_FINAL: &str = "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=";
 // RFC 7628, section 4.1.
 const TOKEN: &str = "vF9dft4qmTc2Nvb3RlckBhbHRhdmlzdGEuY29tCg==";
+
+static NO_FORMS: CredentialForms = CredentialForms::new();
 
 /// One user, with a password for PLAIN and SCRAM and with [`TOKEN`].
 struct OneUser {
@@ -44,6 +46,10 @@ impl Users for OneUser {
         self.credential.clone().filter(|_| user == self.name)
     }
 
+    fn decoys(&self) -> Decoys<'_> {
+        Decoys { key: Entropy::new(b"decoys").decoy_key(), forms: &NO_FORMS }
+    }
+
     fn validate_token(&self, token: &str) -> Result<ValidToken, String> {
         let valid = ValidToken { subject: self.name.to_owned(), expires_at: 5_000 };
         if token == TOKEN { Ok(valid) } else { Err("bad signature".to_owned()) }
@@ -63,7 +69,7 @@ fn exchange(mechanism: Mechanism, users: &OneUser, name: &str, secret: &str) -> 
     let mut count = 0;
     loop {
         count += 1;
-        match server.step(&token, users, &entropy) {
+        match server.step(&token, users) {
             Ok(Step::Challenge(next, challenge)) => {
                 server = next;
                 (client, token) = client.step(&challenge).unwrap().unwrap();
@@ -80,7 +86,7 @@ fn exchange(mechanism: Mechanism, users: &OneUser, name: &str, secret: &str) -> 
 /// The server's response to a first token: the user, the challenge, or the reason for the failure.
 fn first_step(mechanism: Mechanism, users: &OneUser, token: &[u8]) -> Result<String, String> {
     let mut entropy = Entropy::new(b"secret");
-    match Server::new(mechanism, &mut entropy).step(token, users, &entropy) {
+    match Server::new(mechanism, &mut entropy).step(token, users) {
         Ok(Step::Done { user, .. }) => Ok(user),
         Ok(Step::Challenge(_, challenge)) => Ok(text(challenge)),
         Err(failure) => Err(failure.reason),
@@ -89,10 +95,9 @@ fn first_step(mechanism: Mechanism, users: &OneUser, token: &[u8]) -> Result<Str
 
 /// Sends `message` after the first message of RFC 7677's example, to a server that has `later` as its users by then.
 fn final_step(mechanism: Mechanism, users: &OneUser, later: &OneUser, message: &str) -> Result<String, String> {
-    let entropy = Entropy::new(b"secret");
-    let (server, first) = ServerExchange::start(mechanism, CLIENT_FIRST, SERVER_NONCE, users, &entropy).unwrap();
+    let (server, first) = ServerExchange::start(mechanism, CLIENT_FIRST, SERVER_NONCE, users).unwrap();
     assert_eq!(text(first), SERVER_FIRST);
-    server.finish(mechanism, message, later, &entropy).map(|(_, last)| text(last)).map_err(|failure| failure.reason)
+    server.finish(mechanism, message, later).map(|(_, last)| text(last)).map_err(|failure| failure.reason)
 }
 
 fn client_final(nonce_prefix: &str, proof: &str) -> String {
@@ -211,7 +216,7 @@ fn an_unknown_user_keeps_its_salt_and_nonces_never_repeat() {
     let challenge = |entropy: &mut Entropy, user: &str| {
         let message = format!("n,,n={user},r=abc");
         let server = Server::new(ScramSha256, entropy);
-        let Ok(Step::Challenge(_, challenge)) = server.step(message.as_bytes(), &users, entropy) else {
+        let Ok(Step::Challenge(_, challenge)) = server.step(message.as_bytes(), &users) else {
             panic!("no challenge for {user}");
         };
         let challenge = text(challenge);
@@ -221,7 +226,8 @@ fn an_unknown_user_keeps_its_salt_and_nonces_never_repeat() {
     let mut entropy = Entropy::new(b"secret");
     let [first, second, other] = ["a", "a", "b"].map(|user| challenge(&mut entropy, user));
     assert!(first.0 != second.0 && first.1 == second.1 && first.1 != other.1 && first.1.ends_with(",i=4096"));
-    assert_ne!(challenge(&mut Entropy::new(b"another"), "a").0, first.0);
+    let at_another_broker = challenge(&mut Entropy::new(b"another"), "a");
+    assert!(at_another_broker.0 != first.0 && at_another_broker.1 == first.1);
     // 2^130 - 1 in base 36.
     assert_eq!(text(scram::salt(&[0xff; 32])), "1omfro7zwmumr3umxudzyj6scf");
 }

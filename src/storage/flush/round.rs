@@ -120,6 +120,7 @@ impl<D: Disk> FlushRound<'_, D> {
                     syncs.load.bytes += append.positions.len() as u64;
                     syncs.appends.push(append);
                 }
+                Task::FirstSync(sync) => self.result.first_syncs.push(sync),
                 Task::CancelAppends(name) => _ = syncs.cancelled.insert(name),
                 Task::WriteAhead(request) => syncs.requests.push(request),
                 Task::Deferred(io) => self.run_deferred(io, &mut syncs.dirty_set),

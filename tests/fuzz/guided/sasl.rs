@@ -6,7 +6,7 @@ use super::{contains, split};
 use kq::client::{Login, LoginStep};
 use kq::config::security::Mechanism;
 use kq::security::sasl::scram::{ITERATIONS_MIN, ScramCredential};
-use kq::security::sasl::{Entropy, Server, Step, Users, ValidToken};
+use kq::security::sasl::{CredentialForms, Decoys, Entropy, Server, Step, Users, ValidToken};
 
 /// The parts go to a [`Login`] instead of a [`Server`]. The lowest two bits select the mechanism.
 const CLIENT: u8 = 0x80;
@@ -16,6 +16,8 @@ const SECRET: &str = "alice-secret";
 
 struct OneUser;
 
+static NO_FORMS: CredentialForms = CredentialForms::new();
+
 impl Users for OneUser {
     fn plain_password(&self, user: &str) -> Option<&str> {
         (user == USER).then_some(SECRET)
@@ -24,6 +26,10 @@ impl Users for OneUser {
     /// The credential has no known password, so every proof is wrong.
     fn scram_credential(&self, user: &str, mechanism: Mechanism) -> Option<ScramCredential> {
         (user == USER).then(|| ScramCredential::from_salted_password(mechanism, vec![1; 16], ITERATIONS_MIN, &[2; 32]))
+    }
+
+    fn decoys(&self) -> Decoys<'_> {
+        Decoys { key: Entropy::new(b"decoys").decoy_key(), forms: &NO_FORMS }
     }
 
     fn validate_token(&self, token: &str) -> Result<ValidToken, String> {
@@ -43,7 +49,7 @@ fn check_server(mechanism: Mechanism, tokens: &[&[u8]]) -> bool {
     let mut entropy = Entropy::new(b"fuzz");
     let mut server = Server::new(mechanism, &mut entropy);
     for token in tokens {
-        match server.step(token, &OneUser, &entropy) {
+        match server.step(token, &OneUser) {
             Ok(Step::Challenge(next, _)) => server = next,
             Ok(Step::Done { user, .. }) => {
                 assert_eq!(user, USER);

@@ -189,6 +189,7 @@ pub const PRESETS: &[Preset] = &[
         mistakes::restored_snapshot,
     ),
     script(preset("short-sole-replica", &[OneBroker], &[NODE, &[Retention]], 6), mistakes::short_sole_replica),
+    script(preset("new-sole-replica", &[OneBroker], &[NODE, &[Retention]], 6), mistakes::new_sole_replica),
     script(preset("damaged-retry", &[OneBroker], &[NODE], 4), mistakes::damaged_retry),
     script(preset("lost-zookeeper", &[ZooKeeper], &[NODE, &[OneBroker]], 20), zookeeper::lost_metadata),
     script(preset("unreached-controller", &[ZooKeeper], &[NODE], 25), zookeeper::unreached_controller),
@@ -198,6 +199,10 @@ pub const PRESETS: &[Preset] = &[
         load::bulk_load,
     ),
     load_script(preset("catch-up", &[], &[&[SpareCores, AllSync, DedicatedControllers]], 40), load::catch_up),
+    load_script(
+        preset("cluster-stop", &[SpareBrokers], &[&[SpareCores, AllSync, DedicatedControllers]], 6),
+        load::cluster_stop,
+    ),
     load_script(
         preset("handover", &[SpareBrokers], &[&[SpareCores, AllSync, DedicatedControllers]], 15),
         load::handover,

@@ -294,7 +294,7 @@ impl Cluster {
             let at = self.now + 1 + self.rng.below(self.scenario.fault_ms);
             self.at(at, Event::KillIfRunning { host: h, incarnation });
         }
-        config.log_dirs.has_partitions =
+        config.log_dirs.has_joined =
             dirs.iter().flat_map(LogDir::partitions).any(|name| !name.starts_with(METADATA_TOPIC));
         let has_spare_cores = self.scenario.has(Part::SpareCores);
         let (mut node, mut manager) = assemble(config, Machine { dirs, unusable_dirs, real_paths, has_spare_cores });

@@ -3,7 +3,7 @@
 use super::{AUTHORIZER, call, connect_as, count_logged, new_topic, start};
 use crate::trio::world::World;
 use kq::api::alter_user_scram_credentials::{
-    AlterUserScramCredentials, AlterUserScramCredentialsRequest, ScramCredentialDeletion,
+    AlterUserScramCredentials, AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
 };
 use kq::api::api_versions::{ApiVersions, ApiVersionsRequest};
 use kq::api::create_topics::{CreateTopics, CreateTopicsResponse};
@@ -256,18 +256,61 @@ fn after_handshake_v0_tokens_are_bare() {
 }
 
 #[test]
-fn a_session_without_expiry_outlives_its_user_and_cannot_reauthenticate() {
+fn a_session_without_expiry_cannot_reauthenticate() {
     let mut world = start_sasl(SCRAM_USER);
     let conn = world.connect(1);
     assert_eq!(login(&mut world, conn, ScramSha256, "bob", "bob-secret"), Ok(None));
-    let deletions = vec![ScramCredentialDeletion { name: "bob".into(), mechanism: 1 }];
-    let request = AlterUserScramCredentialsRequest { deletions, upsertions: Vec::new() };
-    assert_eq!(call::<AlterUserScramCredentials>(&mut world, conn, 0, &request).results[0].error_code, 0);
     assert_eq!(call::<SaslHandshake>(&mut world, conn, 1, &handshake("SCRAM-SHA-256")).error_code, 34);
     assert_eq!(call::<SaslAuthenticate>(&mut world, conn, 1, &token("")).error_code, 34);
     assert!(is_served(&mut world, conn));
-    let conn = world.connect(1);
-    assert!(matches!(login(&mut world, conn, ScramSha256, "bob", "bob-secret"), Err(LoginError::Refused(_))));
+}
+
+#[test]
+fn a_session_outlives_a_change_of_password_but_not_its_user() {
+    let mut world = start_sasl(SCRAM_USER);
+    let alice = connect_as_alice(&mut world);
+    let bob = world.connect(1);
+    assert_eq!(login(&mut world, bob, ScramSha256, "bob", "bob-secret"), Ok(None));
+    let upsertion = ScramCredentialUpsertion {
+        name: "bob".into(),
+        mechanism: 1,
+        iterations: 4096,
+        salt: [1; 16].as_slice().into(),
+        salted_password: [2; 32].as_slice().into(),
+    };
+    let deletions = vec![ScramCredentialDeletion { name: "bob".into(), mechanism: 1 }];
+    for (deletions, upsertions, stays) in [(Vec::new(), vec![upsertion], true), (deletions, Vec::new(), false)] {
+        let request = AlterUserScramCredentialsRequest { deletions, upsertions };
+        assert_eq!(call::<AlterUserScramCredentials>(&mut world, alice, 0, &request).results[0].error_code, 0);
+        world.run(2_000, |_| false);
+        assert_eq!(world.is_open(bob), stays);
+    }
+    assert!(is_served(&mut world, alice));
+}
+
+#[test]
+fn an_unknown_user_gets_a_challenge_like_a_known_one() {
+    let mut world = start_sasl(SCRAM_USER);
+    let challenge = |world: &mut World, user: &str| {
+        let conn = world.connect(1);
+        assert_eq!(call::<SaslHandshake>(world, conn, 1, &handshake("SCRAM-SHA-256")).error_code, 0);
+        let response = call::<SaslAuthenticate>(world, conn, 1, &token(&format!("n,,n={user},r=nonce")));
+        assert_eq!(response.error_code, 0, "{user}");
+        let text = String::from_utf8(response.auth_bytes.to_vec()).expect("text");
+        text.split_once(",s=").expect("a salt and the iterations").1.to_owned()
+    };
+    let [known, unknown, other] = ["bob", "eve", "mallory"].map(|user| challenge(&mut world, user));
+    assert!(unknown.len() == known.len() && unknown != other, "{known} {unknown} {other}");
+
+    world.stop(1);
+    world.start(1);
+    world.run(10_000, |_| false);
+    assert_eq!(challenge(&mut world, "eve"), unknown);
+    let refusals = ["bob", "eve"].map(|user| {
+        let conn = world.connect(1);
+        login(&mut world, conn, ScramSha256, user, "wrong")
+    });
+    assert!(refusals[0].is_err() && refusals[0] == refusals[1], "{refusals:?}");
 }
 
 #[test]

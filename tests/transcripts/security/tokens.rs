@@ -11,7 +11,7 @@ use kq::api::create_delegation_token::{
 };
 use kq::api::create_topics::CreateTopics;
 use kq::api::describe_delegation_token::{DescribeDelegationToken, DescribeDelegationTokenRequest};
-use kq::api::expire_delegation_token::ExpireDelegationToken;
+use kq::api::expire_delegation_token::{ExpireDelegationToken, ExpireDelegationTokenRequest};
 use kq::api::renew_delegation_token::{RenewDelegationToken, RenewDelegationTokenRequest};
 use kq::client::{Login, LoginError};
 use kq::config::security::Mechanism::{Plain, ScramSha256};
@@ -124,4 +124,16 @@ fn expiry_ends_sessions_and_logins_before_the_token_is_deleted() {
     assert_eq!((count_logged(world, "unknown or expired delegation token"), count_listed(world, alice)), (1, 1));
     world.run(60_000, |_| false);
     assert_eq!((count_logged(world, "expired delegation tokens deleted"), count_listed(world, alice)), (1, 0));
+}
+
+#[test]
+fn expiring_a_token_closes_its_connections() {
+    let (mut world, alice, token) = start_with_token();
+    let conn = world.connect(1);
+    token_login(&mut world, conn, &token.token_id, &STANDARD.encode(&*token.hmac)).expect("a login");
+    assert!(is_served(&mut world, conn));
+    let request = ExpireDelegationTokenRequest { hmac: token.hmac.clone(), expiry_time_period_ms: -1 };
+    assert_eq!(call::<ExpireDelegationToken>(&mut world, alice, 2, &request).error_code, 0);
+    world.run(2_000, |_| false);
+    assert!(!world.is_open(conn) && is_served(&mut world, alice));
 }

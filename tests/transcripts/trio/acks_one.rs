@@ -132,3 +132,27 @@ fn rule_34_the_tail_of_the_last_broker_to_stop_is_set_aside_if_the_others_start_
     world.await_leader(successor, "t", 3);
     assert!(world.disk(leader).has_set_aside(TAIL), "{:#?}", world.log_lines);
 }
+
+#[test]
+fn a_draining_broker_acknowledges_only_committed_records_until_the_drain_lapses() {
+    let world = &mut cluster();
+    assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
+    let (leader, _) = world.await_leader(1, "t", 3);
+    let conn = world.connect(leader);
+    let send_ahead = |world: &mut World, value: &str| {
+        world.hold(Hold::RequestsTo(leader, Channel::Fetch));
+        send_value(world, conn, "t", value);
+        acknowledged_offsets(world, conn)
+    };
+    assert_eq!(send_ahead(world, "a"), [0]);
+
+    world.step(leader, kq::engine::Input::Drain);
+    assert!(send_ahead(world, "b").is_empty());
+    assert_eq!(world.node(leader).status().undrained_records(), 1);
+    world.release();
+    assert_eq!(acknowledged_offsets(world, conn), [1]);
+    assert_eq!(world.node(leader).status().undrained_records(), 0);
+
+    world.run(90_000, |_| false);
+    assert_eq!(send_ahead(world, "c"), [2]);
+}

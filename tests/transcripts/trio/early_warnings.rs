@@ -42,6 +42,16 @@ fn only_replicated_topics_that_need_every_replica_are_reported() {
 }
 
 #[test]
+fn topics_with_fewer_replicas_than_the_default_are_reported() {
+    let mut world = cluster_with("default.replication.factor=3\n");
+    world.create_on("three", &IDS, &[]);
+    assert_eq!(world.create(1, "__consumer_offsets", 1, 1), ErrorCode::None);
+    check(&mut world, "few_replicas", &[]);
+    world.create_on("single", &[1], &[]);
+    check(&mut world, "few_replicas", &[("topic single has", "`kq topic alter single --replication-factor 3`")]);
+}
+
+#[test]
 fn an_internal_topic_is_compared_with_its_own_setting() {
     let mut world = cluster_with("transaction.state.log.replication.factor=1\n");
     for name in ["__consumer_offsets", "__transaction_state", "single"] {

@@ -3,6 +3,7 @@
 //! The leader waits until its successor has nearly caught up, pauses appends, and makes an [`Offer`] once the successor
 //! has the log. If the controller's answer takes long, appends resume, and are acknowledged only once they are committed.
 
+mod drain;
 mod stop;
 mod wait;
 
@@ -59,6 +60,7 @@ pub(super) struct Handovers {
     /// The handovers of a slow leader share one wait, because they share its disk and its link.
     slow_wait: Option<Wait>,
     stop: Option<stop::Stop>,
+    drains_until: Option<Millis>,
     /// The requests that wait for the end of a log's pause.
     waiting: Vec<(LogId, Token)>,
     poll_at: Option<Millis>,

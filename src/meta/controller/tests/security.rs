@@ -79,7 +79,8 @@ fn a_snapshot_keeps_every_entry_and_none_is_a_config() {
     ] {
         changes.push(SecurityChange::Quota { entity, kind: QuotaKind::RequestPercentage, limit: Some(0.1) });
     }
-    assert_eq!(change(&mut controller, changes.clone()), Ok(8));
+    // The first credential brings the key for the decoys of unknown users.
+    assert_eq!(change(&mut controller, changes.clone()), Ok(9));
     let image = reloaded(&controller);
     assert_eq!(&image, controller.state());
     assert!(image.acls().iter().eq(&[acl("a a"), acl("b")]));
@@ -88,7 +89,7 @@ fn a_snapshot_keeps_every_entry_and_none_is_a_config() {
 
     let mut other = start(Image::default(), &["admin"], 1);
     changes.reverse();
-    assert_eq!(change(&mut other, changes), Ok(8));
+    assert_eq!(change(&mut other, changes), Ok(9));
     assert_eq!(other.state().snapshot(), image.snapshot());
 }
 
@@ -129,7 +130,7 @@ fn an_initial_user_is_created_once() {
         mechanism: MECHANISM,
         credential,
     };
-    assert_eq!(change(&mut controller, vec![set("admin", None), set("existing", Some(other.clone()))]), Ok(4));
+    assert_eq!(change(&mut controller, vec![set("admin", None), set("existing", Some(other.clone()))]), Ok(5));
     let restarted = start(reloaded(&controller), &["admin", "existing", "later"], 3);
     assert!(restarted.state().scram_users().eq(["existing", "later"]));
     assert_eq!(restarted.state().scram_credential("existing", MECHANISM), Some(other));

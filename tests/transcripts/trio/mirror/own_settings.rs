@@ -75,3 +75,23 @@ fn a_setting_set_to_the_same_value_is_kept_until_its_override_is_deleted() {
     set_config(&mut pair.target, "t", "retention.ms", None);
     pair.until(|pair| (config(&mut pair.target, "t", "retention.ms") == "123456789").then_some(()));
 }
+
+#[test]
+fn the_minimum_isr_is_only_raised_and_leaves_a_spare_replica() {
+    const MIN_ISR: &str = "min.insync.replicas";
+    let mut pair = Pair::with_properties(&[1, 2, 3], "", "min.insync.replicas=1\n");
+    set_config(&mut pair.source, "t", MIN_ISR, Some("3"));
+    pair.create(&[]);
+    pair.await_copy("t");
+    assert_eq!(config(&mut pair.target, "t", MIN_ISR), "2");
+
+    // The source lowers it, and then an operator of the copy does.
+    for (at_source, at_target, expected) in [("1", None, "2"), ("2", Some("1"), "1")] {
+        set_config(&mut pair.source, "t", MIN_ISR, Some(at_source));
+        if at_target.is_some() {
+            set_config(&mut pair.target, "t", MIN_ISR, at_target);
+        }
+        pair.run(SYNC_MS);
+        assert_eq!(config(&mut pair.target, "t", MIN_ISR), expected);
+    }
+}

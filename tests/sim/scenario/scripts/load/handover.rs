@@ -7,6 +7,7 @@ use crate::workloads::client::frame;
 use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
 use kq::api::alter_demotion::AlterDemotionRequest;
+use kq::engine::Input;
 use kq::types::{Millis, NodeId};
 use std::ops::Range;
 
@@ -27,7 +28,18 @@ struct Replicas {
     followers: [usize; 2],
 }
 
-pub fn handover(mut scenario: Scenario) -> Result<(), String> {
+type Action = fn(&mut Cluster, Replicas);
+
+pub fn handover(scenario: Scenario) -> Result<(), String> {
+    perform(scenario, vec![restart, elect_follower, demote, remove_leader])
+}
+
+pub fn cluster_stop(scenario: Scenario) -> Result<(), String> {
+    perform(scenario, vec![stop_all_brokers; 2])
+}
+
+/// Performs the actions in a random order, each while the followers lag.
+fn perform(mut scenario: Scenario, mut actions: Vec<Action>) -> Result<(), String> {
     scenario.load_pace = LOAD_PACE;
     let mut rng = scenario.stream("handover");
     play(scenario, SETUP, |cluster| {
@@ -39,7 +51,6 @@ pub fn handover(mut scenario: Scenario) -> Result<(), String> {
             }
         }
 
-        let mut actions: Vec<fn(&mut Cluster, Replicas)> = vec![restart, elect_follower, demote, remove_leader];
         while !actions.is_empty() {
             let Some(replicas) = await_lag(cluster) else { return };
             let action = actions.swap_remove(rng.below(actions.len()));
@@ -76,6 +87,32 @@ pub(super) fn restart_leader(cluster: &mut Cluster, leader: usize) {
     await_successor(cluster, leader, "a clean stop");
     cluster.hosts[leader].stays_down = false;
     cluster.start(leader);
+}
+
+/// As `kq cluster stop` and `start` do, if the leader's host is the slowest in both.
+fn stop_all_brokers(cluster: &mut Cluster, Replicas { leader, .. }: Replicas) {
+    let others: Vec<usize> = (0..cluster.brokers).filter(|host| *host != leader).collect();
+    (0..cluster.brokers).for_each(|host| cluster.step(host, Input::Drain));
+    cluster.expect("the brokers do not drain", |cluster| {
+        cluster.processes().all(|(_, process)| process.node.status().undrained_records() == 0)
+    });
+    for host in others.iter().chain([&leader]) {
+        cluster.hosts[*host].stays_down = true;
+        cluster.request_shutdown(*host);
+        let skew_ms = cluster.rng.below(20);
+        cluster.advance(cluster.now + skew_ms);
+    }
+    cluster.stop_when("a broker does not stop", |cluster| {
+        cluster.hosts[..cluster.brokers].iter().all(|host| host.process.is_none())
+    });
+
+    for hosts in [others, vec![leader]] {
+        for host in hosts {
+            cluster.hosts[host].stays_down = false;
+            cluster.start(host);
+        }
+        cluster.advance(cluster.now + 1_000);
+    }
 }
 
 fn elect_follower(cluster: &mut Cluster, Replicas { leader, followers }: Replicas) {

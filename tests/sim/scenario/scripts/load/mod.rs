@@ -11,7 +11,7 @@ mod saturation;
 pub use backfill::backfill;
 pub use bulk_load::bulk_load;
 pub use catch_up::catch_up;
-pub use handover::handover;
+pub use handover::{cluster_stop, handover};
 pub use saturation::{busy_rejoin, full_stop, hung_follower};
 
 use crate::checks::oracle::Cleanup;
@@ -103,7 +103,7 @@ impl Cluster {
     }
 
     /// The bytes that were acknowledged to all producers with these `acks`.
-    fn acked_bytes(&self, acks: i16) -> usize {
+    pub(in crate::scenario::scripts) fn acked_bytes(&self, acks: i16) -> usize {
         let counts = self.clients.iter().map(|conn| match &conn.client {
             AnyClient::Producer(producer) if producer.acks == acks => producer.acked_bytes,
             _ => 0,

@@ -65,6 +65,28 @@ pub fn short_sole_replica(scenario: Scenario) -> Result<(), String> {
     })
 }
 
+/// The broker is killed just after the only replica's first acknowledgement, and the directory is missing at the next start.
+pub fn new_sole_replica(scenario: Scenario) -> Result<(), String> {
+    let mut cluster = one_partition(scenario);
+    cluster.faults.victim = 0;
+    cluster.begin();
+    cluster.stop_when("no record is acknowledged", |cluster| cluster.acked_bytes(-1) > 0);
+    cluster.result()?;
+
+    cluster.hosts[0].stays_down = true;
+    cluster.end(0, StopKind::Kill, 1);
+    cluster.hosts[0].has_lost_data = true;
+    exchange(partition_disk(&cluster.hosts[0]), PARTITION_DIR, &Files::new());
+    cluster.hosts[0].stays_down = false;
+    cluster.start(0);
+    cluster.await_victim();
+    cluster.write_for(150);
+    if cluster.leader().is_some() || !cluster.reports("log_incomplete") {
+        cluster.oracle.violated("a log that has lost its acknowledged records is served".to_owned());
+    }
+    cluster.result()
+}
+
 /// The header of a producer's only batch is damaged, and no snapshot knows the producer. Its retry must wait.
 pub fn damaged_retry(scenario: Scenario) -> Result<(), String> {
     let mut cluster = one_partition(scenario);

@@ -6,7 +6,9 @@ mod lost_logs;
 mod moved_replica;
 
 pub use log_start::{backup_of_short_leader, deleted_old_files, lowered_retention, missing_segment, unexplained_start};
-pub use lost_logs::{damaged_retry, outdated_replica, outdated_sole_replica, restored_snapshot, short_sole_replica};
+pub use lost_logs::{
+    damaged_retry, new_sole_replica, outdated_replica, outdated_sole_replica, restored_snapshot, short_sole_replica,
+};
 pub use moved_replica::{moved_older_records, moved_replica};
 
 use super::{NODES, one_partition};
