@@ -896,7 +896,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__apply)
-            opts="-y -f -b -C -X -o -v -q -h --allow-data-loss --reset-password --throttle --yes --dry-run --file --only --prune --scope --force-prune --owner --take-over --password-dir --strimzi-cluster --principal --registry --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-y -f -b -C -X -o -v -q -h --allow-data-loss --split-keys --reset-password --throttle --yes --dry-run --file --only --prune --scope --force-prune --owner --take-over --password-dir --strimzi-cluster --principal --registry --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2298,7 +2298,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__apply)
-            opts="-N -R -x -c -C -o -v -q -h --no-restart --skip-probe --pre-hook --post-hook --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-N -R -x -c -C -o -v -q -h --no-restart --skip-probe --pre-hook --post-hook --wait --allow-data-loss --cut-off-plaintext --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2486,7 +2486,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__deploy)
-            opts="-N -R -x -c -C -o -v -q -h --start --skip-peer-check --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-N -R -x -c -C -o -v -q -h --start --skip-peer-check --wait --allow-data-loss --cut-off-plaintext --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2962,7 +2962,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__init)
-            opts="-v -q -h --name --hosts --template --from --dir --zookeeper --secure --secure-existing --file --quiet --color --help"
+            opts="-v -q -h --name --hosts --template --from --dir --zookeeper --secure --insecure --secure-existing --file --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3150,7 +3150,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__recover)
-            opts="-y -N -R -x -c -C -o -v -q -h --cluster-id --assume-lost --force --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --cluster-id --assume-lost --force --yes --wait --allow-data-loss --cut-off-plaintext --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3244,7 +3244,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__replace)
-            opts="-y -N -R -x -c -C -o -v -q -h --address --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --address --yes --wait --allow-data-loss --cut-off-plaintext --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3718,7 +3718,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__scale__subcmd__in)
-            opts="-y -N -R -x -c -C -o -v -q -h --dead --keep-data --allow-unchecked --throttle --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --dead --keep-data --allow-unchecked --throttle --yes --wait --allow-data-loss --cut-off-plaintext --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3812,7 +3812,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__scale__subcmd__out)
-            opts="-y -N -R -x -c -C -o -v -q -h --id --address --rack --roles --no-rebalance --throttle --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --id --address --rack --roles --no-rebalance --throttle --yes --wait --allow-data-loss --cut-off-plaintext --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4576,7 +4576,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__config__subcmd__set)
-            opts="-b -C -X -o -v -q -h --entity --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-b -C -X -o -v -q -h --entity --dry-run --allow-data-loss --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4634,7 +4634,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__config__subcmd__unset)
-            opts="-b -C -X -o -v -q -h --entity --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-b -C -X -o -v -q -h --entity --dry-run --allow-data-loss --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4692,7 +4692,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__console__subcmd__consumer)
-            opts="-t -p -o -n -e -g -f -I -b -C -X -v -q -h --topic --include --partition --offset --from-beginning --tail --max-messages --exit-at-end --timeout-ms --group --from-group --queue --exec --reject-exit-code --max-backoff --max-hold --wait-topic --isolation-level --grep --output --embed-json --format --print --meta-only --skip-message-on-error --no-registry --proto --proto-path --value-message --key-message --key-deserializer --value-deserializer --formatter --formatter-config --formatter-property --property --command-property --consumer-property --consumer.config --enable-systest-events --retry-backoff --retry-backoff-max --delay --ordering --registry --bootstrap-server --cluster --command-config --quiet --color --help"
+            opts="-t -p -o -n -e -g -f -I -b -C -X -v -q -h --topic --include --partition --offset --from-beginning --tail --max-messages --exit-at-end --timeout-ms --group --from-group --queue --exec --reject-exit-code --max-backoff --max-hold --drop-failed --allow-data-loss --wait-topic --isolation-level --grep --output --embed-json --format --print --meta-only --skip-message-on-error --no-registry --proto --proto-path --value-message --key-message --key-deserializer --value-deserializer --formatter --formatter-config --formatter-property --property --command-property --consumer-property --consumer.config --enable-systest-events --retry-backoff --retry-backoff-max --delay --ordering --registry --bootstrap-server --cluster --command-config --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4910,7 +4910,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__console__subcmd__producer)
-            opts="-t -k -H -p -z -Z -f -I -b -C -X -v -q -h --topic --value --key --header --partition --compress --compression-codec --tombstone --timestamp --request-required-acks --acks --file --whole --rate --repeat --ack-format --transactional-id --transaction-timeout --input --format --null-value --reader-property --property --reader-config --line-reader --value-schema --key-schema --value-message --key-message --proto --proto-path --no-registry --sync --batch-size --max-partition-memory-bytes --timeout --message-send-max-retries --retry-backoff-ms --request-timeout-ms --max-block-ms --max-memory-bytes --metadata-expiry-ms --socket-buffer-size --command-property --producer-property --producer.config --registry --bootstrap-server --cluster --command-config --quiet --color --help"
+            opts="-t -k -H -p -z -y -Z -f -I -b -C -X -v -q -h --topic --value --key --header --partition --compress --compression-codec --yes --tombstone --timestamp --request-required-acks --acks --file --whole --rate --repeat --ack-format --transactional-id --transaction-timeout --input --format --null-value --reader-property --property --reader-config --line-reader --value-schema --key-schema --value-message --key-message --proto --proto-path --no-registry --sync --batch-size --max-partition-memory-bytes --timeout --message-send-max-retries --retry-backoff-ms --request-timeout-ms --max-block-ms --max-memory-bytes --metadata-expiry-ms --socket-buffer-size --command-property --producer-property --producer.config --registry --bootstrap-server --cluster --command-config --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5250,7 +5250,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__dist)
-            opts="-N -R -x -c -C -o -v -q -h --to --exclude-path --checksum --delete --dry-run --diff --bwlimit --release --config-only --dir --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-N -R -x -c -C -o -v -q -h --to --exclude-path --checksum --delete --dry-run --diff --bwlimit --release --config-only --dir --allow-data-loss --cut-off-plaintext --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6110,7 +6110,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__group__subcmd__redrive)
-            opts="-y -b -C -X -o -v -q -h --topic --skip-unconfirmed --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-y -b -C -X -o -v -q -h --topic --skip-unconfirmed --include-aborted --allow-data-loss --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6560,7 +6560,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__mirror__subcmd__failback)
-            opts="-y -b -C -X -o -v -q -h --catch-up --from --from-config --standby --standby-config --rebuilt --replace --force --allow-unchecked --schemas-topic --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-y -b -C -X -o -v -q -h --catch-up --from --from-config --standby --standby-config --rebuilt --replace --force --replace-settings --split-keys --allow-unchecked --schemas-topic --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6638,7 +6638,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__mirror__subcmd__failover)
-            opts="-t -y -b -C -X -o -v -q -h --topic --yes --dry-run --from --from-config --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-t -y -b -C -X -o -v -q -h --topic --yes --dry-run --from --from-config --allow-data-loss --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -7026,7 +7026,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__mirror__subcmd__switch)
-            opts="-y -b -C -X -o -v -q -h --from --from-config --standby --standby-config --rebuilt --replace --force --allow-unchecked --schemas-topic --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-y -b -C -X -o -v -q -h --from --from-config --standby --standby-config --rebuilt --replace --force --replace-settings --split-keys --allow-unchecked --schemas-topic --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -7630,7 +7630,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__push)
-            opts="-t -g -H -b -C -X -v -q -h --topic --group --url --from-beginning --header --header-file --hmac-file --hmac-env --batch --decode --max-in-flight --request-timeout --max-backoff --reject-status --reject-immediately --max-hold --retry-backoff --retry-backoff-max --delay --ordering --registry --bootstrap-server --cluster --command-config --quiet --color --help"
+            opts="-t -g -H -b -C -X -v -q -h --topic --group --url --from-beginning --header --header-file --hmac-file --hmac-env --batch --decode --max-in-flight --request-timeout --max-backoff --reject-status --reject-immediately --max-hold --drop-failed --retry-backoff --retry-backoff-max --delay --ordering --allow-data-loss --registry --bootstrap-server --cluster --command-config --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -8324,7 +8324,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__restore)
-            opts="-y -b -C -X -o -v -q -h --list --all --from --until --as --copy --latest --accept-gaps --force --abandon --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-y -b -C -X -o -v -q -h --list --all --from --until --as --copy --latest --accept-gaps --force --abandon --allow-data-loss --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -8918,7 +8918,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__set__subcmd__aside__subcmd__copy)
-            opts="-b -C -X -o -v -q -h --to --include-undecided --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-b -C -X -o -v -q -h --to --include-undecided --dry-run --allow-data-loss --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -9426,7 +9426,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__topic__subcmd__alter)
-            opts="-r -y -b -C -X -o -v -q -h --set --unset --append --subtract --partitions --add-partitions --replication-factor --throttle --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-r -y -b -C -X -o -v -q -h --set --unset --append --subtract --partitions --add-partitions --replication-factor --throttle --yes --allow-data-loss --split-keys --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -9516,7 +9516,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__topic__subcmd__copy)
-            opts="-p -y -b -C -X -o -v -q -h --range --partition --max-rate --resume --yes --dry-run --to --to-cluster --to-config --to-registry --registry --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-p -y -b -C -X -o -v -q -h --range --partition --max-rate --resume --yes --dry-run --allow-data-loss --to --to-cluster --to-config --to-registry --registry --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -10628,7 +10628,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__user__subcmd__create)
-            opts="-b -C -X -o -v -q -h --password-stdin --password-file --generate --mechanism --iterations --if-not-exists --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-b -C -X -o -v -q -h --password-stdin --password-file --generate --mechanism --iterations --java-config --librdkafka-config --if-not-exists --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -10643,6 +10643,14 @@ _kq() {
                     return 0
                     ;;
                 --iterations)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --java-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --librdkafka-config)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -10806,7 +10814,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__user__subcmd__passwd)
-            opts="-b -C -X -o -v -q -h --password-stdin --password-file --generate --mechanism --iterations --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-b -C -X -o -v -q -h --password-stdin --password-file --generate --mechanism --iterations --java-config --librdkafka-config --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -10821,6 +10829,14 @@ _kq() {
                     return 0
                     ;;
                 --iterations)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --java-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --librdkafka-config)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

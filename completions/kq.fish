@@ -180,6 +180,8 @@ complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_
 always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from alter" -s y -l yes -d 'Do not ask for confirmation'
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from alter" -l allow-data-loss -d 'Go on without asking if the change deletes or replaces existing records'
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from alter" -l split-keys -d 'Add partitions to a compacted topic without asking, although its keys then move to other partitions'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from alter" -l dry-run -d 'Validate the change on the broker without applying it'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from alter" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from alter" -s q -l quiet -d 'Print only errors'
@@ -230,6 +232,7 @@ always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -l allow-data-loss -d 'Go on without asking if the change deletes or replaces existing records'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -s h -l help -d 'Print help'
@@ -393,7 +396,8 @@ complete -c kq -n "__fish_kq_using_subcommand console-producer" -l command-confi
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
-complete -c kq -n "__fish_kq_using_subcommand console-producer" -s Z -l tombstone -d 'Send empty values as tombstones (null)'
+complete -c kq -n "__fish_kq_using_subcommand console-producer" -s y -l yes -d 'Let the broker create the topic although its name is within a typo of an existing one'
+complete -c kq -n "__fish_kq_using_subcommand console-producer" -s Z -l tombstone -d 'Send empty values as tombstones (null). CSV without a value column needs this'
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l whole -d 'Write all of the input as one record, such as a file or a JSON document of several lines'
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l no-registry -d 'Write the input as it is, although the topic has a schema'
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l sync -d 'Send one record at a time and wait for its acknowledgement'
@@ -411,10 +415,10 @@ complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s g -l group -d
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l from-group -d 'Start at this group\'s committed offsets, without joining the group or moving it' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l queue -d 'Join this share group: each record goes to one member, and is accepted once it is printed' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l exec -d 'With --queue, run this shell command for each record. The value is on stdin, and KQ_TOPIC, KQ_PARTITION, KQ_OFFSET, KQ_TIMESTAMP, KQ_DELIVERY_COUNT, KQ_KEY and KQ_HEADERS (both percent-encoded) are set. Exit code 0 accepts the record; after any other, kq retries it, and gives it up if later records succeed or after --max-hold. This retry policy is a preview' -r
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l reject-exit-code -d 'Exit codes with which the --exec command rejects a record at once. The record is dropped unless the group has a dead-letter topic (preview)' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l reject-exit-code -d 'Exit codes with which the --exec command rejects a record at once. That needs a dead-letter topic, which a new group gets, or --drop-failed (preview)' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-backoff -d 'Longest pause after a failed --exec command. The pause starts at 100ms and doubles with each failure (preview)' -r
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-hold -d 'Release a failing record that has blocked later records for this long, until its delivery attempts are used up. The default is 2m with a dead-letter topic. Without one there is no default, and key order ignores the flag (preview)' -r
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l isolation-level -d 'read_uncommitted, or read_committed, which hides aborted records and ends at the oldest open transaction' -r -f -a "read_uncommitted\t'All records'
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-hold -d 'Release a failing record that has blocked later records for this long, until its delivery attempts are used up. The default is 2m with a dead-letter topic. Without one it needs --drop-failed, and key order ignores it (preview)' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l isolation-level -d 'read_committed (the default), which hides aborted records and stops at the oldest open transaction, or read_uncommitted' -r -f -a "read_uncommitted\t'All records'
 read_committed\t'Exclude records of open or aborted transactions'"
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l grep -d 'Print only records that match k:REGEX (key), v:REGEX (value), h:NAME=REGEX (header) or a test of a JSON field, such as \'v.total>100\'; if repeated, all must match' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l output -d 'Output format: text, json (one object per line), pretty, hex or raw (values without separators)' -r -f -a "text\t'Like Kafka\'s console consumer: the value, plus any fields enabled by formatter properties'
@@ -452,6 +456,8 @@ always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l from-beginning -d 'Start from the earliest record'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s e -l exit-at-end -d 'Exit on reaching the current end of all partitions'
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l drop-failed -d 'Without a dead-letter topic, drop the records that are given up. By default they stay in the queue'
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l allow-data-loss -d 'Set a delay or a back-off without asking, although retention then deletes records while they wait'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l wait-topic -d 'Wait for a topic that does not exist yet'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l embed-json -d 'In json and pretty, write a key or value that is a JSON object or array as that, and not as a string'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l meta-only -d 'Print only the topic, partition, offset, timestamp, key size, value size and header count'
@@ -463,7 +469,7 @@ complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s q -l quiet -d
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand push" -s t -l topic -d 'Topic to deliver' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -s g -l group -d 'Share group to join' -r
-complete -c kq -n "__fish_kq_using_subcommand push" -l url -d 'The receiver\'s http or https URL' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l url -d 'The receiver\'s http or https URL. Use the variable for a URL with a key, which a command line would reveal' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -s H -l header -d 'Add a header to every request' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l header-file -d 'Add the headers in this file, one per line. Use it for credentials, which a command line would reveal' -r -F
 complete -c kq -n "__fish_kq_using_subcommand push" -l hmac-file -d 'Sign requests with HMAC-SHA256 in Kq-Signature, using the key in this file' -r -F
@@ -473,7 +479,7 @@ complete -c kq -n "__fish_kq_using_subcommand push" -l max-in-flight -d 'Maximum
 complete -c kq -n "__fish_kq_using_subcommand push" -l request-timeout -d 'Retry a request that has no response after this long' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l max-backoff -d 'Longest pause between retries, unless Retry-After asks for more (preview)' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l reject-status -d 'Statuses that reject a record, unless the response has Retry-After (preview)' -r
-complete -c kq -n "__fish_kq_using_subcommand push" -l max-hold -d 'Release a failing record that has blocked later records for this long, until its delivery attempts are used up. The default is 2m with a dead-letter topic. Without one there is no default, and key order ignores the flag (preview)' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l max-hold -d 'Release a failing record that has blocked later records for this long, until its delivery attempts are used up. The default is 2m with a dead-letter topic. Without one it needs --drop-failed, and key order ignores it (preview)' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l retry-backoff -d 'Set the group\'s share.retry.backoff.ms: a failed record waits this long on the broker, and twice as long each further time, while other records flow. If the broker lacks the setting, kq pauses as without this flag' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l retry-backoff-max -d 'Set the group\'s share.retry.backoff.max.ms, at which that wait stops doubling' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l delay -d 'Set the group\'s share.delivery.delay.ms: each record is delivered this long after it was written' -r
@@ -490,6 +496,8 @@ never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand push" -l from-beginning -d 'Make a new group start at the earliest record instead of the next one'
 complete -c kq -n "__fish_kq_using_subcommand push" -l decode -d 'Deliver keys and values that name a schema as JSON, as --registry also does. Delivery pauses while the registry is down'
 complete -c kq -n "__fish_kq_using_subcommand push" -l reject-immediately -d 'Reject a record at the first such status. A receiver that returns it for every request then empties the queue (preview)'
+complete -c kq -n "__fish_kq_using_subcommand push" -l drop-failed -d 'Without a dead-letter topic, drop the records that are given up. By default they stay in the queue'
+complete -c kq -n "__fish_kq_using_subcommand push" -l allow-data-loss -d 'Go on without asking if the change deletes or replaces existing records'
 complete -c kq -n "__fish_kq_using_subcommand push" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand push" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand push" -s h -l help -d 'Print help'
@@ -850,6 +858,8 @@ complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_
 always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -l skip-unconfirmed -d 'Skip such dead letters of other topics instead of failing'
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -l include-aborted -d 'Also send the records of aborted transactions, which come back as ordinary records'
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -l allow-data-loss -d 'Also send the records that replace newer values of their keys in a compacted topic'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -s v -d 'Print progress details; repeat (-vv) to print every request'
@@ -984,7 +994,8 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l secure -d 'Use TLS, SCRAM logins and ACLs. Creates a CA and the admin\'s password in NAME-secrets, beside the file'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l secure -d 'Use TLS, SCRAM logins and ACLs, also with --from or --hosts local. Creates a CA and the admin\'s password in NAME-secrets, beside the file'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l insecure -d 'Use no encryption and no logins, so that anyone who reaches a node\'s address can read and delete all records'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l secure-existing -d 'Begin to secure the running cluster in --file: add [security] to the file, and create the secrets'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -s q -l quiet -d 'Print only errors'
@@ -1104,6 +1115,8 @@ always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -l start -d 'Also start the cluster and wait until it is healthy'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -l skip-peer-check -d 'Start even if the test of the network between the hosts fails'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -l allow-data-loss -d 'Go on without asking if the change deletes or replaces existing records'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -l cut-off-plaintext -d 'Go on without asking if the security stage `secured` cuts off clients that have no login'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -l dry-run -d 'Show the plan and its pending steps without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -s v -d 'Print progress details; repeat (-vv) to print every request'
@@ -1224,6 +1237,8 @@ always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l no-restart -d 'Only write the files; they take effect at the next start'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l skip-probe -d 'Skip the safety check before each restart, and the wait for the broker to catch up. Partitions may go offline'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l allow-data-loss -d 'Go on without asking if the change deletes or replaces existing records'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l cut-off-plaintext -d 'Go on without asking if the security stage `secured` cuts off clients that have no login'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l dry-run -d 'Show the plan and its pending steps without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -s v -d 'Print progress details; repeat (-vv) to print every request'
@@ -1326,6 +1341,8 @@ always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l no-rebalance -d 'Do not move existing replicas'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s y -l yes -d 'Do not ask for confirmation. Only scale-in asks'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l allow-data-loss -d 'Go on without asking if the change deletes or replaces existing records'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l cut-off-plaintext -d 'Go on without asking if the security stage `secured` cuts off clients that have no login'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l dry-run -d 'Show the plan and its pending steps without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s v -d 'Print progress details; repeat (-vv) to print every request'
@@ -1357,6 +1374,8 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l keep-data -d 'Keep the data directories and server.log on the hosts'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l allow-unchecked -d 'Go on if a safety check cannot see its evidence, because a right or an answer is missing'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s y -l yes -d 'Do not ask for confirmation. Only scale-in asks'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l allow-data-loss -d 'Go on without asking if the change deletes or replaces existing records'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l cut-off-plaintext -d 'Go on without asking if the security stage `secured` cuts off clients that have no login'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l dry-run -d 'Show the plan and its pending steps without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s v -d 'Print progress details; repeat (-vv) to print every request'
@@ -1385,6 +1404,8 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s y -l yes -d 'Do not ask for confirmation'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l allow-data-loss -d 'Go on without asking if the change deletes or replaces existing records'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l cut-off-plaintext -d 'Go on without asking if the security stage `secured` cuts off clients that have no login'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l dry-run -d 'Show the plan and its pending steps without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s v -d 'Print progress details; repeat (-vv) to print every request'
@@ -1415,6 +1436,8 @@ never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l assume-lost -d 'Recover although a majority of the voters is running with the metadata, provided that they elect no leader'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l force -d 'Kill processes that do not stop within --wait'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s y -l yes -d 'Do not ask for confirmation'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l allow-data-loss -d 'Go on without asking if the change deletes or replaces existing records'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l cut-off-plaintext -d 'Go on without asking if the security stage `secured` cuts off clients that have no login'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l dry-run -d 'Show the plan and its pending steps without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s v -d 'Print progress details; repeat (-vv) to print every request'
@@ -2012,6 +2035,7 @@ always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failover" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failover" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failover" -l allow-data-loss -d 'Go on if a copy has outgrown its retention.bytes, and this login cannot raise the limit'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failover" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failover" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failover" -s h -l help -d 'Print help'
@@ -2038,6 +2062,8 @@ never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l catch-up -d 'Stop once the primary has caught up, before any write is refused'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l rebuilt -d 'The primary is a new cluster, restored from the old one\'s bucket'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l force -d 'Move the writes although a group would skip records'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l replace-settings -d 'Go on without asking if the truncated cluster has topic settings that the other\'s replace'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l split-keys -d 'Go on without asking if a compacted topic gets more partitions, which splits the values of its keys'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l allow-unchecked -d 'Go on if a safety check cannot see its evidence, because a right or an answer is missing'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
@@ -2066,6 +2092,8 @@ always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l rebuilt -d 'The primary is a new cluster, restored from the old one\'s bucket'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l force -d 'Move the writes although a group would skip records'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l replace-settings -d 'Go on without asking if the truncated cluster has topic settings that the other\'s replace'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l split-keys -d 'Go on without asking if a compacted topic gets more partitions, which splits the values of its keys'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l allow-unchecked -d 'Go on if a safety check cannot see its evidence, because a right or an answer is missing'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
@@ -2207,6 +2235,7 @@ always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from copy" -l include-undecided -d 'Also copy the records of transactions whose outcome is not among the records'
 complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from copy" -l dry-run -d 'Only count the records'
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from copy" -l allow-data-loss -d 'Go on without asking if the change deletes or replaces existing records'
 complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from copy" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from copy" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from copy" -s h -l help -d 'Print help'
@@ -2364,7 +2393,7 @@ complete -c kq -n "__fish_kq_using_subcommand feature; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand feature; and __fish_seen_subcommand_from downgrade" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand config; and not __fish_seen_subcommand_from get set unset diff" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand config; and not __fish_seen_subcommand_from get set unset diff" -f -a "get" -d 'Show current settings: the named ones, or those that override a default'
-complete -c kq -n "__fish_kq_using_subcommand config; and not __fish_seen_subcommand_from get set unset diff" -f -a "set" -d 'Change settings without a restart'
+complete -c kq -n "__fish_kq_using_subcommand config; and not __fish_seen_subcommand_from get set unset diff" -f -a "set" -d 'Change settings without a restart. Asks first if that deletes existing records'
 complete -c kq -n "__fish_kq_using_subcommand config; and not __fish_seen_subcommand_from get set unset diff" -f -a "unset" -d 'Reset settings to their defaults'
 complete -c kq -n "__fish_kq_using_subcommand config; and not __fish_seen_subcommand_from get set unset diff" -f -a "diff" -d 'Compare the settings of two topics or brokers, or of one against the defaults'
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from get" -l entity -d 'Entity type: topic, broker, cluster or group. Can also be given as the first argument' -r -f -a "topic\t'A topic'
@@ -2408,6 +2437,7 @@ complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand
 always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from set" -l dry-run -d 'Validate the change on the broker without applying it'
+complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from set" -l allow-data-loss -d 'Go on without asking if the change deletes or replaces existing records'
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from set" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from set" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help'
@@ -2430,6 +2460,7 @@ complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand
 always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from unset" -l dry-run -d 'Validate the change on the broker without applying it'
+complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from unset" -l allow-data-loss -d 'Go on without asking if the change deletes or replaces existing records'
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from unset" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from unset" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand config; and __fish_seen_subcommand_from unset" -s h -l help -d 'Print help'
@@ -2479,6 +2510,8 @@ complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_f
 complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_from create" -l password-file -d 'Read the password from this file, which has one line' -r -F
 complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_from create" -l mechanism -d 'Only this mechanism: SCRAM-SHA-256 or SCRAM-SHA-512' -r
 complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_from create" -l iterations -d 'Iteration count of the password hash, from 4096 to 16384 [default: the current count, else 4096]' -r
+complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_from create" -l java-config -d 'Write the brokers, the login and the CA to this file for Java\'s clients, Kafka\'s tools and kq. Without another flag, the password is generated and stands only there' -r -F
+complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_from create" -l librdkafka-config -d 'Like --java-config, for librdkafka and `kcat -F`. The CA goes to a second file, FILE.ca.pem' -r -F
 complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_from create" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_from create" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_from create" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
@@ -2502,6 +2535,8 @@ complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_f
 complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_from passwd" -l password-file -d 'Read the password from this file, which has one line' -r -F
 complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_from passwd" -l mechanism -d 'Only this mechanism: SCRAM-SHA-256 or SCRAM-SHA-512' -r
 complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_from passwd" -l iterations -d 'Iteration count of the password hash, from 4096 to 16384 [default: the current count, else 4096]' -r
+complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_from passwd" -l java-config -d 'Write the brokers, the login and the CA to this file for Java\'s clients, Kafka\'s tools and kq. Without another flag, the password is generated and stands only there' -r -F
+complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_from passwd" -l librdkafka-config -d 'Like --java-config, for librdkafka and `kcat -F`. The CA goes to a second file, FILE.ca.pem' -r -F
 complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_from passwd" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_from passwd" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand user; and __fish_seen_subcommand_from passwd" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
@@ -2900,6 +2935,7 @@ complete -c kq -n "__fish_kq_using_subcommand apply" -l color -d 'When to use co
 always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand apply" -l allow-data-loss -d 'Allow changes that delete records: pruned topics, a shorter retention, another cleanup policy'
+complete -c kq -n "__fish_kq_using_subcommand apply" -l split-keys -d 'Allow more partitions for a compacted topic, although its keys then move to other partitions'
 complete -c kq -n "__fish_kq_using_subcommand apply" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand apply" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand apply" -l force-prune -d 'Also prune topics with unread records of an undeclared, stopped group, and topics whose use cannot be checked (preview)'
@@ -3103,6 +3139,8 @@ complete -c kq -n "__fish_kq_using_subcommand dist" -l delete -d 'Delete files i
 complete -c kq -n "__fish_kq_using_subcommand dist" -l dry-run -d 'Show what would be copied without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand dist" -l diff -d 'Show a diff of the text files that differ on the hosts'
 complete -c kq -n "__fish_kq_using_subcommand dist" -l config-only -d 'Copy only the configuration'
+complete -c kq -n "__fish_kq_using_subcommand dist" -l allow-data-loss -d 'Go on without asking if the change deletes or replaces existing records'
+complete -c kq -n "__fish_kq_using_subcommand dist" -l cut-off-plaintext -d 'Go on without asking if the security stage `secured` cuts off clients that have no login'
 complete -c kq -n "__fish_kq_using_subcommand dist" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand dist" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand dist" -s q -l quiet -d 'Print only errors'
@@ -3216,6 +3254,7 @@ complete -c kq -n "__fish_kq_using_subcommand restore" -l latest -d 'Keep the tr
 complete -c kq -n "__fish_kq_using_subcommand restore" -l accept-gaps -d 'Finish although some records are missing or damaged in the bucket'
 complete -c kq -n "__fish_kq_using_subcommand restore" -l force -d 'Restore although the disks lack the space, or a group has members and may skip the restored records'
 complete -c kq -n "__fish_kq_using_subcommand restore" -l abandon -d 'Give up the unfinished restores. What they have restored stays'
+complete -c kq -n "__fish_kq_using_subcommand restore" -l allow-data-loss -d 'Restore although the topics will lack records that they had at that time, or have parts of transactions'
 complete -c kq -n "__fish_kq_using_subcommand restore" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand restore" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand restore" -s v -d 'Print progress details; repeat (-vv) to print every request'

@@ -4,6 +4,7 @@
 pub use crate::client::connection::key_value;
 use crate::client::connection::{SettingSources, URL_SETTING};
 use crate::failure::Failure;
+use crate::loss::{Consent, LossKind};
 use crate::output::{Color, Format, Settings, Ui, Verbosity};
 use crate::safety::Override;
 use crate::time;
@@ -48,6 +49,36 @@ pub struct UncheckedArgs {
 impl UncheckedArgs {
     pub fn as_override(self) -> Override<'static> {
         Override::allow_unchecked(self.allow_unchecked)
+    }
+}
+
+/// The flag that accepts the loss of records.
+#[derive(Args, Clone, Copy, Debug, Default)]
+pub struct DataLossArgs {
+    /// Go on without asking if the change deletes or replaces existing records
+    #[arg(long)]
+    pub allow_data_loss: bool,
+}
+
+impl DataLossArgs {
+    pub fn consent(self, is_dry_run: bool) -> Consent {
+        Consent::new(is_dry_run).with(LossKind::Records, self.allow_data_loss)
+    }
+}
+
+/// The flags that accept what a new configuration of the hosts costs.
+#[derive(Args, Clone, Copy, Debug, Default)]
+pub struct DeployLossArgs {
+    #[command(flatten)]
+    records: DataLossArgs,
+    /// Go on without asking if the security stage `secured` cuts off clients that have no login
+    #[arg(long)]
+    cut_off_plaintext: bool,
+}
+
+impl DeployLossArgs {
+    pub fn consent(self, is_dry_run: bool) -> Consent {
+        self.records.consent(is_dry_run).with(LossKind::PlaintextClients, self.cut_off_plaintext)
     }
 }
 

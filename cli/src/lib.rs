@@ -20,6 +20,7 @@ mod failure;
 mod fleet;
 mod input;
 mod log_files;
+mod loss;
 mod output;
 mod password;
 mod pattern;

@@ -165,6 +165,8 @@ fn move_election_and_health_output_has_a_schema() {
             moving            integer: partitions being reassigned
             reasons:
             reason  string: why the cluster is unhealthy
+            warnings:
+            warning  string: a problem that does not affect service yet
             exit 0
         "#]],
     );

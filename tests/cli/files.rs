@@ -91,14 +91,14 @@ fn a_quote_inside_a_csv_field_is_text() {
 }
 
 #[test]
-fn a_csv_file_without_values_warns_of_its_tombstones() {
+fn a_csv_file_without_values_needs_the_flag_for_tombstones() {
     produce("files-keys", "--input csv", "key,value\na,b\n");
     let path = file("keys.csv", "key\na\n");
-    for (flag, warns) in [("", true), ("-Z", false)] {
+    for (flag, code, values) in [("", 3, "1;"), ("-Z", 0, "1;-1;")] {
         let output =
             command(&format!("console-producer -t files-keys --input csv --file {path} {flag}")).output().unwrap();
-        assert!(output.status.success());
-        assert_eq!(String::from_utf8_lossy(&output.stderr).contains("every record is a tombstone"), warns);
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        assert_eq!(consume("files-keys", "%V;"), values);
     }
 }
 

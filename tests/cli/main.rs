@@ -22,6 +22,7 @@ mod group;
 mod group_lag;
 mod group_live;
 mod long_strings;
+mod losses;
 mod playground;
 mod push;
 mod queue;

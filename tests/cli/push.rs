@@ -1,7 +1,7 @@
 //! `kq push` between a real kqd and a local receiver that is slow, fails and restarts.
 
 use crate::group::{command, run, run_with_stdin};
-use crate::queue::{BEYOND_LOCK, broker, fill, wait_until};
+use crate::queue::{BEYOND_LOCK, broker, fill, wait_until, without_dead_letters};
 use crate::receiver::{Receiver, Request};
 use crate::transcript::{check_without_broker, scratch};
 use aws_lc_rs::hmac;
@@ -194,6 +194,7 @@ fn assert_first_deliveries(receiver: &Receiver) {
 #[test]
 fn a_status_that_every_record_gets_uses_no_attempt() {
     fill("misrouted", 1, 20);
+    without_dead_letters("misrouted");
     let (receiver, status) = switchable_receiver(401);
     let push = Push::start("misrouted", &receiver, "--max-hold 10ms");
     push.wait_for("no attempts are used: the receiver answered 401 Unauthorized (check the credentials");
@@ -260,8 +261,9 @@ fn a_demand_for_a_client_certificate_in_tls_13_pauses_delivery() {
 #[test]
 fn an_option_names_the_statuses_that_reject() {
     fill("picky", 1, 10);
+    without_dead_letters("picky");
     let receiver = Receiver::start(|request| if request.body == "2" { 404 } else { 200 });
-    let push = Push::start("picky", &receiver, "--reject-status 404,422 --max-in-flight 1");
+    let push = Push::start("picky", &receiver, "--reject-status 404,422 --max-in-flight 1 --drop-failed");
     push.wait_for(
         "picky-0 at offset 2 rejected and dropped: the receiver answered 404 Not Found; the group has no dead-letter topic",
     );
@@ -311,6 +313,7 @@ fn under_key_order_a_broken_receiver_loses_nothing_without_a_dead_letter_topic()
         let topic = format!("kept-key-{status}");
         run(broker(), &format!("topic create {topic} -p 1 --wait -q"));
         run_with_stdin(broker(), &format!("console-producer -t {topic} --key k -q"), "first\nsecond\n");
+        without_dead_letters(&topic);
         run(broker(), &format!("config set group {topic} share.delivery.count.limit=2"));
         let requests = AtomicUsize::new(0);
         let receiver = Receiver::start(move |_| if requests.fetch_add(1, SeqCst) < 25 { status } else { 200 });

@@ -32,6 +32,11 @@ pub fn fill(topic: &str, partitions: u32, records: usize) {
     run_with_stdin(broker(), &format!("console-producer -t {topic} -q"), &lines.concat());
 }
 
+/// Makes the group of a topic's name an existing one, which a worker gives no dead-letter topic.
+pub fn without_dead_letters(topic: &str) {
+    run(broker(), &format!("group seek {topic} --share --topic {topic} --to earliest -y"));
+}
+
 pub fn wait_until(what: &str, condition: &mut dyn FnMut() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
     while !condition() {
@@ -81,7 +86,6 @@ fn a_command_decides_by_its_exit_code_and_may_outlast_the_lock() {
     expect![[r#"
         scripted 0 2 %24%28k%29 `v`; exit 9
         scripted 0 3 %24%28k%29 `v`; exit 9
-        warning: group scripted has no dead-letter topic, so records that are rejected or use up their delivery attempts are dropped; name one in the group config errors.deadletterqueue.topic.name
         warning: scripted-0 at offset 0 will be retried: the command failed (exit status: 1)
         Processed a total of 2 messages
     "#]]
@@ -106,7 +110,7 @@ fn only_the_named_exit_codes_reject_a_record() {
     fill("judged", 1, 1);
     let line = "console-consumer -t judged --queue judged --from-beginning -n 2 --reject-exit-code 65,66 --exec";
     let output = command(broker(), line).arg("exit $((63 + KQ_DELIVERY_COUNT))").output().expect("run kq");
-    let expected = "judged-0 at offset 0 rejected and dropped: the command failed (exit status: 65)";
+    let expected = "judged-0 at offset 0 rejected: the command failed (exit status: 65)";
     assert!(String::from_utf8_lossy(&output.stderr).contains(expected), "{output:?}");
 }
 
@@ -115,6 +119,7 @@ fn restarts_drop_no_record_for_a_missing_command_or_a_blocked_key() {
     for (topic, config, script) in [("absent", "", "./no-such-command"), ("stuck", " share.ordering=key", "false")] {
         run(broker(), &format!("topic create {topic} -p 1 --wait -q"));
         run_with_stdin(broker(), &format!("console-producer -t {topic} --key k -q"), "a\nb\n");
+        without_dead_letters(topic);
         run(broker(), &format!("config set group {topic} share.delivery.count.limit=2{config}"));
         for _ in 0..3 {
             exec(topic, 1, script);
@@ -134,11 +139,13 @@ fn bad_records_that_return_from_their_backoff_do_not_hold_up_the_good_ones() {
 #[test]
 fn short_workers_drop_a_failing_record_only_after_a_later_success() {
     fill("doomed", 1, 2);
+    without_dead_letters("doomed");
     run(broker(), "config set group doomed share.delivery.count.limit=2 share.auto.offset.reset=earliest");
     let outputs = [(); 3].map(|()| exec("doomed", 1, "echo $KQ_OFFSET; [ $KQ_OFFSET = 1 ]"));
     assert_eq!(outputs.each_ref().map(|output| output.stdout.as_slice()), [b"0\n"; 3]);
     assert!(String::from_utf8_lossy(&outputs[2].stderr).contains("keeps its last attempt"), "{outputs:?}");
-    let longer = exec("doomed", 7, "[ $KQ_OFFSET = 1 ]");
+    let line = "console-consumer -t doomed --queue doomed -n 7 --max-backoff 200ms --drop-failed --exec";
+    let longer = command(broker(), line).arg("[ $KQ_OFFSET = 1 ]").output().expect("run kq");
     assert!(String::from_utf8_lossy(&longer.stderr).contains("dropped after delivery 2"), "{longer:?}");
     let described = command(broker(), "group describe doomed").output().expect("run kq");
     assert!(String::from_utf8_lossy(&described.stderr).contains(": 1 at the delivery limit;"), "{described:?}");
@@ -171,6 +178,7 @@ fn an_unusable_dead_letter_topic_causes_a_warning() {
          console-consumer -t warned --queue warned -n 0 --exec true",
         expect![[r#"
             $ kq console-consumer -t warned --queue warned -n 0 --exec true
+            ! Set share.isolation.level=read_committed for the new group warned
             ! warning: the dead-letter topic of group warned is not usable, so a failed record will stop its partition; run `kq topic create dlq.warned -c errors.deadletterqueue.group.enable=true`
             ! Processed a total of 0 messages
             exit 0

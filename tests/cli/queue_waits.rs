@@ -31,7 +31,11 @@ fn a_delay_is_checked_against_the_topic_and_reported_at_exit() {
     run(broker(), "topic create unpaid -p 1 -c retention.ms=3600000 --wait -q");
     run_with_stdin(broker(), "console-producer -t unpaid -q", "a\nb\n");
     let consume = "console-consumer -t unpaid --queue unpaid --from-beginning --timeout-ms 1000 --delay";
-    for line in [format!("{consume} 2h"), "config set group unpaid share.delivery.delay.ms=3h --dry-run".into()] {
+    assert!(stderr(&format!("{consume} 2h"), 3).contains("add --allow-data-loss"));
+    for line in [
+        format!("{consume} 2h --allow-data-loss"),
+        "config set group unpaid share.delivery.delay.ms=3h --dry-run".into(),
+    ] {
         let text = stderr(&line, 0);
         assert!(text.contains("retention.ms") && text.contains("LogAppendTime"), "{text}");
     }
@@ -46,7 +50,11 @@ fn a_group_that_is_not_loaded_has_warnings_and_delayed_records() {
     run(broker(), "group seek unloaded --share --topic unloaded --to earliest -y");
     run(broker(), "config set group unloaded share.delivery.delay.ms=1h");
     assert!(!stderr("config set topic unloaded retention.ms=2h", 0).contains("may delete"));
-    assert!(stderr("config set topic unloaded retention.ms=9m", 0).contains("share group unloaded: topic unloaded"));
+    assert!(stderr("config set topic unloaded retention.ms=9m", 3).contains("share group unloaded: topic unloaded"));
+    assert!(
+        stderr("config set topic unloaded retention.ms=9m --allow-data-loss", 0)
+            .contains("share group unloaded: topic unloaded")
+    );
     let text = stderr("group describe unloaded", 0);
     assert!(text.contains("may delete") && text.contains("is not loaded"), "{text}");
     let json: Value = serde_json::from_str(&run(broker(), "group describe unloaded --waiting -o json")).expect("JSON");

@@ -63,13 +63,13 @@ fn records_return_once_from_the_topic_or_from_their_copy() {
             !   hint:  add -y to proceed without confirmation
             exit 2
             $ kq group redrive plain -y -q -o tsv
-            returns	1	0	0	1	sent
+            returns	1	0	0	1	sent	0
             exit 0
             $ kq group redrive plain -y -o tsv
             ! dlq.returns has no new dead letters of group plain
             exit 0
             $ kq group redrive copying -y -o tsv
-            returns	2	1	0	0	sent
+            returns	2	1	0	0	sent	0
             ! warning: every group that reads returns receives the 2 record(s) again
             exit 0
         "#]],
@@ -97,7 +97,7 @@ fn an_interrupted_redrive_continues_without_a_gap_or_a_repeat() {
     assert_eq!(read("resumed", 252, "%s").lines().count(), 250);
 
     run(broker(), "config set topic resumed max.message.bytes=1000000");
-    assert_eq!(run(broker(), "group redrive resumed -y -o tsv"), "resumed\t2\t0\t50\t0\tsent\n");
+    assert_eq!(run(broker(), "group redrive resumed -y -o tsv"), "resumed\t2\t0\t50\t0\tsent\t0\n");
     assert_eq!(read("resumed", 252, "%s"), originals);
     let groups = run(broker(), "group list -o tsv");
     assert!(groups.contains("kq-redrive.resumed") && !groups.contains("kq-redrive-pending.resumed"), "{groups}");
@@ -148,4 +148,19 @@ fn a_later_record_at_the_offset_of_a_dead_letter_is_not_sent() {
     fill("reborn", 1, 1);
     run(broker(), "group redrive reborn --topic reborn -y");
     assert_eq!(read("reborn", 0, "%o"), "0\n");
+}
+
+#[test]
+fn a_record_whose_key_has_a_newer_value_waits_for_the_flag() {
+    create_dead_letter_topic("dlq.latest");
+    run(broker(), "topic create latest -p 1 -c cleanup.policy=compact --wait -q");
+    run_with_stdin(broker(), "console-producer -t latest --key a -q", "old\n");
+    run_with_stdin(broker(), "console-producer -t latest --key b -q", "only\n");
+    reject("latest", "latest", true, 2);
+    run_with_stdin(broker(), "console-producer -t latest --key a -q", "new\n");
+    for (flags, expected) in [("", "b/only\n"), ("", "b/only\n"), ("--allow-data-loss", "b/only\na/old\n")] {
+        run(broker(), &format!("group redrive latest -y {flags}"));
+        assert_eq!(read("latest", 3, "%k/%s"), expected, "{flags}");
+    }
+    assert_eq!(run(broker(), "group redrive latest -y --allow-data-loss -o tsv"), "");
 }

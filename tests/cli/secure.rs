@@ -78,7 +78,9 @@ fn a_profile_connects_over_sasl_ssl_and_each_mistake_is_explained() {
     assert!(!run("doctor -o json").1.contains("certificate expiry"), "the certificate is valid for centuries");
     expect("bench consume -X sasl.username=bob -X sasl.password=b", 1, "kq acl check");
 
-    let plaintext = format!("-b {}", kqd().address);
+    // The profile's login goes to another address only if -C names the profile.
+    expect(&format!("topic list -b {} -o json", kqd().address), 0, "data");
+    let plaintext = format!("-C secure -b {}", kqd().address);
     let no_sasl = format!("{plaintext} -X security.protocol=SASL_PLAINTEXT");
     for (flags, explanation) in [
         ("-X ssl.truststore.location=other.pem", "is not signed by a trusted CA"),

@@ -203,6 +203,7 @@ fn a_zookeeper_topology_has_only_brokers() {
             !   hint:  write host1:2181,host2:2181/chroot
             exit 2
             $ kq cluster init --hosts a,b --zookeeper z1,z2/kq --file new.toml
+            ! created a CA and the admin's password in prod-secrets; keep a private backup of it
             ! wrote new.toml with hosts a, b; next: kq dist, then kq cluster start
             exit 0
             $ kq cluster validate --topology new.toml
@@ -232,6 +233,7 @@ fn init_reports_a_cluster_that_cannot_lose_a_host() {
             exit 2
             $ kq cluster init --hosts a b
             ! warning: b is the cluster's name, and a is its only host (hint: for two hosts, remove cluster.toml and pass --hosts a,b)
+            ! created a CA and the admin's password in b-secrets; keep a private backup of it
             ! wrote cluster.toml with hosts a; next: kq dist, then kq cluster start
             exit 0
             $ kq cluster init test --hosts a,b --from server.properties --file test.toml

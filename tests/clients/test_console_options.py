@@ -54,9 +54,9 @@ def test_tail_counts_records(broker, topic):
         send(writer, topic, values(text))
         (writer.abort_transaction if text == "aborted" else writer.commit_transaction)(TIMEOUT_S)
     until("the markers are written", lambda: run(broker, "topic", "offsets", topic)["data"][0]["end"] == 6)
-    assert output(broker, "consume", topic, "--tail", 1)[0] == "aborted\n"
-    assert output(broker, "consume", topic, "--tail", 2, "--isolation-level", "read_committed")[0] == "a\nb\n"
-    assert output(broker, "consume", topic, "--tail", 2, "--grep", "v:^a$")[0] == ""
+    assert output(broker, "consume", topic, "--tail", 1, "--isolation-level", "read_uncommitted")[0] == "aborted\n"
+    assert output(broker, "consume", topic, "--tail", 2)[0] == "a\nb\n"
+    assert output(broker, "consume", topic, "--tail", 1, "--grep", "v:^a$")[0] == ""
 
 
 def test_reading_from_a_group_leaves_it_where_it_is(broker, topic):

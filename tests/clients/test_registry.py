@@ -82,7 +82,7 @@ def test_a_topic_that_arrives_later_is_taken_over(server):
 def test_retention_deletes_no_schema(tmp_path):
     with contextlib.closing(RegistryBroker(tmp_path, settings={"log.retention.check.interval.ms": 20})) as server:
         assert server.start().registry.register("a", A) == 1
-        server.kq("topic", "alter", TOPIC, "--set", "cleanup.policy=compact,delete", "--set", "retention.ms=1")
+        server.kq("topic", "alter", TOPIC, "--set", "cleanup.policy=compact,delete", "--set", "retention.ms=1", "--allow-data-loss")
         server.kq("topic", "create", "other", "-p", 1, "-c", "retention.ms=200")
         server.kq("produce", "other", stdin="v")
         with raw.Conn(server) as connection:

@@ -40,7 +40,7 @@ from broker import new_cluster_id
 pytestmark = pytest.mark.skipif(KIND != "kqd", reason="Kafka sets nothing aside")
 bucket, start = backups.bucket, backups.start
 
-DELETE, ALTER, DESCRIBE = 6, 7, 8
+DELETE, ALTER, DESCRIBE, DESCRIBE_CONFIGS = 6, 7, 8, 10
 RESOURCE_NOT_FOUND = 91
 SETTINGS = {
     "broker.session.timeout.ms": "3000",
@@ -155,7 +155,7 @@ def test_an_unclean_election_sets_the_committed_tail_aside(trio):
     trio.wait_isr("orders", [1, 2])
     assert listed(trio) == entries
 
-    create(trio, "recovered", {}, "-p 1")
+    create(trio, "recovered", {"retention.ms": "-1"}, "-p 1")
     counts = [{"copied": 3, "aborted": 2, "undecided": 0, "damaged_bytes": 0}]
     assert (
         data(trio, f"set-aside copy {orders['id']} --to recovered --dry-run") == counts
@@ -260,6 +260,7 @@ def test_each_command_needs_its_rights_and_deletions_are_audited(tmp_path):
 
         copy = f"set-aside copy {entry['id']} --to recovered"
         allow(TOPIC, "recovered", WRITE)
+        allow(TOPIC, "recovered", DESCRIBE_CONFIGS)
         allow(TOPIC, "recovered", READ)
         allow(TOPIC, "salaries", DESCRIBE)
         assert (
@@ -532,3 +533,26 @@ def test_a_refused_erasure_keeps_what_is_set_aside(start):
     until(lambda: listed(server), "the directory is listed")
     kq(server, "topic erase orders --delete-topic -y", code=1)
     assert [entry["topic"] for entry in listed(server)] == ["orders"]
+
+
+def test_a_deleted_topic_that_is_put_back_from_a_file_backup_is_kept(trio, tmp_path):
+    broker = trio.seats[3]
+    create(trio, "deleted", {}, "--replica-assignment 3")
+    produce(trio, "deleted", ["k:only-copy"])
+    backup = shutil.copytree(broker.data / "deleted-0", tmp_path / "backup")
+    kq(trio, "topic delete deleted -y")
+    until(lambda: not (broker.data / "deleted-0").exists(), "the log is deleted")
+    broker.stop()
+    shutil.move(backup, broker.data / "deleted-0")
+    broker.start()
+    until(lambda: len(listed(trio)) == 1, "the directory is listed")
+    broker.stop(signal.SIGKILL)
+    broker.start()
+    until(lambda: len(listed(trio)) == 1, "the directory is listed after a crash")
+
+    [entry] = listed(trio)
+    create(trio, "small", {"retention.bytes": "1"}, "-p 1")
+    assert "retention.bytes" in run(trio, "set-aside", "copy", entry["id"], "--to", "small", code=3)["stderr"]
+    create(trio, "rescued", {}, "-p 1")
+    run(trio, "set-aside", "copy", entry["id"], "--to", "rescued")
+    assert texts(trio, "rescued") == ["only-copy"]

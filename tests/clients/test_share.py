@@ -136,6 +136,8 @@ def test_a_missing_command_does_not_use_the_last_attempt(cluster, jvm, topic, tm
     producer = prepare(cluster, jvm, topic, 1, [topic], ["share.delivery.count.limit=2"])
     producer.produce(topic, "job")
     assert producer.flush(TIMEOUT_S) == 0
+    # An existing group gets no dead-letter topic.
+    clients.kq(cluster, "group", "seek", topic, "--share", "--topic", topic, "--to", "earliest", "-y")
     calls = tmp_path / "calls"
     handler = f"echo >>{calls}; [ $(wc -l <{calls}) -gt 2 ] || exit 127; cat; kill $PPID"
     worker = ["consume", topic, "--queue", topic, "--timeout-ms", "20000", "--exec", handler]

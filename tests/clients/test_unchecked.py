@@ -124,7 +124,7 @@ def test_hidden_groups_stop_a_promotion_only_if_the_copy_lacks_records(secured, 
         said = run(new, *promote)["stderr"]
         assert "could not be checked: billing" in said and "group delete" not in said
 
-        run(new, "config", "set", "topic", "orders", "retention.ms=1")
+        run(new, "config", "set", "topic", "orders", "retention.ms=1", "--allow-data-loss")
         until("the copy expires", lambda: ranges(new, "orders")[0]["start"] == 3)
         assert "a group would skip records" in refusal(new, *promote)
         assert "cannot read the source" in refusal(new, *promote, "--from", "127.0.0.1:1")

@@ -1,7 +1,7 @@
 """librdkafka as it is: an idempotent producer that says of every record what became of it, in the words of Apache
 Kafka's VerifiableProducer. It stops when its stdin ends. What it thinks of sequence numbers goes to stderr.
 
-    librdkafka.py BOOTSTRAP TOPIC RECORDS_PER_SECOND
+    librdkafka.py BOOTSTRAP TOPIC RECORDS_PER_SECOND [CLIENT_FILE]
 """
 import json
 import select
@@ -11,6 +11,8 @@ import time
 from confluent_kafka import Producer
 
 bootstrap, topic, rate = sys.argv[1], sys.argv[2], int(sys.argv[3])
+lines = [line for path in sys.argv[4:] for line in open(path).read().splitlines()]
+login = dict(line.split("=", 1) for line in lines if line and not line.startswith("#"))
 
 
 def tell(**fields):
@@ -35,7 +37,7 @@ def measured(statistics):
     tell(name="producer_epoch", epoch=json.loads(statistics)["eos"]["producer_epoch"])
 
 
-producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True, "acks": "all", "linger.ms": 5,
+producer = Producer({**login, "bootstrap.servers": bootstrap, "enable.idempotence": True, "acks": "all", "linger.ms": 5,
                      "debug": "eos", "error_cb": failed, "statistics.interval.ms": 1000, "stats_cb": measured})
 number = 0
 while not select.select([sys.stdin], [], [], 0)[0]:

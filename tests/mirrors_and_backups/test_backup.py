@@ -225,7 +225,7 @@ def test_a_deletion_uploads_first_and_retention_waits_after_the_restore(start, b
     kq(broker, "topic delete orders -y")
     kq(broker, "restore orders -y")
     assert committed(broker, "billing") == {("orders", 0): 1}
-    kq(broker, "config set topic orders retention.ms=1")
+    kq(broker, "config set topic orders retention.ms=1 --allow-data-loss")
     time.sleep(1)
     assert values(broker, "orders") == [1]
     kq(broker, "config set cluster remote.log.delete.grace.ms=0")

@@ -77,6 +77,6 @@ def test_tiering_brings_back_no_compacted_value(start, bucket):
     assert files_with("removed", bucket)
 
     tiered = " ".join(f"{name}={value}" for name, value in TIERED.items())
-    kq(server, f"config set topic people cleanup.policy=delete {tiered}")
+    kq(server, f"config set topic people cleanup.policy=delete {tiered} --allow-data-loss")
     until(lambda: not files_with("kept", server.data / "people-0"), "the disk is freed")
     assert consume(server, "people") == records

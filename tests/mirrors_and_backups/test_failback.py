@@ -482,7 +482,9 @@ def test_settings_that_changed_after_the_failover_follow_unless_they_delete_more
     run(standby, "config", "set", "topic", "shorter", "retention.ms=1000000")
     create_topic(standby, "new")
     assert "another cluster" in str(move(standby, "failback", "--standby", primary.bootstrap, code=1))
-    move(standby, "failback")
+    refusal = str(move(standby, "failback", code=3))
+    assert "longer: retention.ms changes from 5000000 to 9000000" in refusal and "shorter: retention" not in refusal
+    move(standby, "failback", "--replace-settings")
     with raw.Conn(primary) as connection:
         found = [raw.describe_configs(connection, 2, topic)[1]["retention.ms"]["value"] for topic in ("longer", "shorter")]
     assert found == ["9000000", "5000000"]

@@ -48,7 +48,7 @@ def removed(server, bucket, configs):
     await_backup(server, orders=COUNT)
     records, objects = consume(server, "orders"), files_with(MARKER, bucket)
     assert len(records) == COUNT and objects
-    kq(server, "config set topic orders retention.ms=7")
+    kq(server, "config set topic orders retention.ms=7 --allow-data-loss")
     until(lambda: offset(server, "orders", EARLIEST) == COUNT, "the topic is empty")
     until(lambda: not files_with(MARKER, server.data / "orders-0"), "the disk is freed")
     await_backup(server, orders=0)

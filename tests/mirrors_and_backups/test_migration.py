@@ -72,7 +72,7 @@ def follow(directory, step, code=0):
 def test_the_migration_runbook(both, own_broker, topic, tmp_path):
     old, new, now = both[1], own_broker(NEW_SETTINGS), int(time.time() * 1000)
     with raw.Conn(old) as connection:
-        raw.create(connection, topic, 3, OLD_CONFIGS | {"min.insync.replicas": "1"})
+        raw.create(connection, topic, 3, OLD_CONFIGS | {"flush.messages": "1"})
     send(producer(old), topic, [{"partition": 0, "value": "a year old", "timestamp": now - YEAR_MS},
                                 {"partition": 2, "value": "x" * 3_000_000, "timestamp": now + YEAR_MS}])
     fill(old, topic)
@@ -82,7 +82,7 @@ def test_the_migration_runbook(both, own_broker, topic, tmp_path):
     preview, create, verify, promote, delete = steps(
         "Migrate from Apache Kafka", {"OLD:9092": source, "NEW:9092": new.bootstrap})
 
-    assert re.search(rf"{topic} +3 +1 +37 +30\d{{5}} +min.insync.replicas", follow(tmp_path, preview))
+    assert re.search(rf"{topic} +3 +1 +37 +30\d{{5}} +flush.messages", follow(tmp_path, preview))
     assert run(new, "mirror", "list")["data"] == []
     follow(tmp_path, create)
     await_copy(old, new, topic)

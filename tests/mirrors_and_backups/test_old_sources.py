@@ -236,6 +236,17 @@ def test_a_copy_that_outgrows_retention_bytes_keeps_its_records_and_names_its_ne
         assert ranges(new, "clicks") == ranges(old, "clicks")
 
 
+def test_a_failover_raises_the_limit_of_a_copy_that_has_outgrown_it_also_after_a_restart(old, tmp_path):
+    fill_almost_to_retention_bytes(old, "visits")
+    with with_prompt_retention(tmp_path / "new") as new:
+        start_mirror(old, new.start(), "visits")
+        new.stop()
+        new.start()
+        until("the status names the limit", lambda: "retention.bytes" in str(status(new, "old")["problems"]))
+        assert "has outgrown its retention.bytes" in run(new, "mirror", "failover", "old", "-y")["stderr"]
+        assert ranges(new, "visits") == ranges(old, "visits")
+
+
 def test_a_limit_that_is_advised_during_the_first_copy_holds_all_of_it(old, tmp_path):
     fill_almost_to_retention_bytes(old, "views")
     with with_prompt_retention(tmp_path / "new") as new:

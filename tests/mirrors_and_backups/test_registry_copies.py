@@ -42,6 +42,16 @@ def test_a_mirrored_registry_is_read_only_until_the_cutover(start, cutover, next
     assert [target.registry.register("c", C), target.registry.register("d", avro_record("D"))] == [next_id, next_id + 1]
 
 
+def test_ids_are_skipped_also_if_the_mirror_is_deleted_before_the_first_change(start):
+    source, target = start(), start()
+    assert source.registry.register("a", A) == 1
+    target.kq("mirror", "create", "old", "--from", source.bootstrap, *FAST_SYNC)
+    until("the subject is copied", lambda: target.registry.get("/subjects") == ["a"])
+    target.kq("mirror", "failover", "old", "-y")
+    target.kq("mirror", "delete", "old", "-y")
+    assert [target.registry.register("b", B), target.registry.register("c", C)] == [2 + SKIPPED_IDS, 3 + SKIPPED_IDS]
+
+
 def test_a_mirror_can_leave_the_topic_to_the_registry(start):
     source, target = start(), start()
     target.kq("mirror", "create", "old", "--from", source.bootstrap)
@@ -73,12 +83,12 @@ def test_a_restored_registry_keeps_its_ids_and_skips_those_that_the_backup_may_l
         assert server.registry.get("/subjects") == [], "a read must not take the topic's name"
         server.kq("restore", "--all", "-y")
     else:
-        server.kq("topic", "alter", TOPIC, "--set", "cleanup.policy=delete")
+        server.kq("topic", "alter", TOPIC, "--set", "cleanup.policy=delete", "--allow-data-loss")
         server.kq("topic", "delete", TOPIC, "-y")
         Producer({"bootstrap.servers": server.bootstrap}).list_topics(TOPIC, timeout=30)
         assert f"`kq restore {TOPIC}`" in refusal(server)
         await_backup("deleted.at")
         server.kq("restore", TOPIC, "-y")
-        server.kq("topic", "alter", TOPIC, "--set", "cleanup.policy=compact")
+        server.kq("topic", "alter", TOPIC, "--set", "cleanup.policy=compact", "--allow-data-loss")
     assert server.registry.get("/subjects") == ["a", "b"]
     assert [server.registry.register("b", B), server.registry.register("c", C)] == [2, 3 + SKIPPED_IDS]

@@ -1,7 +1,7 @@
 //! `kq dist` (alias `kq xsync`): copies paths to all hosts. Without paths, copies the release and each host's
 //! configuration.
 
-use crate::args::OutputArgs;
+use crate::args::{DeployLossArgs, OutputArgs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::distribute::{self, ClusterFiles, Copied, Row, STEP};
@@ -70,6 +70,8 @@ pub struct Args {
     #[arg(long, value_name = "DIR", conflicts_with = "paths")]
     dir: Option<PathBuf>,
     #[command(flatten)]
+    loss: DeployLossArgs,
+    #[command(flatten)]
     pub hosts: HostArgs,
     #[command(flatten)]
     revision: RevisionArgs,
@@ -133,7 +135,8 @@ fn copy_cluster_files(ui: &mut Ui, ctx: &Ctx, args: &Args, options: &Options) ->
     let steps = vec![(STEP.to_owned(), nodes.iter().map(|node| node.host.clone()).collect())];
     let intent = Intent { cluster, title: &files.title(), steps, resume_args: &[] };
     let record = if args.dry_run { None } else { Some(Record::open(intent, resumes)?) };
-    let run = RunOptions { hosts: &args.hosts, dry_run: args.dry_run, resumes };
+    let run =
+        RunOptions { hosts: &args.hosts, dry_run: args.dry_run, resumes, consent: args.loss.consent(args.dry_run) };
     let result = files.copy(ui, &nodes, &run, options, record.as_ref()).and_then(|copied| report(ui, args, copied));
     match record {
         Some(record) => record.end(result),

@@ -18,6 +18,7 @@ pub mod console_producer;
 pub mod dist;
 mod doctor;
 pub mod dump_log;
+mod effect;
 mod feature;
 mod flags;
 mod group;
@@ -61,6 +62,7 @@ use crate::failure::Failure;
 use crate::output::{Format, OutputSchema, Settings as UiSettings, Ui};
 use crate::target;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use effect::Effect;
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -81,7 +83,7 @@ pub struct Cli {
     #[command(subcommand)]
     command: Command,
     #[arg(skip)]
-    prints_plan: bool,
+    effect: Effect,
 }
 
 #[derive(Subcommand, Debug)]
@@ -244,7 +246,7 @@ impl Cli {
     /// The command line is invalid, or asks for help.
     pub fn from_words(words: &[OsString]) -> Result<Cli, clap::Error> {
         let matches = uniform::parse(Cli::command(), words)?;
-        Ok(Cli { prints_plan: plan_output::prints_plan(&matches), ..Cli::from_arg_matches(&matches)? })
+        Ok(Cli { effect: Effect::of(&matches), ..Cli::from_arg_matches(&matches)? })
     }
 
     /// Runs the command and returns the exit code.
@@ -254,7 +256,7 @@ impl Cli {
 
     /// Runs the command as the continuation of the run `resumes`, if there is one.
     fn run_in(self, resumes: Option<String>) -> u8 {
-        let ctx = &Ctx { resumes, prints_plan: self.prints_plan };
+        let ctx = &Ctx { resumes, effect: self.effect };
         match self.command {
             Command::Topic { verb } => verb.run(ctx),
             Command::ConsoleProducer(args) => {
@@ -357,7 +359,7 @@ impl Cli {
 pub struct Ctx {
     /// Id of the run that `kq resume` is continuing.
     pub resumes: Option<String>,
-    prints_plan: bool,
+    effect: Effect,
 }
 
 impl Ctx {
@@ -366,14 +368,14 @@ impl Ctx {
     /// # Errors
     /// A usage error if a setting is invalid.
     pub fn kafka(&self, ui: &Ui, connect: &ConnectArgs, timeout: Option<Duration>) -> Result<Kafka, Failure> {
-        let settings = target::client_settings(ui, &connect.sources(), timeout)?;
+        let settings = target::client_settings(ui, &connect.sources(), timeout, self.effect.alters)?;
         self.begin_plan(ui);
         Ok(Kafka::new(settings))
     }
 
     /// Names the selected cluster, if the command is going to print a plan.
     fn begin_plan(&self, ui: &Ui) {
-        if self.prints_plan {
+        if self.effect.prints_plan {
             ui.begin_plan();
         }
     }

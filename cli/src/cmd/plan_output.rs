@@ -6,8 +6,8 @@ use crate::failure::Failure;
 use crate::fleet::plan::journal::{Outcome, StepResult};
 use crate::fleet::plan::{Plan, PlanReporter, RunOptions, RunProgress, run};
 use crate::fleet::topology::Node;
+use crate::loss::{Consent, Loss};
 use crate::output::{Column, OutputSchema, Progress, Ui};
-use clap::ArgMatches;
 use serde_json::json;
 use std::collections::VecDeque;
 use std::io::{IsTerminal, stderr};
@@ -21,23 +21,6 @@ const OUTCOMES: &[Column<Outcome>] = &[
     Column::new("detail", "string: a description of the result", |o| json!(o.detail)),
     Column::new("took_ms", "integer: duration in milliseconds", |o| json!(o.took_ms)),
 ];
-
-/// Whether a command line prints a plan of changes to a cluster.
-pub fn prints_plan(matches: &ArgMatches) -> bool {
-    let mut path = Vec::new();
-    let mut arguments = matches;
-    while let Some((name, inner)) = arguments.subcommand() {
-        path.push(name);
-        arguments = inner;
-    }
-    let has = |flag: &str| matches!(arguments.try_get_one::<bool>(flag), Ok(Some(true)));
-    match path.join(" ").as_str() {
-        "apply" | "diff" | "cluster rebalance" | "mirror failback" | "mirror switch" => true,
-        "restore" => !has("list"),
-        "broker decommission" | "group seek" | "topic move" => !(has("yes") || has("status")),
-        _ => has("dry_run"),
-    }
-}
 
 /// Describes the output of a run.
 pub fn schema() -> OutputSchema {
@@ -59,6 +42,10 @@ pub fn run_and_print(ui: &mut Ui, plan: &Plan, options: &RunOptions<'_>) -> Resu
 }
 
 impl PlanReporter for Ui {
+    fn accept(&self, losses: Vec<Loss>, consent: &Consent) -> Result<(), Failure> {
+        Ui::accept(self, losses, consent)
+    }
+
     fn begin_run(&self, nodes: &[Node]) -> Box<dyn RunProgress + '_> {
         let width = nodes.iter().map(|node| node.host.chars().count()).max().unwrap_or(0);
         let hosts = nodes.iter().map(|node| node.host.clone()).collect();

@@ -1,7 +1,8 @@
 //! `kq push`: delivers the records of a topic to an HTTP receiver.
 
-use crate::args::{ConnectArgs, RegistryArgs, VerbosityArgs};
+use crate::args::{ConnectArgs, DataLossArgs, RegistryArgs, VerbosityArgs};
 use crate::client::admin::share::group::ShareGroup;
+use crate::client::admin::share::new_group::{DeadLetters, configure_new_group};
 use crate::client::admin::share::start::prepare_group;
 use crate::client::admin::share::wait_settings::WaitOptions;
 use crate::client::records::registry::{Decoder, Part, Registry};
@@ -21,8 +22,9 @@ use std::time::Duration;
 #[derive(clap::Args, Debug)]
 #[command(
     after_help = "2xx accepts a record. A status in --reject-status rejects it once the receiver has accepted a later \
-         record, and so does a 500 or a timeout that repeats while other records succeed. A rejected record is dropped \
-         unless the group has errors.deadletterqueue.topic.name. Other failures, such as 401, 404, 503 or a TLS error, \
+         record, and so does a 500 or a timeout that repeats while other records succeed. A new group gets a \
+         dead-letter topic for the rejected records, and reads only committed records. Without such a topic, no record is \
+         rejected unless you pass --drop-failed. Other failures, such as 401, 404, 503 or a TLS error, \
          are retried without using delivery attempts; see also --max-hold. This retry policy is a preview. \
          Delivery is at least once, in no particular order \
          unless the group has key order. Instances with the same group share the work.\n\n\
@@ -38,8 +40,8 @@ pub struct Args {
     /// Share group to join
     #[arg(short = 'g', long, value_name = "GROUP")]
     group: String,
-    /// The receiver's http or https URL
-    #[arg(long, value_name = "URL", value_parser = secret)]
+    /// The receiver's http or https URL. Use the variable for a URL with a key, which a command line would reveal
+    #[arg(long, value_name = "URL", value_parser = secret, env = "KQ_PUSH_URL", hide_env_values = true)]
     url: Secret,
     /// Make a new group start at the earliest record instead of the next one
     #[arg(long)]
@@ -86,12 +88,17 @@ pub struct Args {
     #[arg(long)]
     reject_immediately: bool,
     /// Release a failing record that has blocked later records for this long, until its delivery attempts are used up.
-    /// The default is 2m with a dead-letter topic. Without one there is no default, and key order ignores the flag
+    /// The default is 2m with a dead-letter topic. Without one it needs --drop-failed, and key order ignores it
     /// (preview)
     #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     max_hold: Option<Duration>,
+    /// Without a dead-letter topic, drop the records that are given up. By default they stay in the queue
+    #[arg(long)]
+    drop_failed: bool,
     #[command(flatten)]
     waits: WaitOptions,
+    #[command(flatten)]
+    loss: DataLossArgs,
     #[command(flatten)]
     schemas: RegistryArgs,
     #[command(flatten)]
@@ -131,9 +138,11 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let registry = decodes.then(|| Registry::required(kafka.settings())).transpose()?;
     let mut decoder = Decoder::new(registry, &[Part::Key, Part::Value]);
     kafka.require_topics(&[&args.topic])?;
+    ui.accept(args.waits.loss(&mut kafka, &args.group, &args.topic), &args.loss.consent(false))?;
     args.waits.apply(&mut kafka, ui, &args.group, &args.topic)?;
     prepare_group(&mut kafka, ui, &args.group, args.from_beginning)?;
-    let mut group = ShareGroup::new(kafka.settings(), &args.group);
+    configure_new_group(&mut kafka, ui, &args.group, &args.topic, DeadLetters::Needed);
+    let mut group = ShareGroup::new(kafka.settings(), &args.group, args.drop_failed);
     if let Some(warning) = group.dead_letter_warning() {
         ui.warn(warning);
     }

@@ -7,8 +7,10 @@ use crate::client::connection::Kafka;
 use crate::client::procedures::restore::{self, Backup, GroupOutcome, Options, Outcome, preflight, select};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
+use crate::loss::{Consent, LossKind};
 use crate::output::{Column, OutputSchema, Ui, section};
 use crate::time::{format_time, now_ms, parse_time};
+use kq::api::restore_backup::DELETED_SINCE;
 use serde_json::json;
 
 /// Restore topics, or a whole cluster, from the remote store
@@ -57,6 +59,9 @@ pub struct Args {
     /// Give up the unfinished restores. What they have restored stays
     #[arg(long, conflicts_with_all = ["until", "new_name", "copy", "from", "latest"])]
     abandon: bool,
+    /// Restore although the topics will lack records that they had at that time, or have parts of transactions
+    #[arg(long, conflicts_with_all = ["list", "abandon"])]
+    allow_data_loss: bool,
     #[command(flatten)]
     change: ChangeArgs,
     #[command(flatten)]
@@ -188,6 +193,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     describe_plan(ui, &plan, cluster, &options);
     let warnings = check_plan(ui, &mut kafka, &plan, &options, args)?;
+    let consent = Consent::new(args.change.dry_run).with(LossKind::Records, args.allow_data_loss);
+    ui.accept(preflight::loss(&plan, &backups, &options), &consent)?;
     if args.change.dry_run || (cluster.is_none() && plan.iter().all(|outcome| outcome.failure.is_some())) {
         return finish(ui, plan, Vec::new());
     }
@@ -280,15 +287,8 @@ fn describe_source(ui: &Ui, backup: &Backup, options: &Options) {
             format_time(at)
         ));
     }
-    match backup.point_at {
-        _ if options.new_name.is_some() => {}
-        Some(_) if options.until.is_some() => {
-            ui.note("transactions and group offsets return to the last restore point before that time")
-        }
-        Some(_) => {}
-        None => ui.warn(format!(
-            "backup {id} has no restore point: a transaction may come back in part, and a group may skip input"
-        )),
+    if options.new_name.is_none() && backup.point_at.is_some() && options.until.is_some() {
+        ui.note("transactions and group offsets return to the last restore point before that time");
     }
 }
 
@@ -351,15 +351,13 @@ fn describe_plan(ui: &Ui, plan: &[Outcome], cluster: Option<&Backup>, options: &
         let partitions = topic.partitions;
         let method = method(outcome);
         ui.note(format!("restore topic {name} ({method}): {partitions} partition(s), {records}"));
-        outcome.warnings.iter().for_each(|warning| ui.warn(format!("topic {name}: {warning}")));
+        let warnings = outcome.warnings.iter().filter(|warning| !warning.ends_with(DELETED_SINCE));
+        warnings.for_each(|warning| ui.warn(format!("topic {name}: {warning}")));
         if outcome.offsets() == 0 {
             ui.warn(format!("topic {name} will be empty: the bucket has no records for it"));
         }
         if *replication_factor < topic.replication_factor {
             ui.warn(format!("topic {name} gets {replication_factor} of its {} replicas", topic.replication_factor));
-        }
-        if topic.is_compacted && options.until.is_some() {
-            ui.warn(format!("topic {name} is compacted: values that were compacted away since then are missing"));
         }
     }
     if plan.iter().any(|outcome| outcome.takes_over && outcome.failure.is_none()) {

@@ -1,9 +1,11 @@
 //! `kq set-aside`: lists, copies and discards the records that brokers have set aside.
 
 use super::{Ctx, perform};
-use crate::args::{ChangeArgs, CommonArgs};
+use crate::args::{ChangeArgs, CommonArgs, DataLossArgs};
+use crate::client::procedures::retention::unknown_loss;
 use crate::client::procedures::set_aside::copy::{Summary, copy};
 use crate::client::procedures::set_aside::{self, Entry};
+use crate::client::procedures::topics::copy::{Side, loss_of_adding};
 use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
 use crate::time::format_time;
@@ -50,6 +52,8 @@ pub struct CopyArgs {
     /// Only count the records
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    loss: DataLossArgs,
     #[command(flatten)]
     common: CommonArgs,
 }
@@ -128,8 +132,15 @@ fn copy_records(ui: &mut Ui, ctx: &Ctx, args: &CopyArgs) -> Result<(), Failure> 
     if args.to == entry.topic {
         ui.warn(format!("the records follow the newer ones of {}, and some may be there already", args.to));
     }
-    let summary =
-        copy(&mut kafka, &*ui, &entry, Some(args.to.as_str()).filter(|_| !args.dry_run), args.include_undecided)?;
+    let mut summary = copy(&mut kafka, &*ui, &entry, None, args.include_undecided)?;
+    let mut target = Side { kafka, topic: args.to.clone() };
+    let loss =
+        loss_of_adding(&mut target, summary.oldest, entry.bytes).unwrap_or_else(|failure| unknown_loss(&failure));
+    ui.accept(loss.filter(|_| summary.copied > 0), &args.loss.consent(args.dry_run))?;
+    if !args.dry_run {
+        target.kafka.reset_deadline();
+        summary = copy(&mut target.kafka, &*ui, &entry, Some(&args.to), args.include_undecided)?;
+    }
     if summary.undecided > 0 {
         ui.warn(format!(
             "{} record(s) of transactions without a marker were skipped; see --include-undecided",

@@ -88,6 +88,9 @@ fn check_unused(
     version: &str,
     missing: &[StoredFeature],
 ) -> Result<Safety, Failure> {
+    if let Some(refusal) = refuse_digest_login(topology, &version.parse()?) {
+        return Ok(Safety::Unsafe(refusal));
+    }
     if missing.is_empty() {
         return Ok(Safety::Safe);
     }
@@ -122,6 +125,17 @@ fn check_unused(
         ),
         _ => Safety::Safe,
     })
+}
+
+/// An earlier kqd cannot log in to ZooKeeper, and so cannot read the protected znodes.
+fn refuse_digest_login(topology: &Topology, version: &Version) -> Option<Failure> {
+    const SETTING: &str = kq::declared!(Broker, "zookeeper.digest.login");
+    let has_login = topology.nodes.iter().flat_map(|node| topology.entries(node)).any(|entry| entry.key == SETTING);
+    if !has_login || *version >= "0.9.0-0".parse().expect("a version") {
+        return None;
+    }
+    let message = format!("cluster {} has {SETTING}, which release {version} lacks", topology.name);
+    Some(Failure::refusal("DIGEST_LOGIN_IN_USE", message).hint("use release 0.9.0 or later"))
 }
 
 fn refusal(feature: StoredFeature, version: &str, cluster: &str) -> Failure {

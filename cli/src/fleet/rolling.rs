@@ -2,6 +2,7 @@
 
 use crate::failure::Failure;
 use crate::fleet::plan::Plan;
+use crate::fleet::step::Drain;
 use crate::fleet::step::{Restart, SpareRack};
 use crate::fleet::topology::{Node, Topology, group_hosts, node_ids};
 use crate::safety::Override;
@@ -59,7 +60,7 @@ pub fn add_turns(
         };
         let restart = restart(format!("rack {rack}, {position}"));
         let spare = SpareRack { rack: rack.to_owned(), node_ids: ids.clone(), within: restart.within, unchecked };
-        plan = plan.one(ids[0], spare).on(&ids, restart);
+        plan = Drain::before_stop(plan.one(ids[0], spare), &turn.nodes, restart.within).on(&ids, restart);
     }
     plan
 }

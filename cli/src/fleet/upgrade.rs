@@ -6,6 +6,7 @@ use crate::fleet::host::{each, split_results};
 use crate::fleet::plan::{Plan, start_agent_read_only};
 use crate::fleet::release::Version;
 use crate::fleet::rolling::{Turn, add_turns, by_host, by_rack};
+use crate::fleet::step::Drain;
 use crate::fleet::step::{ElectLeaders, Healthy, Hooks, Restart, RestartPolicy, Start, Stop, Switch};
 use crate::fleet::topology::{HostArgs, Node, Role, Topology};
 use crate::report::Reporter;
@@ -129,7 +130,8 @@ pub fn add_restarts(
     let mut plan = if options.offline {
         let version = version.to_string();
         let stop = Stop { within, force: false, gives_up_data: false, unless: Some(version.clone()) };
-        plan.all(stop).all(Switch { version }).all(Start { within })
+        let nodes: Vec<_> = seen.iter().map(|host| host.node).collect();
+        Drain::before_stop(plan, &nodes, within).all(stop).all(Switch { version }).all(Start { within })
     } else {
         add_turns(plan, turns, options.unchecked, |position| Restart {
             when: RestartPolicy::OtherRelease,

@@ -27,6 +27,7 @@ pub use text::table as text_table;
 pub use text::{fitted_table, printable_field, printable_lines};
 
 use crate::failure::{ALREADY_REPORTED, Failure};
+use crate::loss::{Consent, Loss};
 use crate::report::{ProgressFn, Reporter};
 use clap::ValueEnum;
 use serde_json::{Map, Value, json};
@@ -338,7 +339,7 @@ impl Ui {
     ///
     /// # Errors
     /// A usage failure if there is no terminal or the user declines.
-    pub fn confirm(&mut self, question: &str) -> Result<(), Failure> {
+    pub fn confirm(&self, question: &str) -> Result<(), Failure> {
         if !self.can_prompt() {
             let action = question.trim_end_matches('?');
             return Err(Failure::usage(format!("{action}: cannot ask for confirmation without a terminal"))
@@ -353,6 +354,30 @@ impl Ui {
             Ok(_) if matches!(line.trim(), "y" | "Y" | "yes") => Ok(()),
             _ => Err(Failure::usage("cancelled: the action was not confirmed")),
         }
+    }
+
+    /// Shows what a change would lose, and asks unless `consent` covers it.
+    ///
+    /// # Errors
+    /// The user declines, or there is no terminal.
+    pub fn accept(&self, losses: impl IntoIterator<Item = Loss>, consent: &Consent) -> Result<(), Failure> {
+        for loss in losses {
+            let must_ask = !(consent.covers(&loss) || consent.is_dry_run);
+            if must_ask && !self.can_prompt() {
+                return Err(loss.refusal());
+            }
+            // A question needs its subject even with --quiet.
+            if must_ask || self.prints_notices() {
+                print_message(&format!("{} {}:", self.painted("33", "warning:"), printable(&loss.summary)));
+                loss.details.iter().for_each(|line| print_message(&format!("  {}", printable(line))));
+            }
+            if must_ask {
+                self.confirm(&self.with_cluster("go on?"))?;
+            } else if !consent.covers(&loss) {
+                self.note(format!("without --dry-run, kq asks about this, or needs {}", loss.kind.flag()));
+            }
+        }
+        Ok(())
     }
 
     /// Prompts for a line of text.

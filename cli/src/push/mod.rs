@@ -170,6 +170,10 @@ impl Group for Subscription<'_> {
         self.group.has_dead_letter_topic()
     }
 
+    fn may_give_up(&mut self) -> bool {
+        self.group.may_give_up()
+    }
+
     fn orders_by_key(&mut self) -> bool {
         self.group.orders_by_key()
     }
@@ -235,7 +239,8 @@ impl Pusher<'_> {
                 self.reporter.warn(&format!("{}{id} has failed and blocks its key; {UNBLOCK_ADVICE}", self.topic));
                 continue;
             }
-            if !is_overtaken && self.group.may_drop_on_release(delivery_count) && self.group.is_kqd() {
+            let may_drop = is_overtaken && self.group.may_give_up();
+            if !may_drop && self.group.may_drop_on_release(delivery_count) && self.group.is_kqd() {
                 self.reporter
                     .warn(&format!("{}{id} has failed and keeps its last attempt; {UNBLOCK_ADVICE}", self.topic));
                 continue;
@@ -339,6 +344,11 @@ impl Pusher<'_> {
 
         let is_paused = self.scheduler.is_paused();
         let state = match response.outcome {
+            Outcome::Refused | Outcome::Invalid if !self.group.may_give_up() => {
+                return format!(
+                    "{record} is held, because the group has no dead-letter topic and --drop-failed is not given: {why}"
+                );
+            }
             Outcome::Refused => format!("{record} is kept until the receiver accepts another record: {why}"),
             Outcome::Unavailable | Outcome::Unreachable if is_paused => {
                 format!("delivery is paused at {record}, and no attempts are used: {why}")

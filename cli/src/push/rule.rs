@@ -1,7 +1,8 @@
 //! The retry rule: what becomes of a record after an attempt. It implements the table in `docs/queues.md`.
 //!
 //! Any failure can be the sign of an outage. So a record is given up only if the receiver declares it invalid, if it
-//! fails while later records succeed, or if it blocks the records that could show that.
+//! fails while later records succeed, or if it blocks the records that could show that. Without a dead-letter topic, no
+//! record is given up unless the user has said so.
 
 use super::endpoint::{Outcome, Response};
 use super::history::History;
@@ -22,6 +23,8 @@ const BLOCKERS_MAX: usize = 1_000;
 /// The facts about the share group that the rule needs. Each may cost a request to a broker.
 pub trait Group {
     fn has_dead_letter_topic(&mut self) -> bool;
+    /// Whether a failed record gets a dead letter, or the user lets it be dropped.
+    fn may_give_up(&mut self) -> bool;
     fn orders_by_key(&mut self) -> bool;
     /// Whether a record that is released after this delivery returns after a back-off.
     fn can_back_off(&mut self, delivery_count: i16) -> bool;
@@ -151,9 +154,9 @@ impl Rule {
     /// The verdict on a single record whose latest failure was a [`Cause::Record`], unless it is to be kept.
     pub fn blame(&self, message: &Message, failures: &Failures, group: &mut dyn Group) -> Option<Verdict> {
         match failures.latest?.1 {
-            Outcome::Refused => Some(Verdict::Reject),
+            Outcome::Refused if group.may_give_up() => Some(Verdict::Reject),
             Outcome::Failed if group.can_back_off(message.delivery_count) => Some(Verdict::BackOff),
-            Outcome::Failed if self.is_hopeless(failures) => {
+            Outcome::Failed if self.is_hopeless(failures) && group.may_give_up() => {
                 let can_reject = group.has_dead_letter_topic() || can_drop(message.id, failures, group);
                 can_reject.then_some(Verdict::Reject)
             }
@@ -191,7 +194,7 @@ impl Rule {
         if group.has_dead_letter_topic() {
             return Some(self.hold_max.unwrap_or(HOLD_DEFAULT));
         }
-        self.hold_max.filter(|_| !group.orders_by_key())
+        self.hold_max.filter(|_| group.may_give_up() && !group.orders_by_key())
     }
 
     fn is_hopeless(&self, failures: &Failures) -> bool {

@@ -13,17 +13,19 @@ use std::time::Duration;
 
 const BOOTSTRAP_SETTING: &str = kq::declared!(Client, "bootstrap.servers");
 
-/// The client settings that the flags, the environment and the profiles select.
+/// The client settings that the flags, the environment and the profiles select. `alters` says that the command may delete or
+/// alter something.
 ///
 /// # Errors
-/// A usage error if a setting is invalid.
+/// A usage error if a setting is invalid, or if such a command may be meant for the cluster of a nearby topology file.
 pub fn client_settings(
     reporter: &dyn Reporter,
     sources: &SettingSources,
     timeout: Option<Duration>,
+    alters: bool,
 ) -> Result<Settings, Failure> {
     let settings = resolve(reporter, sources, timeout)?;
-    report_cluster(reporter, sources, &settings);
+    report_cluster(reporter, sources, &settings, alters)?;
     Ok(settings)
 }
 
@@ -36,6 +38,7 @@ pub fn registry_settings(
     reporter: &dyn Reporter,
     sources: &SettingSources,
     timeout: Option<Duration>,
+    alters: bool,
 ) -> Result<Settings, Failure> {
     let settings = resolve(reporter, sources, timeout)?;
     match settings.get(URL_SETTING).filter(|_| source_profile(&settings, URL_SETTING).is_none()) {
@@ -43,7 +46,7 @@ pub fn registry_settings(
             let without_login = urls.rsplit_once('@').map_or(urls, |(_, address)| address);
             reporter.set_cluster(&format!("the registry at {without_login}"));
         }
-        None => report_cluster(reporter, sources, &settings),
+        None => report_cluster(reporter, sources, &settings, alters)?,
     }
     Ok(settings)
 }
@@ -130,10 +133,15 @@ fn report_flag(reporter: &dyn Reporter, settings: &Settings) {
     if default_settings().is_none_or(|default| default.seeds.iter().any(|seed| settings.seeds.contains(seed))) {
         return;
     }
-    reporter.set_cluster_flag(&match source_profile(settings, BOOTSTRAP_SETTING) {
+    reporter.set_cluster_flag(&flag_of(settings));
+}
+
+/// The flag that selects the cluster of `settings`.
+fn flag_of(settings: &Settings) -> String {
+    match source_profile(settings, BOOTSTRAP_SETTING) {
         Some(name) => format!("-C {}", quoted(name)),
         None => format!("-b {}", quoted(&first_address(settings))),
-    });
+    }
 }
 
 fn resolve(reporter: &dyn Reporter, sources: &SettingSources, timeout: Option<Duration>) -> Result<Settings, Failure> {
@@ -142,15 +150,30 @@ fn resolve(reporter: &dyn Reporter, sources: &SettingSources, timeout: Option<Du
     Ok(settings)
 }
 
-fn report_cluster(reporter: &dyn Reporter, sources: &SettingSources, settings: &Settings) {
+fn report_cluster(
+    reporter: &dyn Reporter,
+    sources: &SettingSources,
+    settings: &Settings,
+    alters: bool,
+) -> Result<(), Failure> {
     reporter.set_cluster(&cluster_label(settings));
     report_flag(reporter, settings);
-    let Some(nearby) = other_nearby_cluster(sources, settings) else { return };
+    let Some(nearby) = other_nearby_cluster(sources, settings) else { return Ok(()) };
 
     let source = source_profile(settings, BOOTSTRAP_SETTING).map(|name| format!(" (profile {name})"));
     let profile = nearby.profile_name();
     let has_profile = Profiles::load().is_ok_and(|all| all.profiles.contains_key(&profile));
     let flag = if has_profile { format!("-C {profile}") } else { format!("-b {}", nearby.bootstrap()) };
+    if alters && settings.all.contains_key(BOOTSTRAP_SETTING) {
+        let message = format!(
+            "{} describes cluster {}, but the default is {}; nothing was changed",
+            nearby.path.display(),
+            nearby.name,
+            cluster_label(settings)
+        );
+        let hint = format!("name the cluster: add {flag}, or {}", flag_of(settings));
+        return Err(Failure { code: "AMBIGUOUS_CLUSTER".into(), ..Failure::usage(message) }.hint(hint));
+    }
     reporter.warn(&format!(
         "connecting to {}{}, which is not listed in {}; for cluster {}, add {flag}",
         first_address(settings),
@@ -158,6 +181,7 @@ fn report_cluster(reporter: &dyn Reporter, sources: &SettingSources, settings: &
         nearby.path.display(),
         nearby.name
     ));
+    Ok(())
 }
 
 /// The name of the profile that has supplied a setting.

@@ -1,7 +1,8 @@
 //! Which cluster a command addresses, from its flags, the environment, the profiles and `cluster.toml`.
 //!
 //! Without flags, commands that connect to [`brokers`] take the current profile, and commands that use [`ssh`] take a
-//! nearby `cluster.toml`. Scripts rely on both rules, so each kind only warns if the other would choose another cluster.
+//! nearby `cluster.toml`. Scripts rely on both rules, so each kind warns if the other would choose another cluster. A client
+//! command that deletes or alters is then refused.
 //! Both pass their choice to the reporter, which names it in every question and plan.
 
 mod brokers;

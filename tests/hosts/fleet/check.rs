@@ -90,7 +90,7 @@ fn fixes(stage: &mut Stage) {
     topology(stage);
     stage.kq(&["xcall", "echo 128 >/proc/sys/net/core/somaxconn"]).exits_with(0);
     let some = ["cluster", "check", "--category", "net,disk"];
-    let before = stage.kq(&some).exits_with(0).prints("net.core.somaxconn").prints("missing: /opt/kq");
+    let before = stage.kq(&some).exits_with(0).prints("net.core.somaxconn").prints("missing: user kq, /opt/kq");
     println!("{}", before.stdout);
     let fixed = stage.kq(&[&some[..], &["--fix"]].concat()).exits_with(0);
     let fixed = fixed

@@ -44,8 +44,9 @@ fn lifecycle(stage: &mut Stage) {
     let up = stage.kq(&["cluster", "deploy", "--start"]).exits_with(0).prints("kq topic create -C prod");
     println!("{}  bare hosts to healthy: {:?}", up.stderr, up.took);
     let again = stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
-    // Only the wait for health and an election without effect run again.
-    let changes = again.stderr.lines().filter(|line| line.contains("  done  ") && !line.contains("every partition is"));
+    // Only the wait for health, and steps without effect, run again.
+    let has_effect = |line: &&str| !line.contains("every partition is") && !line.contains("nothing to do");
+    let changes = again.stderr.lines().filter(|line| line.contains("  done  ")).filter(has_effect);
     assert!(changes.count() <= 1, "{}", again.stderr);
 
     stage.kq(&["topic", "create", "-C", "prod", "load", "-p", "6"]).exits_with(0);

@@ -1,13 +1,12 @@
 //! Checks of `kq doctor --bundle` and `metrics_port`. Other stories call them, which saves starting more hosts.
 
 use crate::net::address;
-use crate::stage::Stage;
+use crate::stage::{CommandOutput, Stage};
 use flate2::read::GzDecoder;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{Write, read_to_string};
-use std::net::TcpStream;
+use std::io::read_to_string;
 use std::os::unix::fs::MetadataExt;
 
 /// The files of `bundle.tar.gz`, by their path below its top directory.
@@ -59,12 +58,30 @@ pub fn check_partial_bundle(stage: &Stage) {
     assert!(files["manifest.json"].contains("cannot reach kq2"), "{}", files["manifest.json"]);
 }
 
-/// With `metrics_port = 9644`, another host can read the metrics but cannot request a reload.
-pub fn check_metrics_port() {
-    for (request, status) in [("GET /metrics", "HTTP/1.1 200"), ("POST /config/reload", "HTTP/1.1 403")] {
-        let mut stream = TcpStream::connect(format!("{}:9644", address(1))).expect("the metrics port");
-        stream.write_all(format!("{request} HTTP/1.1\r\n\r\n").as_bytes()).expect("a request");
-        let response = read_to_string(stream).expect("a response");
-        assert!(response.starts_with(status), "{request}: {response}");
+/// With `metrics_port = 9644`, another host needs TLS and a login for the metrics, and cannot request a reload or a drain.
+pub fn check_metrics_port(stage: &Stage) {
+    let admin = stage.read("prod-secrets/admin.properties");
+    let login = format!("admin:{}", admin.split('"').nth(3).expect("a password"));
+    for (path, flags, status) in [
+        ("metrics", &[][..], "401"),
+        ("metrics", &["-u", &login], "200"),
+        ("healthz", &[], "200"),
+        ("config/reload", &["-u", &login, "-X", "POST"], "403"),
+        ("drain", &["-u", &login, "-X", "POST"], "403"),
+    ] {
+        let mut curl = stage.command("curl");
+        curl.args([
+            "-sS",
+            "--noproxy",
+            "*",
+            "--cacert",
+            "prod-secrets/ca.pem",
+            "-o",
+            "/dev/null",
+            "-w",
+            "%{http_code}",
+        ]);
+        let output = CommandOutput::run(curl.args(flags).arg(format!("https://{}:9644/{path}", address(1))));
+        assert_eq!(output.stdout, status, "{path} {flags:?}: {}", output.stderr);
     }
 }

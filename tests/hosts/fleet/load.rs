@@ -29,13 +29,15 @@ impl Load {
     /// Like [`Load::start`], with these flags of `kq topic create`.
     pub fn start_with(stage: &Stage, bootstrap: &str, flags: &str) -> [Load; 2] {
         stage.run(&format!("topic create -C prod librdkafka java {flags}")).exits_with(0);
+        let is_secured = stage.read("cluster.toml").contains("[security]");
+        let java_login = if is_secured { create_user(stage) } else { String::new() };
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/hosts/librdkafka.py");
         let python = installed("KQ_PYTHON");
         let jars = format!("{}/*", installed("KAFKA_JARS"));
         // VerifiableProducer disables retries by default. These settings restore the Java client's defaults.
-        stage.write("java.properties", "retries=2147483647\nenable.idempotence=true\n");
+        stage.write("java.properties", &format!("{java_login}retries=2147483647\nenable.idempotence=true\n"));
         let mut librdkafka = stage.command(&python);
-        librdkafka.args([script, bootstrap, "librdkafka", RATE]);
+        librdkafka.args([script, bootstrap, "librdkafka", RATE]).args(is_secured.then_some("load.conf"));
         let mut java = stage.command("java");
         java.args([
             "-Xmx256m",
@@ -105,6 +107,13 @@ impl Load {
         println!("  {}: {} acknowledged, {lost} lost, {twice} duplicated, 0 errors", self.topic, acknowledged.len());
         assert_eq!((lost, twice), (0, 0), "{}", self.topic);
     }
+}
+
+/// Gives the producers a login in the two commands of the tutorial, and returns the file for Java.
+fn create_user(stage: &Stage) -> String {
+    stage.run("user create -C prod load --java-config load.properties --librdkafka-config load.conf").exits_with(0);
+    stage.run("acl add -C prod load --producer --topic librdkafka --topic java").exits_with(0);
+    stage.read("load.properties")
 }
 
 impl Drop for Load {

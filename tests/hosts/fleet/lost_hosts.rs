@@ -165,7 +165,7 @@ fn unreachable_hosts(stage: &mut Stage) {
     assert_eq!((voters(stage), cluster_id(&stage.machines[3])), (3, id));
 }
 
-/// The wiped hosts start by themselves while the survivor is down, form another cluster and accept records.
+/// Hosts that lack their data and the cluster's ID start by themselves while the survivor is down, form another cluster and accept records.
 fn other_cluster(stage: &mut Stage) {
     topology(stage);
     let id = deploy_and_fill(stage);
@@ -173,12 +173,19 @@ fn other_cluster(stage: &mut Stage) {
     (1..3).for_each(|index| wipe(stage, index, &[DATA]));
     let boot = "/opt/kq/current/bin/kq --keep /opt/kq/config/server.properties /var/log/kq/kqd.err";
     for host in ["kq2", "kq3"] {
-        on(stage, host, &format!("{boot} </dev/null >/dev/null 2>&1 &"));
+        on(stage, host, &format!("rm /opt/kq/config/cluster.id && install -d -o kq {DATA}"));
+        on(stage, host, &format!("setpriv --reuid kq --regid kq --clear-groups {boot} </dev/null >/dev/null 2>&1 &"));
     }
-    let create = ["topic", "create", "-C", "prod", "strays", "-p", "1", "-r", "2", "--wait"];
-    eventually("the other cluster has both brokers", || stage.kq(&create).code == 0);
+    // The other cluster has no users, but accepts a node's key.
+    stage.write("node.pem", &stage.machines[1].read("/opt/kq/config/node.pem"));
+    stage.write(
+        "node.properties",
+        "security.protocol=SSL\nssl.keystore.location=node.pem\nssl.truststore.location=prod-secrets/ca.pem\n",
+    );
+    let as_node = |line: &str| stage.run(&format!("{line} -b {}:9094 --command-config node.properties", address(2)));
+    eventually("the other cluster has both brokers", || as_node("topic create strays -p 1 -r 2 --wait").code == 0);
     stage.write("record", "kept aside\n");
-    stage.kq(&["console-producer", "-C", "prod", "-t", "strays", "--file", "record"]).exits_with(0);
+    as_node("console-producer -t strays --file record").exits_with(0);
 
     let conflict = format!("kq2 has data of cluster ID {}, not {id}", cluster_id(&stage.machines[1]));
     stage.kq(&["cluster", "status"]).exits_with(10).prints(&conflict).prints("kq cluster recover");
@@ -203,7 +210,7 @@ fn other_cluster(stage: &mut Stage) {
 
 /// The only controller of a secured cluster is wiped, so the metadata and its users come from a broker.
 fn from_broker(stage: &mut Stage) {
-    secure::init(stage, &["--secure"]);
+    secure::init(stage, &[]);
     let mut text = file(stage).replace("[global]\n", "[global]\nuser = \"kqd\"\n");
     text = text.replace("factor\" = 3\n", "factor\" = 2\n\"offsets.topic.replication.factor\" = 2\n");
     for (id, role) in [(1, "controller"), (2, "broker"), (3, "broker")] {
@@ -227,7 +234,7 @@ fn replace_on_raft(stage: &mut Stage) {
 
 fn replace_on_zookeeper(stage: &mut Stage) {
     let ensemble = zookeeper::start(stage);
-    zookeeper::topology(stage, &ensemble, 3);
+    zookeeper::topology(stage, &ensemble, &[]);
     replace(stage);
     stage.kq(&["cluster", "recover"]).exits_with(2).prints("does not apply");
 }

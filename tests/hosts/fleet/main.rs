@@ -28,6 +28,7 @@ mod boot;
 mod by_hand;
 mod check;
 mod cluster;
+mod defaults;
 mod diagnostics;
 mod dist;
 mod faults;
@@ -87,6 +88,7 @@ const STORIES: &[&[Story]] = &[
     operators::STORIES,
     first_hour::STORIES,
     advice::STORIES,
+    defaults::STORIES,
     identity::STORIES,
     platforms::STORIES,
     by_hand::STORIES,
@@ -164,6 +166,8 @@ const WITH_PROGRAMS: &[&str] = &[
     "boot_by_cron",
     "cluster_apply",
     "cluster_two_operators",
+    "defaults_insecure",
+    "defaults_secured",
     "operators_data_dirs",
     "operators_same_name",
     "operators_share",

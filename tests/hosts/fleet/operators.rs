@@ -20,12 +20,18 @@ fn other(stage: &Stage, name: &str, line: &str) -> CommandOutput {
     CommandOutput::run(kq.current_dir(&home).env("KQ_CONFIG_HOME", home.join("config")).args(line.split(' ')))
 }
 
+/// The CA's key and the admin's password are on no host, so operators hand them to each other.
+fn copy_secrets(stage: &Stage, operator: &str) {
+    CommandOutput::run(stage.command("cp").args(["-r", "prod-secrets", operator])).exits_with(0);
+}
+
 fn share(stage: &mut Stage) {
     three_of_four(stage);
-    stage.edit("cluster.toml", "[server]\n", "[server]\n\"ssl.key.password\" = \"swordfish\"\n");
+    stage.edit("cluster.toml", "[server]\n", "[server]\n\"delegation.token.secret.key\" = \"swordfish\"\n");
     stage.run("cluster deploy --start").exits_with(0);
     fs::create_dir(stage.home.join("copy")).expect("a home");
     stage.write("copy/cluster.toml", &stage.read("cluster.toml"));
+    copy_secrets(stage, "copy");
     stage.run("cluster stop -N kq3").exits_with(0);
     stage.run(&format!("cluster replace kq3 kq4 -y --address {}", address(4))).exits_with(0);
     for command in
@@ -46,10 +52,11 @@ fn share(stage: &mut Stage) {
     for text in [stage.read("new/cluster.toml"), stage.machines[3].read("/opt/kq/config/topology.json")] {
         assert!(text.contains("kq4") && !text.contains("swordfish"), "{text}");
     }
-    other(stage, "new", "topic create -C prod orders").exits_with(0);
-    other(stage, "new", "cluster start").exits_with(0);
-    other(stage, "new", "cluster apply").exits_with(2).prints("the value of ssl.key.password is missing");
+    other(stage, "new", "cluster apply").exits_with(2).prints("the value of delegation.token.secret.key is missing");
     other(stage, "new", "cluster pull kq1 --with-secrets").exits_with(0);
+    copy_secrets(stage, "new");
+    other(stage, "new", "cluster start").exits_with(0);
+    other(stage, "new", "topic create -C prod orders").exits_with(0);
 
     // Two operators edit the same revision, and the second loses nothing.
     stage.edit("new/cluster.toml", "[server]\n", "[server]\n\"message.max.bytes\" = 2000000\n");
@@ -66,6 +73,7 @@ fn share(stage: &mut Stage) {
     other(stage, "copy", "cluster stop").exits_with(0);
     ["kq1", "kq2", "kq4"].iter().for_each(|host| on(stage, host, "rm -r /var/lib/kq/*"));
     other(stage, "last", "cluster pull kq4").exits_with(0);
+    copy_secrets(stage, "last");
     other(stage, "last", "cluster start").exits_with(3).prints("could form a new, empty cluster");
 }
 

@@ -38,21 +38,19 @@ fn limit_system_calls(stage: &Stage) -> &'static str {
     "./old_kernel"
 }
 
-/// After the README's commands: a restart, and a secured cluster, which needs random numbers without `getrandom`.
-fn restart_and_secure(stage: &Stage) {
+/// Restarts the README's cluster, whose TLS needs random numbers without `getrandom`.
+fn restart(stage: &Stage) {
     on(stage, "kq1", "grep 'Seccomp:.2' /proc/$(pidof kqd)/status");
     stage.run("cluster restart --rolling").exits_with(0);
-    on(stage, "kq1", "/opt/kq/current/bin/kq consume orders --from-beginning -e | grep -x three");
+    let login = "-X security.protocol=SSL -X ssl.keystore.location=node.pem -X ssl.truststore.location=ca.pem";
+    let consume = format!("../current/bin/kq consume orders --from-beginning -e -b kq1:9094 {login}");
+    on(stage, "kq1", &format!("cd /opt/kq/config && {consume} | grep -x three"));
     stage.run("cluster destroy --yes-name prod").exits_with(0);
-    fs::remove_file(stage.home.join("cluster.toml")).expect("remove the topology");
-    init(stage, &["--secure"]);
-    stage.run("cluster deploy --start").exits_with(0);
-    stage.run("topic create -C prod orders --wait").exits_with(0);
 }
 
 fn old_kernel(stage: &mut Stage) {
     follow_readme(stage, kq_path().as_ref(), limit_system_calls(stage));
-    restart_and_secure(stage);
+    restart(stage);
 }
 
 /// Each host gets a build that it can run, or a refusal before any host changes.
@@ -107,7 +105,7 @@ fn portable_glibc(stage: &mut Stage) {
     stage.machines.iter().for_each(|machine| machine.shadow("getconf", "echo glibc 2.17"));
     follow_readme(stage, &stage.home.join("old/kq"), limit_system_calls(stage));
     on(stage, "kq2", "grep libc-2.17.so /proc/$(pidof kqd)/maps");
-    restart_and_secure(stage);
+    restart(stage);
 }
 
 /// Makes the kernel run arm64 programs with qemu until it is dropped.
@@ -147,7 +145,9 @@ fn portable_arm64(stage: &mut Stage) {
     sh(stage, &format!("mkdir config && cp '{DIST}/keys/trusted-keys' config"));
     stage.kq(&["install", "--mirror", DIST]).exits_with(0);
     stage.kq(&["install", "--mirror", DIST, "--target", "aarch64-linux"]).exits_with(0);
-    topology(stage);
+    // The kq on the third host has no login.
+    init(stage, &["--insecure"]);
+    stage.edit("cluster.toml", "bind = ", "# bind = ");
     stage.run("cluster deploy").exits_with(0);
     for (machine, target) in stage.machines.iter().zip(["x86_64", "x86_64", "aarch64"]) {
         assert!(machine.read("/opt/kq/current/MANIFEST").contains(&format!("# target {target}-linux")));

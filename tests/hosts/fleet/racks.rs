@@ -150,7 +150,7 @@ fn lose_rack(stage: &mut Stage, rack: usize, loads: &[Load]) {
     let survivor = format!("{}:9092", address((rack as i32 + 1) % 3 + 1));
     eventually("every partition has a leader outside the lost rack", || {
         std::thread::sleep(Duration::from_millis(500));
-        let output = stage.kq(&["cluster", "health", "-b", &survivor, "--timeout", "5s", "-o", "json"]);
+        let output = stage.kq(&["cluster", "health", "-C", "prod", "-b", &survivor, "--timeout", "5s", "-o", "json"]);
         let health = serde_json::from_str::<serde_json::Value>(&output.stdout).unwrap_or_default();
         let summary = &health["data"]["summary"][0];
         summary["fenced"].as_array().is_some_and(|fenced| fenced.len() == hosts.len()) && summary["leaderless"] == 0

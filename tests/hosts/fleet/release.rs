@@ -17,10 +17,10 @@ pub const STORIES: &[Story] =
 /// The version of this build.
 pub const OWN: &str = env!("CARGO_PKG_VERSION");
 
-/// The version of the second release: the minor version after [`OWN`]. Both must have the same length.
+/// The version of the second release: the major version after [`OWN`], because both must have the same length.
 pub fn next() -> String {
-    let minor = OWN.split('.').nth(1).expect("a minor version").parse::<u32>().expect("a number");
-    OWN.replacen(&format!(".{minor}."), &format!(".{}.", minor + 1), 1)
+    let (major, rest) = OWN.split_once('.').expect("a major version");
+    format!("{}.{rest}", major.parse::<u32>().expect("a number") + 1)
 }
 
 /// The directory, next to the stories' homes, with the releases that they share and the key that signed them.

@@ -69,6 +69,7 @@ fn add_bucket(stage: &Stage, endpoint: &str) {
         \"offsets.topic.num.partitions\" = 3\n\"config.providers\" = \"file\"\n\
         \"config.providers.file.class\" = \"org.apache.kafka.common.config.provider.FileConfigProvider\"\n";
     let text = file(stage).replace("[server]\n", server).replace("[global]\n", "[global]\nmetrics_port = 9644\n");
+    let text = text.replace("metrics_login = true", "metrics_login = false");
     let section = format!(
         "\n[remote_storage]\nurl = \"s3://records/prod\"\nendpoint = \"{endpoint}\"\nregion = \"us-east-1\"\n\
          access_key_id = \"{KEY_ID}\"\nsecret_access_key = \"${{file:/etc/kq-s3.properties:secret}}\"\n"

@@ -76,7 +76,7 @@ pub fn kill_and_resume(stage: &Stage, args: &[&str], line: &str) {
 
 fn on_zookeeper(stage: &mut Stage) {
     let ensemble = zookeeper::start(stage);
-    zookeeper::topology(stage, &ensemble, 3);
+    zookeeper::topology(stage, &ensemble, &[]);
     let loads = Load::start(stage, &deploy(stage));
     let before = pids(stage);
     let original = file(stage);
@@ -149,7 +149,7 @@ fn refusals(stage: &Stage) {
         (&["scale-out", "kq4", "--address", "no such name"], 2, "cannot add kq4"),
         (&["scale-out", "kq4", "--address", &fourth, "--dry-run"], 0, "Add node 4 to the voters"),
         (&["scale-in", "kq4"], 2, "kq4 is not a host of cluster prod"),
-        (&["scale-in", "kq3", "-y"], 2, "cluster prod cannot do without kq3"),
+        (&["scale-in", "kq3", "-y"], 3, "has replication factor 3, but 2 brokers would remain"),
         (&["scale-in", "kq[1-3]", "-y"], 2, "kq cluster destroy"),
         (&["scale-in", "kq3", "-x", "kq1"], 2, "do not apply"),
     ];
@@ -177,6 +177,16 @@ fn grow_from_one_host(stage: &Stage) {
     let addresses = [2, 3, 4].map(address).join(",");
     let grown = stage.kq(&["cluster", "scale-out", "kq[2-4]", "--address", &addresses]).exits_with(0);
     grown.prints("__consumer_offsets has 3 replicas");
+    stage.run("cluster health -C prod").exits_with(0).prints("topic orders has fewer replicas than the default of 3");
+    stage.run("topic create -C prod later -p 3 --wait").exits_with(0);
+    for (topic, minimum) in [("orders", "\t1\t"), ("later", "\t2\t")] {
+        stage
+            .run(&format!("config get -C prod topic {topic} min.insync.replicas -o tsv"))
+            .exits_with(0)
+            .prints(minimum);
+    }
+    let status = stage.run("cluster status").exits_with(0);
+    assert!(!status.stdout.contains("outdated"), "{}", status.stdout);
     stage.kq(&["topic", "alter", "-C", "prod", "orders", "--replication-factor", "3"]).exits_with(0);
 }
 

@@ -62,7 +62,7 @@ fn deploy(stage: &mut Stage) {
     let journals = fs::read_dir(stage.home.join("config/runs")).expect("the journals").flatten();
     let mut texts: Vec<String> = journals.filter_map(|entry| fs::read_to_string(entry.path()).ok()).collect();
     texts.push(deployed.stderr);
-    check_metrics_port();
+    check_metrics_port(stage);
     texts.extend(check_bundle(stage).into_values());
     for machine in &stage.machines {
         texts.extend(["/opt/kq/config/server.properties", "/var/log/kq/server.log"].map(|path| machine.read(path)));
@@ -107,13 +107,13 @@ fn deploy(stage: &mut Stage) {
     stage.edit("cluster.toml", "[security]\n", "[security]\ndir = \"other\"\n");
     stage.kq(&["cluster", "init", "--secure-existing"]).exits_with(0);
     stage.kq(&["cluster", "rotate-certs"]).exits_with(3).prints("kqd trusts another CA");
-    stage.edit("cluster.toml", "[security]\ndir = \"other\"\n", "");
+    stage.edit("cluster.toml", "[security]\ndir = \"other\"\nmetrics_login", "# metrics_login");
     stage.kq(&["cluster", "apply", "-q"]).exits_with(3).prints("from security stage secured to plaintext");
 }
 
 /// Replaces the CA under load. Each step is tried too early, and is killed and resumed.
 fn new_authority(stage: &mut Stage) {
-    init(stage, &["--secure"]);
+    init(stage, &[]);
     for line in ["dist", "cluster start", "topic create -C prod orders -p 3"] {
         stage.run(line).exits_with(0);
     }
@@ -165,13 +165,13 @@ fn new_authority(stage: &mut Stage) {
 }
 
 fn migrate_raft(stage: &mut Stage) {
-    init(stage, &[]);
+    init(stage, &["--insecure"]);
     migrate(stage);
 }
 
 fn migrate_zookeeper(stage: &mut Stage) {
     let ensemble = zookeeper::start(stage);
-    zookeeper::topology(stage, &ensemble, 3);
+    zookeeper::topology(stage, &ensemble, &["--insecure"]);
     migrate(stage);
 }
 
@@ -180,23 +180,24 @@ fn migrate(stage: &Stage) {
     stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
     stage.kq(&["topic", "create", "-C", "prod", "orders", "-p", "6"]).exits_with(0);
     let plaintext = (1..=3).map(|id| format!("{}:9092", address(id))).collect::<Vec<_>>().join(",");
-    let apply = || {
+    let apply = |flags: &[&str]| {
         let before = pids(stage);
-        stage.kq(&["cluster", "apply"]).exits_with(0);
+        stage.kq(&[&["cluster", "apply"], flags].concat()).exits_with(0);
         assert!(pids(stage).iter().zip(before).all(|(new, old)| *new != old && *new != 0));
         stage.kq(&["cluster", "health", "-C", "prod", "--exit-when-healthy", "--timeout", "30s"]).exits_with(0);
     };
     under_load(stage, &["-b", &plaintext], || {
         stage.kq(&["cluster", "init", "--secure-existing"]).exits_with(0);
-        apply();
+        apply(&[]);
         stage.edit("cluster.toml", "\"add-listeners\"", "\"secured\"");
         stage.kq(&["cluster", "apply", "-q"]).exits_with(3).prints("apply stage = \"move-nodes\"");
         stage.edit("cluster.toml", "\"secured\"", "\"move-nodes\"");
-        apply();
+        apply(&[]);
     });
     under_load(stage, &["-C", "prod"], || {
         stage.edit("cluster.toml", "\"move-nodes\"", "\"secured\"");
-        apply();
+        stage.run("cluster apply").exits_with(3).prints("which uses orders").prints("--cut-off-plaintext");
+        apply(&["--cut-off-plaintext"]);
         stage.kq(&["cluster", "scale-out", "kq4", "--address", &address(4)]).exits_with(0);
         stage.kq(&["cluster", "scale-in", "kq4", "-y"]).exits_with(0);
     });

@@ -118,11 +118,6 @@ fn systemd(stage: &mut Stage) {
     );
     stage.run("cluster stop").exits_with(0).prints("stopped cleanly");
     on(stage, HOST, "echo ssl.keystore.location=/absent.pem >>/opt/kq/config/server.properties");
-    on(
-        stage,
-        HOST,
-        "echo listener.security.protocol.map=PLAINTEXT:SSL,CONTROLLER:PLAINTEXT >>/opt/kq/config/server.properties",
-    );
     stage.run("cluster start").exits_with(5).prints("/absent.pem");
     on(stage, HOST, "grep absent.pem /var/log/kq/kqd.err && rm /usr/local/bin/systemctl");
     stage.run("dist").exits_with(0);

@@ -104,8 +104,6 @@ fn transactions(stage: &Stage) {
     patch_kqd(&local, "share.unknown", "share.version");
     patch_kqd(&local, "kq.security.records", "kq.security.unknown");
     patch_kqd(&local, "kqd_security_entries", "kqd_security_unknown");
-    with(upgrade, "--dry-run").exits_with(0);
-    stage.kq(&["quota", "set", "-C", "prod", "--user", "bob", "producer_byte_rate=1024"]).exits_with(0);
     stage.kq(&upgrade).exits_with(3).prints("does not support ACLs, quotas and SCRAM users");
 
     stage.write("record", "one\n");

@@ -50,21 +50,9 @@ pub fn start_old(stage: &Stage) -> Server {
     server
 }
 
-/// Writes a cluster.toml for cluster `prod` on the first `machines` machines, with their ids and addresses.
-pub fn topology(stage: &Stage, ensemble: &Ensemble, machines: usize) {
-    let replicas = machines.min(3);
-    let mut text = format!(
-        "# The test cluster.\n[cluster]\nname = \"prod\"\n\n[server]\n\"zookeeper.connect\" = \"{}\"\n\
-         \"default.replication.factor\" = {replicas}\n\"min.insync.replicas\" = {}\n",
-        ensemble.connect(),
-        replicas.max(2) - 1
-    );
-    for machine in &stage.machines[..machines] {
-        let id = machine.id;
-        let host = &machine.name;
-        text += &format!("\n[[nodes]]\nid = {id}\nhost = \"{host}\"\naddress = \"{}\"\n", address(id));
-    }
-    stage.write("cluster.toml", &text);
+/// Writes a cluster.toml for cluster `prod` on the first three machines, with these flags of `kq cluster init`.
+pub fn topology(stage: &Stage, ensemble: &Ensemble, flags: &[&str]) {
+    crate::secure::init(stage, &[&["--zookeeper", &ensemble.connect()], flags].concat());
 }
 
 fn launch(stage: &Stage, machine: i32, dir: &Path, settings: &[String]) -> Server {

@@ -32,7 +32,8 @@ fn lifecycle(stage: &mut Stage) {
     keeps_the_znodes_of_another_cluster(stage);
     assert!(znode_count(&ensemble) > empty + 1);
 
-    zookeeper::topology(stage, &ensemble, 3);
+    std::fs::remove_file(stage.home.join("cluster.toml")).expect("the topology");
+    zookeeper::topology(stage, &ensemble, &[]);
     stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
     drop(ensemble);
     without_the_ensemble(stage);

@@ -409,7 +409,7 @@ impl Link {
         drop(wait);
         if length.starts_with(&TLS_ALERT) && self.connection.versions().is_none() {
             return Err(unauthenticated(SECURITY_PROTOCOL_MISMATCH, format!("{} requires TLS", self.address))
-                .hint("set security.protocol to SSL or SASL_SSL, with --command-config or in a profile"));
+                .hint("set security.protocol to SSL or SASL_SSL with --command-config, or name a profile with -C"));
         }
         let length = frame_length(length).map_err(|error| self.protocol_failure(&error))?;
         let mut frame = Vec::new();

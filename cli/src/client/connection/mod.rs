@@ -1,6 +1,7 @@
 //! Drives [`kq::client`] over blocking sockets, with one lazily opened connection per broker.
 
 pub mod api_keys;
+pub mod client_file;
 pub mod coordinator;
 mod each_broker;
 mod link;

@@ -22,7 +22,7 @@ pub fn missing_sasl(host: &str, port: u16, settings: &Settings, deadline: Instan
     let protocol = if config.tls.is_some() { "SASL_SSL" } else { "SASL_PLAINTEXT" };
     let message = format!("{} requires a SASL login, with {offered}", link.address());
     Some(unauthenticated(SECURITY_PROTOCOL_MISMATCH, message).hint(format!(
-        "set security.protocol={protocol}, sasl.mechanism and the credentials, with --command-config or in a profile"
+        "set security.protocol={protocol}, sasl.mechanism and the credentials with --command-config, or name a profile with -C"
     )))
 }
 

@@ -7,6 +7,7 @@ use super::security::Security;
 use crate::failure::{Failure, Kind};
 use kq::collections::CollectMap;
 use kq::config::security::ClientSecurity;
+use kq::config::setting::list;
 use kq::config::{ConfigError, Entry, client, excerpt, provider};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -107,7 +108,8 @@ pub struct Settings {
 impl Settings {
     /// Resolves the settings. From highest to lowest, the precedence is flags, `-X`, the file, the profile and the
     /// defaults. `KQ_BOOTSTRAP_SERVER` overrides the current profile's brokers, but not those of an explicitly named
-    /// profile or file. A file that sets `security.protocol` replaces all of the profile's security settings.
+    /// profile or file. A file that sets `security.protocol` replaces all of the profile's security settings. So does
+    /// an address that is not the profile's, unless `-C` names the profile.
     ///
     /// # Errors
     /// A usage error that names the invalid setting.
@@ -206,13 +208,15 @@ impl Settings {
         }
         let servers = all.get(BOOTSTRAP_SERVERS).map_or(BOOTSTRAP_DEFAULT, |origin| &origin.value);
         let seeds = parse_seeds(servers)?;
-        // The IDs in another cluster's records mean other schemas.
-        if let Some((name, profile)) = profile.filter(|_| args.cluster.is_none())
-            && all.get(URL_SETTING).is_some_and(|origin| origin.from == format!("profile {name}"))
-            && let Some(Ok(own)) = profile.bootstrap_server.as_deref().map(parse_seeds)
-            && !own.iter().any(|seed| seeds.contains(seed))
-        {
-            all.remove(URL_SETTING);
+        if let Some((name, profile)) = profile.filter(|_| args.cluster.is_none()) {
+            let from = format!("profile {name}");
+            let withheld = withheld_settings(profile, &seeds, &all, &from);
+            let is_withheld = |name: &String, origin: &Origin| origin.from == from && withheld.contains(name);
+            if withheld.iter().any(|name| name == SECURITY_PROTOCOL) {
+                tracing::debug!("the login of profile {name} is not sent to this address; -C {name} would send it");
+            }
+            all.retain(|name, origin| !is_withheld(name, origin));
+            given.retain(|(name, origin)| !is_withheld(name, origin));
         }
         let mut settings = Settings {
             seeds,
@@ -295,6 +299,34 @@ impl Settings {
             Failure::usage(format!("{name}={} ({}): expected a whole number", excerpt(&origin.value), origin.from))
         })
     }
+}
+
+/// The settings of a profile that are meant only for its own addresses, if the command goes to others. A password would leak
+/// there, and the IDs in another cluster's records mean other schemas.
+fn withheld_settings(
+    profile: &Profile,
+    seeds: &[(String, u16)],
+    all: &BTreeMap<String, Origin>,
+    from: &str,
+) -> Vec<String> {
+    let own = parse_seeds(profile.bootstrap_server.as_deref().unwrap_or(BOOTSTRAP_DEFAULT)).unwrap_or_default();
+    let is_own =
+        |(host, port): &(String, u16)| own.iter().any(|own| own.0.eq_ignore_ascii_case(host) && own.1 == *port);
+    let has_other_brokers = !seeds.iter().all(is_own);
+
+    let own_urls: Vec<&str> = profile.settings.get(URL_SETTING).map(|urls| list(urls).collect()).unwrap_or_default();
+    let given_urls = all.get(URL_SETTING).filter(|origin| origin.from != from);
+    let has_other_registry = match given_urls {
+        Some(urls) => !list(&urls.value).all(|url| own_urls.contains(&url)),
+        None => has_other_brokers,
+    };
+
+    let starts_with_any = |name: &str, prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
+    let is_withheld = |name: &&String| {
+        (has_other_brokers && starts_with_any(name, &[SECURITY_PROTOCOL, "ssl.", "sasl."]))
+            || (has_other_registry && starts_with_any(name, &["schema.registry.", "basic.auth.", "bearer.auth."]))
+    };
+    profile.settings.keys().filter(is_withheld).cloned().collect()
 }
 
 /// Reads the security settings. Some have two names, so `given` is in ascending order of precedence.
@@ -467,6 +499,36 @@ mod tests {
                 is_used,
                 "{args:?}"
             );
+        }
+    }
+
+    #[test]
+    fn the_login_of_a_profile_goes_only_to_its_own_addresses() {
+        let mut profiles = Profiles { current: Some("p".into()), ..Default::default() };
+        let mut profile = Profile { bootstrap_server: Some("a:1,b:1".into()), ..Default::default() };
+        for (name, value) in [
+            (SECURITY_PROTOCOL, "SASL_PLAINTEXT"),
+            ("sasl.mechanism", "PLAIN"),
+            ("sasl.username", "admin"),
+            ("sasl.password", "secret"),
+            (URL_SETTING, "http://a:2"),
+            ("basic.auth.user.info", "admin:secret"),
+        ] {
+            profile.set(name, value);
+        }
+        profiles.profiles.insert("p".into(), profile);
+        for (setting, cluster, expected) in [
+            ("bootstrap.servers=B:1", None, (true, true)),
+            ("bootstrap.servers=b:2", None, (false, false)),
+            ("bootstrap.servers=a:1,c:1", None, (false, false)),
+            ("bootstrap.servers=c:1", Some("p".into()), (true, true)),
+            ("schema.registry.url=http://a:2", None, (true, true)),
+            ("schema.registry.url=http://c:2", None, (true, false)),
+        ] {
+            let args = SettingSources { settings: vec![setting.into()], cluster, ..Default::default() };
+            let settings = Settings::resolve(&args, None, &profiles).unwrap();
+            let sent = (settings.security.config().sasl.is_some(), settings.get("basic.auth.user.info").is_some());
+            assert_eq!(sent, expected, "{setting}");
         }
     }
 

@@ -16,6 +16,7 @@ pub mod reassignment_file;
 pub mod rebalance;
 pub mod redrive;
 pub mod restore;
+pub mod retention;
 pub mod scrub;
 pub mod set_aside;
 pub mod throttle;

@@ -2,6 +2,7 @@
 
 use super::fleet::{FleetArgs, WaitArgs};
 use super::restart::sort_for_rolling_restart;
+use crate::args::DeployLossArgs;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::config_change::preview;
@@ -31,6 +32,8 @@ pub struct Args {
     hooks: Hooks,
     #[command(flatten)]
     wait: WaitArgs,
+    #[command(flatten)]
+    loss: DeployLossArgs,
     #[command(flatten)]
     pub fleet: FleetArgs,
 }
@@ -75,7 +78,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             .one(node.id, ElectLeaders { within })
             .if_secured(|plan, security| plan.one(node.id, CreateAdmin { security, within }));
     }
-    args.fleet.execute(ui, ctx, &plan)?;
+    args.fleet.deploy(ui, ctx, &plan, args.loss)?;
     if !args.fleet.dry_run {
         if topology.security.is_some() && !args.no_restart {
             topology.require_profile()?;

@@ -52,6 +52,7 @@ const COLUMNS: &[Column<Row>] = &[
         Fix::None => json!(null),
         Fix::Manual(what) => json!(what),
         Fix::Prepare => json!("--fix creates them"),
+        Fix::Close => json!("--fix closes it to other users"),
         Fix::Tune(name, value) => json!(format!("--fix, or sysctl -w {name}={value}")),
     }),
 ];
@@ -67,7 +68,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let (mut rows, mut failures) = check_all(args, &topology, &hosts);
     if args.fix {
         let mut stuck = Vec::new();
-        let wrong = |row: &Row| row.verdict != Verdict::Pass && matches!(row.fix, Fix::Prepare | Fix::Tune(..));
+        let wrong =
+            |row: &Row| row.verdict != Verdict::Pass && matches!(row.fix, Fix::Prepare | Fix::Close | Fix::Tune(..));
         let before: Vec<Row> = rows.iter().filter(|row| wrong(row)).cloned().collect();
         if !before.is_empty() {
             stuck = apply_fixes(ctx, args, &topology, &before)?;

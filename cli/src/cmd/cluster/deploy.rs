@@ -2,6 +2,7 @@
 
 use super::fleet::FleetArgs;
 use super::start::{self, StartArgs};
+use crate::args::DeployLossArgs;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::downgrade::check_features;
@@ -27,6 +28,8 @@ pub struct Args {
     start: bool,
     #[command(flatten)]
     start_args: StartArgs,
+    #[command(flatten)]
+    loss: DeployLossArgs,
     #[command(flatten)]
     pub fleet: FleetArgs,
 }
@@ -57,7 +60,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         plan = start::steps(plan, &topology, &nodes, &[], args.start_args);
     }
     let is_first = start::is_first_start(&topology);
-    args.fleet.execute(ui, ctx, &plan)?;
+    args.fleet.deploy(ui, ctx, &plan, args.loss)?;
     if args.fleet.dry_run {
         return Ok(());
     }

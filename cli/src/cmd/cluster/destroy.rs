@@ -5,6 +5,7 @@ use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::known_cluster::KnownCluster;
 use crate::fleet::plan::Plan;
+use crate::fleet::step::Drain;
 use crate::fleet::step::{Remove, RemoveZnodes, Stop};
 use crate::fleet::topology::Topology;
 use crate::output::Ui;
@@ -48,12 +49,11 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let hosts = nodes.iter().map(|node| node.host.as_str()).collect::<Vec<_>>().join(", ");
         confirm(ui, args, &topology, &hosts)?;
     }
-    let mut plan = Plan::new(format!("destroy cluster {}", topology.name), &topology, &nodes).all(Stop {
-        within: args.wait.within,
-        force: args.force,
-        gives_up_data: !args.keep_data,
-        unless: None,
-    });
+    let mut plan = Plan::new(format!("destroy cluster {}", topology.name), &topology, &nodes);
+    if args.keep_data {
+        plan = Drain::before_stop(plan, &nodes, args.wait.within);
+    }
+    plan = plan.all(Stop { within: args.wait.within, force: args.force, gives_up_data: !args.keep_data, unless: None });
     // Data that is kept, here or on other nodes, is unusable without the metadata.
     let keeps_znodes = args.keep_znodes || args.keep_data || nodes.len() < topology.nodes.len();
     if let Some(connect) = topology.zookeeper().filter(|_| !keeps_znodes) {

@@ -1,6 +1,6 @@
 //! Arguments and helpers shared by the subcommands.
 
-use crate::args::{CommonArgs, OutputArgs};
+use crate::args::{CommonArgs, DeployLossArgs, OutputArgs};
 use crate::client::connection::Kafka;
 use crate::cmd::Ctx;
 use crate::cmd::plan_output::run_and_print;
@@ -60,7 +60,17 @@ impl FleetArgs {
     /// # Errors
     /// The error of the first step that failed.
     pub fn execute(&self, ui: &mut Ui, ctx: &Ctx, plan: &Plan) -> Result<(), Failure> {
-        let options = RunOptions { hosts: &self.hosts, dry_run: self.dry_run, resumes: ctx.resumes.as_deref() };
+        self.deploy(ui, ctx, plan, DeployLossArgs::default())
+    }
+
+    /// Like [`FleetArgs::execute`], for a plan that writes the hosts' configurations.
+    ///
+    /// # Errors
+    /// Also fails if the user does not accept what the new configurations cost.
+    pub fn deploy(&self, ui: &mut Ui, ctx: &Ctx, plan: &Plan, loss: DeployLossArgs) -> Result<(), Failure> {
+        let consent = loss.consent(self.dry_run);
+        let options =
+            RunOptions { hosts: &self.hosts, dry_run: self.dry_run, resumes: ctx.resumes.as_deref(), consent };
         run_and_print(ui, plan, &options)
     }
 

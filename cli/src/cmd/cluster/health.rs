@@ -85,8 +85,15 @@ struct Reason(String);
 
 const REASONS: &[Column<Reason>] = &[Column::new("reason", "string: why the cluster is unhealthy", |r| json!(r.0))];
 
+const WARNINGS: &[Column<Reason>] =
+    &[Column::new("warning", "string: a problem that does not affect service yet", |r| json!(r.0))];
+
 pub fn schema() -> OutputSchema {
-    OutputSchema::sections(&[section("summary", SUMMARY, &[]), section("reasons", REASONS, &[])])
+    OutputSchema::sections(&[
+        section("summary", SUMMARY, &[]),
+        section("reasons", REASONS, &[]),
+        section("warnings", WARNINGS, &[]),
+    ])
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
@@ -155,7 +162,14 @@ fn show(ui: &mut Ui, health: &[Health]) -> Result<(), Failure> {
     if is_table && reasons.is_empty() {
         return ui.rows(SUMMARY, &summary);
     }
-    ui.sections(&[section("summary", SUMMARY, &summary), section("reasons", REASONS, &reasons)])
+    let mut sections = vec![section("summary", SUMMARY, &summary), section("reasons", REASONS, &reasons)];
+    // The other formats keep their rows, and have the warnings only on stderr.
+    if matches!(ui.format(), Format::Json | Format::Yaml) {
+        let warnings: Vec<Reason> =
+            health.iter().flat_map(Health::warnings).map(|warning| Reason(ui.advice(&warning))).collect();
+        sections.push(section("warnings", WARNINGS, &warnings));
+    }
+    ui.sections(&sections)
 }
 
 fn verdict(health: &Health) -> Result<(), Failure> {

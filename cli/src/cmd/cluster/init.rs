@@ -3,10 +3,9 @@
 use crate::args::VerbosityArgs;
 use crate::client::connection::zookeeper::parse_connect;
 use crate::failure::{Failure, TOPOLOGY_ERROR};
-use crate::fleet::topology::{
-    FILE, NEW_CLUSTER_SECTION, Starter, Topology, begin_migration, expand_hosts, host_ranges, import,
-};
+use crate::fleet::topology::{Bind, FILE, Starter, Topology, begin_migration, expand_hosts, host_ranges, import};
 use crate::output::{Format, Settings, Ui};
+use crate::password;
 use kq::config::table::is_sensitive;
 use std::fs::File;
 use std::io::{ErrorKind, Write};
@@ -15,19 +14,24 @@ use std::path::PathBuf;
 
 /// Write a starter cluster.toml without changing any host
 #[derive(clap::Args, Debug)]
-#[command(after_help = "Keys in the file:
+#[command(after_help = "The cluster has TLS, SCRAM logins and ACLs, unless it is --insecure, is on this machine alone
+(--hosts local), or follows the file of --from.
+
+Keys in the file:
   [cluster]  name, version (the release to run), id = \"auto\"
-  [global]   user (the account kqd runs as), deploy_dir, data_dirs, log_dir,
-             service (auto, systemd, process), port, controller_port,
-             metrics_port (lets Prometheus on another host read /metrics; no
-             authentication), schema_registry_port (serves the schema registry
+  [global]   user (the account kqd runs as), instead_of_root (its account where
+             the login user is root), deploy_dir, data_dirs, log_dir, service
+             (auto, systemd, process), bind (all, address), port,
+             controller_port, metrics_port (lets Prometheus on another host
+             read /metrics), schema_registry_port (serves the schema registry
              on every broker)
   [server]   Kafka settings for every kqd, with quoted names:
              \"num.partitions\" = 12. With \"zookeeper.connect\", the metadata is
              stored in ZooKeeper and every node is only a broker
   [security] TLS, SCRAM logins and ACLs, managed by kq. All keys are optional:
              dir (the CA and the admin's login), inter_broker_port,
-             certificate_days. To secure a running cluster: stage
+             certificate_days, metrics_login. To secure a running cluster:
+             stage
              (add-listeners, move-nodes, secured), and port and controller_port
              for the secure listeners
   [remote_storage]
@@ -46,7 +50,7 @@ Examples:
   kq cluster init --hosts kq1,kq2,kq3
   kq cluster init --hosts 'kq[1-40]' --template multi-rack
   kq cluster init --hosts kq1,kq2,kq3 --dir /opt/module/kq
-  kq cluster init --hosts kq1,kq2,kq3 --secure
+  kq cluster init --hosts kq1,kq2,kq3 --insecure
   kq cluster init --hosts kq1,kq2,kq3 --zookeeper zk1:2181,zk2:2181,zk3:2181/kq
   kq cluster init --hosts kq1,kq2,kq3 --from config/server.properties
   kq cluster init --template 1node --hosts local")]
@@ -74,11 +78,15 @@ pub struct Args {
     /// Store the metadata in this ZooKeeper ensemble: HOST:PORT,HOST:PORT/CHROOT
     #[arg(long, value_name = "CONNECT")]
     zookeeper: Option<String>,
-    /// Use TLS, SCRAM logins and ACLs. Creates a CA and the admin's password in NAME-secrets, beside the file
+    /// Use TLS, SCRAM logins and ACLs, also with --from or --hosts local. Creates a CA and the admin's password in
+    /// NAME-secrets, beside the file
     #[arg(long)]
     secure: bool,
+    /// Use no encryption and no logins, so that anyone who reaches a node's address can read and delete all records
+    #[arg(long, conflicts_with = "secure")]
+    insecure: bool,
     /// Begin to secure the running cluster in --file: add [security] to the file, and create the secrets
-    #[arg(long, conflicts_with_all = ["name", "hosts", "template", "from", "dir", "zookeeper", "secure"])]
+    #[arg(long, conflicts_with_all = ["name", "hosts", "template", "from", "dir", "zookeeper", "secure", "insecure"])]
     secure_existing: bool,
     /// File to write
     #[arg(long, value_name = "FILE", default_value = FILE)]
@@ -169,7 +177,8 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         parse_connect(connect)?;
         starter.set_zookeeper(connect);
     }
-    let text = starter.to_toml() + if args.secure { NEW_CLUSTER_SECTION } else { "" };
+    protect(&mut starter, args)?;
+    let text = starter.to_toml();
     let topology = Topology::read(&args.file, &text)?;
     let has_secrets = starter.server.iter().any(|(name, _)| is_sensitive(name));
     let created =
@@ -197,6 +206,21 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         }
     };
     ui.note(format!("wrote {} with hosts {hosts}; next: {next}", args.file.display()));
+    Ok(())
+}
+
+/// Closes the cluster as far as the flags allow. An imported file keeps its own listeners and user.
+fn protect(starter: &mut Starter, args: &Args) -> Result<(), Failure> {
+    let is_imported = args.from.is_some();
+    let is_local = starter.nodes.iter().all(|node| node.host == "local");
+    starter.is_secured = args.secure || !(args.insecure || is_imported || is_local);
+    starter.avoids_root = !is_imported;
+    if !is_imported && (is_local || args.insecure) {
+        starter.bind = Bind::Address;
+    }
+    if starter.is_secured {
+        starter.protect_znodes(&password::generate()?);
+    }
     Ok(())
 }
 
@@ -234,7 +258,8 @@ fn create_secrets(ui: &Ui, topology: &Topology) -> Result<(), Failure> {
     } else {
         ui.note(format!("keeping the CA and the admin's password in {dir}"));
     }
-    if topology.zookeeper().is_some() {
+    let has_acls = |node| topology.settings(node).load().is_ok_and(|settings| settings.security.zookeeper.set_acl);
+    if topology.zookeeper().is_some() && !topology.nodes.iter().all(has_acls) {
         ui.warn("ZooKeeper will hold the users and ACLs: protect it with zookeeper.set.acl and a login, or a firewall");
     }
     Ok(())

@@ -1,6 +1,7 @@
 //! `kq cluster recover`.
 
 use super::fleet::{FleetArgs, WaitArgs};
+use crate::args::DeployLossArgs;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::recover::{self, RecoverOptions};
@@ -33,6 +34,8 @@ pub struct Args {
     #[command(flatten)]
     wait: WaitArgs,
     #[command(flatten)]
+    loss: DeployLossArgs,
+    #[command(flatten)]
     pub fleet: FleetArgs,
 }
 
@@ -53,14 +56,14 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     };
     let recovery = recover::plan(ui, &topology, &options)?;
     if args.fleet.dry_run {
-        return args.fleet.execute(ui, ctx, &recovery.plan);
+        return args.fleet.deploy(ui, ctx, &recovery.plan, args.loss);
     }
     // A resumed run asks too, because other hosts may be reachable now, and other data lost.
     if let Some(question) = recovery.question.as_ref().filter(|_| !args.yes) {
         ui.confirm(question)?;
     }
     cluster_id::save(ui, &topology, &recovery.cluster_id);
-    args.fleet.execute(ui, ctx, &recovery.plan)?;
+    args.fleet.deploy(ui, ctx, &recovery.plan, args.loss)?;
     topology.save_profile()?;
     ui.note(format!("cluster {} has its quorum and keeps its ID {}", topology.name, recovery.cluster_id));
     ui.note("next: kq cluster status, and kq cluster replace OLD NEW for each host that is gone for good");

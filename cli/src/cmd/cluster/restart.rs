@@ -8,6 +8,7 @@ use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;
 use crate::fleet::plan::Plan;
 use crate::fleet::rolling::{add_turns, by_host, by_rack};
+use crate::fleet::step::Drain;
 use crate::fleet::step::{ElectLeaders, Healthy, Hooks, Restart, RestartPolicy};
 use crate::fleet::topology::{Node, Role};
 use crate::output::Ui;
@@ -81,8 +82,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         plan = Plan::new(format!("restart cluster {}, one {unit} at a time", topology.name), &topology, &nodes);
         plan = add_turns(plan, &turns, args.unchecked.as_override(), |position| restart(Some(position)));
     } else {
-        plan =
-            Plan::new(format!("restart cluster {}, all at once", topology.name), &topology, &nodes).all(restart(None));
+        plan = Plan::new(format!("restart cluster {}, all at once", topology.name), &topology, &nodes);
+        plan = Drain::before_stop(plan, &nodes, within).all(restart(None));
     }
     if nodes.len() == topology.nodes.len() {
         plan = plan.one(nodes[0].id, Healthy { within });

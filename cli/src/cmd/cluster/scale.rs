@@ -1,7 +1,7 @@
 //! `kq cluster scale-out`, `scale-in` and `replace`.
 
 use super::fleet::{FleetArgs, WaitArgs};
-use crate::args::UncheckedArgs;
+use crate::args::{DeployLossArgs, UncheckedArgs};
 use crate::client::procedures::rebalance::THROTTLE_DEFAULT;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
@@ -89,6 +89,8 @@ pub struct ReplaceArgs {
     #[command(flatten)]
     wait: WaitArgs,
     #[command(flatten)]
+    loss: DeployLossArgs,
+    #[command(flatten)]
     pub fleet: FleetArgs,
 }
 
@@ -103,6 +105,8 @@ pub struct ScaleArgs {
     yes: bool,
     #[command(flatten)]
     wait: WaitArgs,
+    #[command(flatten)]
+    loss: DeployLossArgs,
     #[command(flatten)]
     pub fleet: FleetArgs,
 }
@@ -151,7 +155,7 @@ pub fn scale_out(ui: &mut Ui, ctx: &Ctx, args: &OutArgs) -> Result<(), Failure> 
     let roles = args.roles.clone();
     let new = NewHosts { hosts, ids, addresses, racks, roles, rebalance: !args.no_rebalance };
     let plan = scale::scale_out(ui, &fleet.topology(ui)?, &new, &options)?;
-    fleet.execute(ui, ctx, &plan)
+    fleet.deploy(ui, ctx, &plan, args.scale.loss)
 }
 
 pub fn scale_in(ui: &mut Ui, ctx: &Ctx, args: &InArgs) -> Result<(), Failure> {
@@ -175,7 +179,7 @@ pub fn scale_in(ui: &mut Ui, ctx: &Ctx, args: &InArgs) -> Result<(), Failure> {
         };
         ui.confirm(&format!("move all replicas off {hosts}{cleanup}?"))?;
     }
-    fleet.execute(ui, ctx, &plan)
+    fleet.deploy(ui, ctx, &plan, args.scale.loss)
 }
 
 pub fn replace(ui: &mut Ui, ctx: &Ctx, args: &ReplaceArgs) -> Result<(), Failure> {
@@ -196,7 +200,7 @@ pub fn replace(ui: &mut Ui, ctx: &Ctx, args: &ReplaceArgs) -> Result<(), Failure
     if !(args.yes || fleet.dry_run || options.resumed) {
         ui.confirm(&format!("give up the data on {}, and run node {} on {}?", node.host, node.id, new.host))?;
     }
-    fleet.execute(ui, ctx, &plan)
+    fleet.deploy(ui, ctx, &plan, args.loss)
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use super::fleet::{FleetArgs, WaitArgs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::plan::Plan;
+use crate::fleet::step::Drain;
 use crate::fleet::step::Stop;
 use crate::fleet::topology::{Node, Topology};
 use crate::output::Ui;
@@ -34,7 +35,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         ui.confirm(&format!("stop {}?", describe_nodes(&topology, &nodes)))?;
     }
     args.fleet.back_up(ui, &topology, &nodes, args.wait.within);
-    let plan = Plan::new(format!("stop cluster {}", topology.name), &topology, &nodes).all(Stop {
+    let plan = Plan::new(format!("stop cluster {}", topology.name), &topology, &nodes);
+    let plan = Drain::before_stop(plan, &nodes, args.wait.within).all(Stop {
         within: args.wait.within,
         force: args.force,
         gives_up_data: args.force,

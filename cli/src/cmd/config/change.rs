@@ -1,18 +1,20 @@
 //! `kq config set` and `kq config unset`.
 
 use super::EntityArgs;
-use crate::args::{self, CommonArgs};
+use crate::args::{self, CommonArgs, DataLossArgs};
 use crate::client::admin::configs::{
     Change, Documented, Entity, Setting, ValidateOnly, alter_configs, check_names, describe_configs,
     ineffective_settings,
 };
-use crate::client::admin::share::wait_settings::check_wait_settings;
+use crate::client::admin::share::wait_settings::{check_wait_settings, loss_of_waits};
+use crate::client::procedures::retention::loss_of_change;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
+use crate::loss::Consent;
 use crate::output::{Column, OutputSchema, Ui};
 use serde_json::json;
 
-/// Change settings without a restart
+/// Change settings without a restart. Asks first if that deletes existing records
 #[derive(clap::Args, Debug)]
 #[command(
     after_help = "Examples:\n  kq config set topic orders retention.ms=7d retention.bytes=1GiB\n  kq config set broker 1 num.io.threads=16\n  kq config set cluster log.retention.ms=3600000 --dry-run"
@@ -23,6 +25,8 @@ pub struct SetArgs {
     /// Validate the change on the broker without applying it
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    loss: DataLossArgs,
     #[command(flatten)]
     pub common: CommonArgs,
 }
@@ -36,6 +40,8 @@ pub struct UnsetArgs {
     /// Validate the change on the broker without applying it
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    loss: DataLossArgs,
     #[command(flatten)]
     pub common: CommonArgs,
 }
@@ -65,13 +71,13 @@ pub fn set(ui: &mut Ui, ctx: &Ctx, args: &SetArgs) -> Result<(), Failure> {
         Ok((Change::Set, name.to_string(), Some(value)))
     };
     let changes = words.iter().map(pair).collect::<Result<Vec<_>, Failure>>()?;
-    change(ui, ctx, &args.common, &entity, &changes, args.dry_run.into())
+    change(ui, ctx, &args.common, &entity, &changes, &args.loss.consent(args.dry_run))
 }
 
 pub fn unset(ui: &mut Ui, ctx: &Ctx, args: &UnsetArgs) -> Result<(), Failure> {
     let (entity, words) = args.entity.entity()?;
     let changes: Vec<_> = words.iter().map(|name| (Change::Unset, name.clone(), None)).collect();
-    change(ui, ctx, &args.common, &entity, &changes, args.dry_run.into())
+    change(ui, ctx, &args.common, &entity, &changes, &args.loss.consent(args.dry_run))
 }
 
 fn change(
@@ -80,8 +86,9 @@ fn change(
     common: &CommonArgs,
     entity: &Entity,
     changes: &[(Change, String, Option<String>)],
-    validate: ValidateOnly,
+    consent: &Consent,
 ) -> Result<(), Failure> {
+    let validate = ValidateOnly::from(consent.is_dry_run);
     if changes.is_empty() {
         return Err(Failure::usage(format!("{entity}: no settings given")));
     }
@@ -97,6 +104,14 @@ fn change(
     }
     let set = changes.iter().filter(|change| change.2.is_some()).map(|change| &*change.1);
     check_names(&mut kafka, entity, set.clone())?;
+    let entities = std::slice::from_ref(entity);
+    let losses = [loss_of_change(&mut kafka, entities, changes), loss_of_waits(&mut kafka, entity, changes)];
+    if losses.iter().any(Option::is_some) {
+        // A change that the broker refuses anyway needs no question.
+        alter_configs(&mut kafka, entity, changes, ValidateOnly::Yes)?;
+        ui.accept(losses.into_iter().flatten(), consent)?;
+    }
+    kafka.reset_deadline();
     alter_configs(&mut kafka, entity, changes, validate)?;
     for warning in ineffective_settings(&mut kafka, entity, set) {
         ui.warn(warning);

@@ -125,22 +125,28 @@ pub struct ConsumerArgs {
     /// --max-hold. This retry policy is a preview
     #[arg(long, value_name = "CMD", requires = "queue", conflicts_with_all = FORMAT_FLAGS, help_heading = "Share group")]
     pub exec: Option<String>,
-    /// Exit codes with which the --exec command rejects a record at once. The record is dropped unless the group has a
-    /// dead-letter topic (preview)
+    /// Exit codes with which the --exec command rejects a record at once. That needs a dead-letter topic, which a new
+    /// group gets, or --drop-failed (preview)
     #[arg(long, value_name = "CODE,...", value_delimiter = ',', value_parser = parse_reject_exit_code, requires = "exec", help_heading = "Share group")]
     pub reject_exit_code: Vec<i32>,
     /// Longest pause after a failed --exec command. The pause starts at 100ms and doubles with each failure (preview)
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration, requires = "exec", help_heading = "Share group")]
     pub max_backoff: Duration,
     /// Release a failing record that has blocked later records for this long, until its delivery attempts are used up.
-    /// The default is 2m with a dead-letter topic. Without one there is no default, and key order ignores the flag
+    /// The default is 2m with a dead-letter topic. Without one it needs --drop-failed, and key order ignores it
     /// (preview)
     #[arg(long, value_name = "TIME", value_parser = parse_duration, requires = "exec", help_heading = "Share group")]
     pub max_hold: Option<Duration>,
+    /// Without a dead-letter topic, drop the records that are given up. By default they stay in the queue
+    #[arg(long, requires = "exec", help_heading = "Share group")]
+    pub drop_failed: bool,
+    /// Set a delay or a back-off without asking, although retention then deletes records while they wait
+    #[arg(long, requires = "queue", help_heading = "Share group")]
+    pub allow_data_loss: bool,
     /// Wait for a topic that does not exist yet
     #[arg(long, help_heading = "Topics")]
     pub wait_topic: bool,
-    /// read_uncommitted, or read_committed, which hides aborted records and ends at the oldest open transaction
+    /// read_committed (the default), which hides aborted records and stops at the oldest open transaction, or read_uncommitted
     #[arg(long, value_name = "LEVEL", value_enum, hide_possible_values = true, help_heading = "Filters")]
     pub isolation_level: Option<Isolation>,
     /// Print only records that match k:REGEX (key), v:REGEX (value), h:NAME=REGEX (header) or a test of a JSON field,

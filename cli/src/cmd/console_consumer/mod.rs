@@ -4,30 +4,35 @@
 //! count to stderr on exit. With --queue, it is a member of a share group instead.
 
 mod args;
+mod held_back;
 mod queue;
 mod start;
 
 pub use args::ConsumerArgs;
 
 use crate::client::admin::share::group::ShareGroup;
+use crate::client::admin::share::new_group::{DeadLetters, configure_new_group};
 use crate::client::admin::share::start::prepare_group;
 use crate::client::connection::Kafka;
 use crate::client::records::console::Template;
-use crate::client::records::consumer::fetcher::{Fetched, Next};
+use crate::client::records::consumer::fetcher::{Fetched, Fetcher, Next};
 use crate::client::records::consumer::group_consumer::GroupConsumer;
 use crate::client::records::consumer::json;
 use crate::client::records::consumer::limits::Limits;
 use crate::client::records::consumer::offset_resolver::TopicPartition;
 use crate::client::records::consumer::output::OutputRecord;
+use crate::client::records::consumer::range::Point;
 use crate::client::records::consumer::standalone::StandaloneConsumer;
 use crate::client::records::share::{Attempts, ShareConsumer};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
+use crate::loss::{Consent, LossKind};
 use crate::output::stdout::{OUT_BYTES, is_stdout_closed, write_out};
 use crate::output::{Ui, no_reader};
 use crate::shell::quoted;
 use crate::signal::stop_flag;
 use args::Isolation;
+use held_back::HeldBack;
 use kq::client::{Verdict, verdict};
 use queue::{QueueOptions, consume};
 use std::collections::BTreeMap;
@@ -83,6 +88,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
         let mut out: Vec<u8> = Vec::with_capacity(OUT_BYTES * 2);
         let mut last = Instant::now();
         let mut written = true;
+        let mut held_back = HeldBack::default();
         while matches!(result, Ok(Next::More)) && !interrupted.load(Ordering::Relaxed) {
             let before = come;
             let mut show = |fetched: Fetched<'_>| {
@@ -126,13 +132,22 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
             } else if is_stdout_closed() {
                 result = Err(no_reader());
             } else if args.idle_timeout().is_some_and(|idle| last.elapsed() >= idle) {
-                let failure = match &reader {
-                    Reader::Standalone(alone) => alone.storage_failure(),
-                    Reader::Group(grouped) => grouped.storage_failure(),
-                };
+                let failure = reader.fetcher().and_then(Fetcher::storage_failure);
                 result = result.and_then(|next| failure.map_or(Ok(next), Err));
                 break;
             }
+            if let Some(fetcher) = reader.fetcher() {
+                held_back.observe(ui, fetcher);
+                if args.exit_at_end && fetcher.is_held_back() {
+                    break;
+                }
+            }
+        }
+        let has_all = args.max_messages.is_some_and(|max| shown >= max);
+        let has_own_end = matches!(result, Ok(Next::Done)) && range.to != Some(Point::End);
+        let wants_more = result.is_ok() && !(has_all || has_own_end || interrupted.load(Ordering::Relaxed));
+        if let Some(fetcher) = reader.fetcher().filter(|_| wants_more && limits.isolation_level == 1) {
+            held_back.finish(&mut kafka, ui, fetcher);
         }
         if let Reader::Group(grouped) = &mut reader {
             let closed = grouped.close(&mut kafka, written);
@@ -162,12 +177,22 @@ fn run_queue(ui: &mut Ui, kafka: &mut Kafka, args: &ConsumerArgs, group: &str) -
     let mut processed = 0;
     let mut result = Ok(());
     if !partitions(args, kafka, &interrupted)?.is_empty() {
+        let consent = Consent::default().with(LossKind::Records, args.allow_data_loss);
+        ui.accept(args.waits.loss(kafka, group, topic), &consent)?;
         args.waits.apply(kafka, ui, group, topic)?;
         prepare_group(kafka, ui, group, args.from_beginning)?;
-        let mut share_group = ShareGroup::new(kafka.settings(), group);
-        if (options.exec.is_some() || options.skip_on_error)
-            && let Some(warning) = share_group.dead_letter_warning()
-        {
+        let can_fail = options.exec.is_some() || options.skip_on_error;
+        configure_new_group(
+            kafka,
+            ui,
+            group,
+            topic,
+            if can_fail { DeadLetters::Needed } else { DeadLetters::NotNeeded },
+        );
+        // Skipping a record that cannot be printed is the user's decision to give it up.
+        let drops_failed = args.drop_failed || options.exec.is_none();
+        let mut share_group = ShareGroup::new(kafka.settings(), group, drops_failed);
+        if can_fail && let Some(warning) = share_group.dead_letter_warning() {
             ui.warn(warning);
         }
         let attempts = if options.exec.is_some() { Attempts::OnlyReleases } else { Attempts::All };
@@ -212,6 +237,15 @@ enum Reader {
     Group(Box<GroupConsumer>),
 }
 
+impl Reader {
+    fn fetcher(&self) -> Option<&Fetcher> {
+        match self {
+            Reader::Standalone(alone) => Some(alone.fetcher()),
+            Reader::Group(grouped) => grouped.fetcher(),
+        }
+    }
+}
+
 /// The number of partitions per topic.
 fn partition_counts(partitions: &[TopicPartition]) -> BTreeMap<String, usize> {
     let mut counts = BTreeMap::new();
@@ -226,7 +260,7 @@ fn limits(args: &ConsumerArgs, kafka: &Kafka) -> Result<Limits, Failure> {
     let isolation_level = match args.isolation_level {
         Some(Isolation::ReadUncommitted) => 0,
         Some(Isolation::ReadCommitted) => 1,
-        None => limits.isolation_level,
+        None => i8::from(kafka.settings().get(kq::declared!(Client, "isolation.level")) != Some("read_uncommitted")),
     };
     Ok(Limits { isolation_level, skip_unreadable: args.skip_message_on_error, ..limits })
 }

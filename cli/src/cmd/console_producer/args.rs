@@ -114,7 +114,10 @@ pub struct ProducerArgs {
     /// Compression codec: none, gzip, snappy, lz4 or zstd, with an optional level as in zstd:9
     #[arg(short = 'z', long, visible_alias = "compress", value_name = "CODEC", num_args = 0..=1, default_missing_value = "gzip", help_heading = "Sending")]
     pub compression_codec: Option<Compression>,
-    /// Send empty values as tombstones (null)
+    /// Let the broker create the topic although its name is within a typo of an existing one
+    #[arg(short = 'y', long, help_heading = "Sending")]
+    pub yes: bool,
+    /// Send empty values as tombstones (null). CSV without a value column needs this
     #[arg(short = 'Z', long, help_heading = "Records")]
     pub tombstone: bool,
     /// Timestamp for every record: epoch milliseconds, 2026-11-23T01:02:03Z or -1h [default: from the input, or now]

@@ -89,10 +89,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
     })?;
     for encoder in &encoders {
         ui.note(format!("encoding each {} with {}", encoder.part.name(), encoder.name));
-        if let Some(message) = encoder.assumed_message() {
-            let part = encoder.part.name();
-            let which = if matches!(reader, Reader::Json) { format!(" without {part}_message") } else { String::new() };
-            ui.warn(format!("every {part}{which} is written as {message}, the first of several messages (hint: choose with --{part}-message)"));
+        if !matches!(reader, Reader::Json) {
+            encoder.require_message()?;
         }
     }
     if !args.no_registry
@@ -102,7 +100,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
     {
         ui.note(format!("the registry has no subject {}-value, so values are written as they are", args.topic));
     }
-    let mut sender = new_topic::open_sender(ui, &mut kafka, &args.topic, sending)?;
+    let mut sender = new_topic::open_sender(ui, &mut kafka, &args.topic, sending, args.yes)?;
     sender.acknowledgements = args.ack_format.is_some().then(Vec::new);
     if let Some(partition) = args.partition.filter(|&partition| !sender.has_partition(partition)) {
         return Err(Failure::usage(format!("--partition {partition}: topic {} has no such partition", args.topic)));
@@ -269,9 +267,11 @@ impl Job<'_> {
                 if let (true, Reader::Csv(Some(table))) = (lacked_heading, &self.reader) {
                     source.use_csv_rows(table.delimiter());
                     if !table.has_values() && !self.args.tombstone {
-                        ui.warn(
-                            "the input has no value column, so every record is a tombstone; pass -Z if you intend that",
-                        );
+                        return Err(Failure::refusal(
+                            "DATA_LOSS",
+                            "the input has no value column, so every record would be a tombstone",
+                        )
+                        .hint("name a column `value`, or pass -Z to delete these keys"));
                     }
                 }
                 if self.interrupted.load(Ordering::Relaxed) {
@@ -412,6 +412,9 @@ impl Job<'_> {
             let part = encoder.part;
             let schema = &encoder.name;
             let Some(text) = (if part == Part::Key { &mut message.key } else { &mut message.value }) else { continue };
+            if message.protobuf_messages[part as usize].is_none() {
+                encoder.require_message()?;
+            }
             let encoded =
                 encoder.encode_as(message.protobuf_messages[part as usize].as_deref(), text).map_err(|why| {
                     let what =

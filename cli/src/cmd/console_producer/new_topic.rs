@@ -1,21 +1,30 @@
-//! Points out a topic that did not exist, because its name may be mistyped.
+//! Asks about or points out a topic that did not exist, because its name may be mistyped.
 
-use crate::client::admin::topics::select::suggest_topic;
+use crate::client::admin::topics::select::{likely_typo, suggest_topic};
 use crate::client::connection::Kafka;
 use crate::client::records::producer::config::ProducerConfig;
 use crate::client::records::producer::sender::Sender;
 use crate::failure::Failure;
+use crate::loss::{Consent, LossKind};
 use crate::output::Ui;
 use kq::error::ErrorCode;
 
 /// Like [`Sender::new`], which lets the broker create a missing topic.
-pub(super) fn open_sender(ui: &Ui, kafka: &mut Kafka, topic: &str, config: ProducerConfig) -> Result<Sender, Failure> {
+pub(super) fn open_sender(
+    ui: &Ui,
+    kafka: &mut Kafka,
+    topic: &str,
+    config: ProducerConfig,
+    yes: bool,
+) -> Result<Sender, Failure> {
     kafka.refresh(&[topic])?;
     if kafka.cluster.topics.get(topic).is_none_or(|known| known.error != ErrorCode::UnknownTopicOrPartition) {
         return Sender::new(kafka, topic, config);
     }
 
     let similar = suggest_topic(kafka, topic)?;
+    ui.accept(likely_typo(topic, kafka.cluster.topics.keys()), &Consent::default().with(LossKind::Doubt, yes))?;
+    kafka.reset_deadline();
     let sender = Sender::new(kafka, topic, config).map_err(|failure| match &similar {
         Some(question) => failure.and_hint(question),
         None => failure,

@@ -71,8 +71,14 @@ const GROUPS: &[Column<LagSummary>] = &[
     Column::new("partitions", "integer: partitions that are assigned, or have a committed offset or lag", |s| {
         json!(s.partitions)
     }),
-    Column::new("lag", "integer: total lag of all partitions", |s| json!(s.lag)),
-    Column::new("max_lag", "integer: largest lag of a single partition", |s| json!(s.max_lag)),
+    Column::new(
+        "lag",
+        "integer or null: total lag of all partitions; null while it is unknown what the members read",
+        |s| json!(Some(s.lag).filter(|_| !s.is_unknown)),
+    ),
+    Column::new("max_lag", "integer or null: largest lag of a single partition", |s| {
+        json!(Some(s.max_lag).filter(|_| !s.is_unknown))
+    }),
     Column::wide("uncommitted", "integer: partitions without a committed offset or a known log end offset", |s| {
         json!(s.uncommitted)
     }),
@@ -164,6 +170,10 @@ fn once(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
     let times = || group_offsets.iter().map(|offsets| sum(offsets).time);
     let is_estimate = times().any(|time| time.is_some_and(|time| time.is_estimate));
     let lacks_age = times().any(|time| time.is_none_or(|time| time.age_ms.is_none()));
+    // A group that was asked for by name is expected to read something, even while it has no members.
+    let is_blank =
+        |offsets: &&GroupOffsets| sum(offsets).is_unknown || (!args.groups.is_empty() && offsets.has_unknown_topics());
+    let blank = group_offsets.iter().find(is_blank).map(|offsets| offsets.described.group.clone());
     let unknown = first_unknown_lag(kafka, &group_offsets);
     let notice = uncommitted_notice(group_offsets.iter().flat_map(|offsets| &offsets.partitions));
     let none = group_offsets.is_empty() && !args.groups.is_empty() && ui.is_for_people();
@@ -178,26 +188,37 @@ fn once(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
     unknown_time.iter().for_each(|failure| ui.warn(format!("some lag in seconds is unknown: {}", failure.message)));
     Failure::of_many(failures, groups.len())?;
     match over.first() {
-        None => match unknown {
-            Some((topic, partition)) => {
+        None => {
+            let leaderless = unknown.map(|(topic, partition)| {
                 let message = format!(
-                    "the log end offset of topic {topic}, partition {partition} is unknown: its leader is \
-                         unavailable"
+                    "the log end offset of topic {topic}, partition {partition} is unknown: its leader is unavailable"
                 );
-                // A partition with unknown lag must not pass the --max-lag check.
-                if args.watch || (args.max_lag.is_none() && args.max_age.is_none()) {
-                    ui.warn(message);
-                    return Ok(());
+                Failure::new("LEADER_NOT_AVAILABLE", message)
+                    .hint("run `kq cluster health` to see which brokers are down")
+            });
+            let blank = blank.map(|group| {
+                Failure::new(
+                    "LAG_UNKNOWN",
+                    format!("the lag of group {group} is unknown: it has no offsets and no assignment"),
+                )
+                .hint("if this lasts, its consumers fail before their first commit; see `kq group describe`")
+            });
+            let is_check = !args.watch && (args.max_lag.is_some() || args.max_age.is_some());
+            match leaderless.or(blank) {
+                // A lag that is unknown must not pass a limit.
+                Some(failure) if is_check => Err(failure),
+                Some(failure) => {
+                    ui.warn(failure.message);
+                    Ok(())
                 }
-                Err(Failure::new("LEADER_NOT_AVAILABLE", message)
-                    .hint("run `kq cluster health` to see which brokers are down"))
+                None if is_check && lacks_age && args.max_age.is_some() => Err(Failure::new(
+                    "LAG_UNKNOWN",
+                    "--max-age cannot be checked, because some lag in seconds is unknown",
+                )
+                .hint("`kq group lag --by partition` shows where")),
+                None => Ok(()),
             }
-            None if lacks_age && args.max_age.is_some() && !args.watch => {
-                Err(Failure::new("LAG_UNKNOWN", "--max-age cannot be checked, because some lag in seconds is unknown")
-                    .hint("`kq group lag --by partition` shows where"))
-            }
-            None => Ok(()),
-        },
+        }
         Some((what, excess)) => {
             let more = if over.len() > 1 { format!(", and {} more", over.len() - 1) } else { String::new() };
             let message = format!("{what} is {excess}{more}");

@@ -13,7 +13,7 @@ use serde_json::json;
     after_help = "Each record is appended to its partition again, so every group that reads the topic receives it \
          again, not only this one. It is read from the topic, or else from the dead letter's copy, which has no \
          headers. The dead letters stay in their topic. The share group kq-redrive.GROUP stores the progress, so the \
-         next run, also after an interruption, sends only the rest. Run one redrive per group at a time.\n\n\
+         next run, also after an interruption, sends only the rest. Skipped dead letters stay available to a run with the flag that they need. Run one redrive per group at a time.\n\n\
          Examples:\n  kq group redrive workers --dry-run\n  kq group redrive workers -y"
 )]
 pub struct Args {
@@ -26,6 +26,12 @@ pub struct Args {
     /// Skip such dead letters of other topics instead of failing
     #[arg(long)]
     skip_unconfirmed: bool,
+    /// Also send the records of aborted transactions, which come back as ordinary records
+    #[arg(long)]
+    include_aborted: bool,
+    /// Also send the records that replace newer values of their keys in a compacted topic
+    #[arg(long)]
+    allow_data_loss: bool,
     #[command(flatten)]
     change: ChangeArgs,
     #[command(flatten)]
@@ -47,6 +53,9 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("duplicates", "integer: dead letters whose record was already sent", |r| json!(r.summary.duplicates)),
     Column::new("lost", "integer: dead letters without a copy whose original is gone", |r| json!(r.summary.lost)),
     Column::new("result", "string: sent, or planned (--dry-run)", |r| json!(r.result)),
+    Column::wide("skipped", "integer: dead letters that wait for --include-aborted or --allow-data-loss", |r| {
+        json!(r.summary.aborted + r.summary.superseded)
+    }),
 ];
 
 pub fn schema() -> OutputSchema {
@@ -56,13 +65,18 @@ pub fn schema() -> OutputSchema {
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut redrive = Redrive::new(&mut kafka, &args.group)?;
-    redrive.trust = Trust { topics: args.topics.clone(), skips_others: args.skip_unconfirmed };
+    redrive.trust = Trust {
+        topics: args.topics.clone(),
+        skips_others: args.skip_unconfirmed,
+        includes_aborted: args.include_aborted,
+        overwrites: args.allow_data_loss,
+    };
     let planned = redrive.run(&mut kafka, true)?;
     let mut summaries = planned.topics;
     let skipped = planned.skipped;
     let has_letters = skipped > 0 || !summaries.is_empty();
     if skipped > 0 {
-        ui.warn(format!("{skipped} unconfirmed dead letter(s) are skipped, also by later runs"));
+        ui.warn(format!("{skipped} unconfirmed dead letter(s) are skipped; a run with --topic sends them"));
     }
     for (topic, summary) in &summaries {
         warn(ui, topic, summary);
@@ -85,9 +99,17 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 fn warn(ui: &Ui, topic: &str, summary: &TopicSummary) {
     if summary.sent > 0 {
         ui.warn(format!("every group that reads {topic} receives the {} record(s) again", summary.sent));
-        if summary.is_compacted {
-            ui.warn(format!("{topic} is compacted, so the records replace newer values of their keys"));
-        }
+    }
+    if summary.aborted > 0 {
+        let count = summary.aborted;
+        ui.warn(format!("{count} record(s) of {topic} are skipped, because their transactions were aborted; --include-aborted sends them"));
+    }
+    if summary.superseded > 0 {
+        ui.warn(format!(
+            "{} record(s) are skipped, because they would replace newer values in the compacted topic {topic}; --allow-data-loss \
+             sends them",
+            summary.superseded
+        ));
     }
     if summary.unidentified > 0 {
         ui.warn(format!(

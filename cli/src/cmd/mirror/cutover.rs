@@ -15,6 +15,7 @@ use crate::client::procedures::mirror::size_limits;
 use crate::client::procedures::mirror::source::connect_in_time;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
+use crate::loss::{Consent, LossKind};
 use crate::output::{Column, OutputSchema, Ui};
 use crate::safety::Safety;
 use kq::api::alter_mirror::MirrorAction;
@@ -63,6 +64,9 @@ pub struct FailoverArgs {
     target: TargetArgs,
     #[command(flatten)]
     source: SourceArgs,
+    /// Go on if a copy has outgrown its retention.bytes, and this login cannot raise the limit
+    #[arg(long)]
+    allow_data_loss: bool,
     #[command(flatten)]
     pub common: CommonArgs,
 }
@@ -82,7 +86,7 @@ struct TargetArgs {
 #[derive(Clone, Copy)]
 enum Cutover {
     Promotion(Overrides),
-    Failover,
+    Failover { allows_data_loss: bool },
 }
 
 /// The flags that let a cutover pass its checks.
@@ -163,7 +167,15 @@ pub fn failover(ui: &mut Ui, ctx: &Ctx, args: &FailoverArgs) -> Result<(), Failu
         }
         _ => ui.note("the lag of some partitions is not known"),
     }
-    stop(ui, &mut kafka, &before, Cutover::Failover, &args.target, &args.source, &args.common)
+    stop(
+        ui,
+        &mut kafka,
+        &before,
+        Cutover::Failover { allows_data_loss: args.allow_data_loss },
+        &args.target,
+        &args.source,
+        &args.common,
+    )
 }
 
 /// Prints the result of [`after_cutover`].
@@ -216,7 +228,8 @@ fn stop(
 ) -> Result<(), Failure> {
     let name = before.name.as_str();
     let topics = before.select(&target.topics)?;
-    let action = if matches!(cutover, Cutover::Failover) { MirrorAction::Failover } else { MirrorAction::Promote };
+    let action =
+        if matches!(cutover, Cutover::Failover { .. }) { MirrorAction::Failover } else { MirrorAction::Promote };
     let change = Change { topics: target.topics.clone(), ..Change::default() };
     alter_mirror(kafka, name, action, &change, ValidateOnly::Yes)?;
     let (timeout, effect) = if action == MirrorAction::Promote {
@@ -230,6 +243,8 @@ fn stop(
         ui.warn("this lifts the fence; if the other cluster accepts writes too, the two diverge");
     }
     let mut reached = None;
+    let mut limits = Vec::new();
+    let mut consent = Consent::new(target.change.dry_run);
     let question = if before.state == MirrorState::Fenced || (fenced > 0 && fenced == count) {
         format!("lift the fence of {count} topic(s) of mirror {name}, and allow writes?")
     } else {
@@ -257,7 +272,13 @@ fn stop(
                 findings.warnings.iter().for_each(|warning| ui.warn(warning));
                 overrides.apply(ui, findings.safety)?;
             }
-            Cutover::Failover => size_limits::check_reported(before, &topics).advise(ui),
+            Cutover::Failover { allows_data_loss } => {
+                consent = consent.with(LossKind::Records, allows_data_loss);
+                limits = size_limits::needed_limits(before, &topics);
+                for (topic, bytes) in &limits {
+                    ui.note(format!("the copy of {topic} has outgrown its retention.bytes, which becomes {bytes}"));
+                }
+            }
         }
         kafka.reset_deadline();
         format!("stop {count} topic(s) of mirror {name}, and {effect}?")
@@ -267,10 +288,12 @@ fn stop(
         |ui: &Ui, acl: &Acl| ui.warn(format!("this ACL denies writes in this cluster too; see `kq acl remove`: {acl}"));
     denials.iter().for_each(|acl| warn(ui, acl));
     if target.change.dry_run {
+        ui.accept(size_limits::raise(kafka, &limits, ValidateOnly::Yes), &consent)?;
         ui.note("dry run: nothing was changed");
         return show(ui, before, &topics, |_, partition| partition.is_stale);
     }
     target.change.confirm(ui, &question)?;
+    ui.accept(size_limits::raise(kafka, &limits, ValidateOnly::No), &consent)?;
     kafka.reset_deadline();
     // A stopped topic does not show how recent its last contact was, and the prompt may have taken long.
     let last = find_mirror(kafka, name)?;

@@ -3,20 +3,19 @@
 use super::cutover::{Overrides, copied_names, show_differences};
 use super::settings::{SourceArgs, source_client};
 use crate::args::{ChangeArgs, CommonArgs, UncheckedArgs};
-use crate::client::admin::groups::{GroupState, list_groups};
 use crate::client::admin::mirror::state::{Mirror, MirrorState};
 use crate::client::admin::mirror::{NO_MIRRORS, find_mirror, list_mirrors};
-use crate::client::admin::visibility::sees_all_groups;
 use crate::client::connection::{Kafka, host_port};
 use crate::client::procedures::mirror::differences::after_cutover;
 use crate::client::procedures::mirror::failback::{Pair, check_way_back};
 use crate::client::procedures::mirror::guarantees::weakened;
 use crate::client::procedures::mirror::readers;
 use crate::client::procedures::mirror::source::{at_source, connect, inline_security};
+use crate::client::procedures::mirror::truncation::{check_consumers, losses};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
+use crate::loss::{Consent, LossKind};
 use crate::output::{Column, OutputSchema, Ui};
-use crate::safety::Safety;
 use crate::shell::quoted;
 use kq::collections::CollectSet;
 use kq::error::ErrorCode;
@@ -82,6 +81,12 @@ pub struct PairArgs {
     /// Move the writes although a group would skip records
     #[arg(long)]
     force: bool,
+    /// Go on without asking if the truncated cluster has topic settings that the other's replace
+    #[arg(long)]
+    replace_settings: bool,
+    /// Go on without asking if a compacted topic gets more partitions, which splits the values of its keys
+    #[arg(long)]
+    split_keys: bool,
     #[command(flatten)]
     unchecked: UncheckedArgs,
     /// The topic of the schema registry
@@ -144,14 +149,23 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
     ui.note(format!("The primary is {servers}, and the standby is {standby_address}."));
     let address = if goal == Side::Primary { servers.to_owned() } else { standby_address };
     show(ui, &plan, goal, only_catches_up)?;
-    if let Some(side) = plan.truncated.filter(|_| plan.divergences.iter().any(|found| found.offset < found.end)) {
-        warn_of_consumers(ui, if side == Side::Primary { &mut primary } else { &mut standby }, side);
-    }
     warn_of_missing_records(ui, &plan, name);
 
     // Once the writes have stopped, a refusal would leave both clusters read-only.
     let is_fenced =
         mirrors.iter().chain([&mirror]).any(|mirror| mirror.name == *name && mirror.state == MirrorState::Fenced);
+    if let Some(side) = plan.truncated {
+        let (truncated, other) =
+            if side == Side::Primary { (&mut primary, &mut standby) } else { (&mut standby, &mut primary) };
+        if plan.divergences.iter().any(|found| found.offset < found.end) {
+            let overrides = Overrides { is_forced: args.force || is_fenced, unchecked: args.unchecked };
+            overrides.apply(ui, check_consumers(truncated, side))?;
+        }
+        let consent = Consent::new(args.change.dry_run)
+            .with(LossKind::Settings, args.replace_settings)
+            .with(LossKind::SplitKeys, args.split_keys);
+        ui.accept(losses(&plan, other), &consent)?;
+    }
     let mut preview = Preview { name, goal, unchecked: args.unchecked, shown: BTreeSet::new() };
     let is_forced = args.force || only_catches_up;
     preview.check(ui, &mut standby, &mut primary, is_forced || is_fenced)?;
@@ -285,8 +299,10 @@ fn command_line(args: &PairArgs, goal: Side, standby: &Kafka) -> String {
     let replaced = args.replace.iter().map(|topic| ("--replace", Some(topic.clone())));
     let flags =
         flags.into_iter().chain(replaced).filter_map(|(flag, value)| Some(format!(" {flag} {}", quoted(&value?))));
-    let force = if args.force { " --force" } else { "" };
-    format!("kq mirror {verb} {}{}{force}", quoted(&args.name), flags.collect::<String>())
+    let switches =
+        [("--force", args.force), ("--replace-settings", args.replace_settings), ("--split-keys", args.split_keys)];
+    let switches = switches.into_iter().filter(|(_, is_given)| *is_given).map(|(flag, _)| format!(" {flag}"));
+    format!("kq mirror {verb} {}{}", quoted(&args.name), flags.chain(switches).collect::<String>())
 }
 
 fn show(ui: &mut Ui, plan: &Plan, goal: Side, only_catches_up: bool) -> Result<(), Failure> {
@@ -365,21 +381,6 @@ fn warn_of_missing_records(ui: &Ui, plan: &Plan, name: &str) {
             "the {old} has deleted old records that the {new} still has. To get them back, use --catch-up, and then \
              delete these read-only copies on the {old}: {}",
             Vec::from_iter(shorter).join(", ")
-        ));
-    }
-}
-
-/// A running consumer keeps a position beyond the truncation, and would skip the records that take those offsets.
-fn warn_of_consumers(ui: &Ui, kafka: &mut Kafka, side: Side) {
-    kafka.reset_deadline();
-    let listed = list_groups(kafka, &[GroupState::Stable.to_string()], &[]);
-    let seen = listed.as_ref().map_err(Failure::clone).and_then(|_| sees_all_groups(kafka));
-    Safety::if_seen(&format!("consumers are running on the {}", side.name()), seen).advise(ui);
-    for listing in listed.unwrap_or_default() {
-        ui.warn(format!(
-            "group {} has members on the {}; stop them first, or they may skip records",
-            listing.group,
-            side.name()
         ));
     }
 }

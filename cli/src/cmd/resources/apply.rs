@@ -7,6 +7,7 @@ use crate::client::connection::Outcomes;
 use crate::client::procedures::rebalance::THROTTLE_DEFAULT;
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
+use crate::loss::{Consent, LossKind};
 use crate::output::{LoggedProgress, Ui};
 use crate::resources::change::Step;
 use crate::resources::execute::{Run, validate};
@@ -23,7 +24,9 @@ pub struct Args {
     /// Allow changes that delete records: pruned topics, a shorter retention, another cleanup policy
     #[arg(long)]
     allow_data_loss: bool,
-
+    /// Allow more partitions for a compacted topic, although its keys then move to other partitions
+    #[arg(long)]
+    split_keys: bool,
     /// Set this user's password although the user exists; can be repeated
     #[arg(long, value_name = "NAME")]
     reset_password: Vec<String>,
@@ -46,11 +49,11 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 fn apply(ui: &mut Ui, args: &Args, planned: &mut Planned, outcomes: &mut Outcomes) -> Result<(), Failure> {
     let Planned { target, declared, options, plan } = planned;
     let mut refusals = plan.refusals.clone();
-    let lossy: Vec<&str> = plan.changes.iter().filter(|it| it.deletes_records).map(|it| it.name.as_str()).collect();
-    if !lossy.is_empty() && !args.allow_data_loss {
-        let message = format!("the plan deletes records of {}", kq::config::excerpt(&lossy.join(", ")));
-        refusals.push(Failure::refusal("DATA_LOSS", message).hint("add --allow-data-loss if that is intended"));
-    }
+    let consent =
+        Consent::default().with(LossKind::Records, args.allow_data_loss).with(LossKind::SplitKeys, args.split_keys);
+    // The question about the plan does not stand for these, because a pipeline answers it with -y.
+    let losses = plan.losses(&mut target.kafka).into_iter().filter(|loss| !consent.covers(loss));
+    refusals.extend(losses.map(|loss| Failure { message: loss.summary.clone(), ..loss.refusal() }));
     let passwords = passwords::read(ui, declared, plan, options.password_dir.as_deref());
     let passwords = passwords.map_err(|failures| refusals.extend(failures)).unwrap_or_default();
     refusals.extend(validate(&LoggedProgress(ui), target, plan)?);

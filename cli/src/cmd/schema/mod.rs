@@ -75,7 +75,7 @@ struct TargetArgs {
 impl TargetArgs {
     fn open(&self, ui: &Ui, ctx: &Ctx) -> Result<Registry, Failure> {
         let connect = self.registry.add_to(self.common.connect.clone());
-        let settings = target::registry_settings(ui, &connect.sources(), self.common.timeout.get())?;
+        let settings = target::registry_settings(ui, &connect.sources(), self.common.timeout.get(), ctx.effect.alters)?;
         ctx.begin_plan(ui);
         Registry::required(&settings)
     }

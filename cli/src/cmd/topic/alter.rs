@@ -1,20 +1,25 @@
 //! `kq topic alter`.
 
-use crate::args::{CommonArgs, setting};
-use crate::client::admin::configs::{Change, Entity, ineffective_settings};
+use crate::args::{CommonArgs, DataLossArgs, setting};
+use crate::client::admin::configs::{Alteration, Change, Entity, ineffective_settings};
+use crate::client::admin::share::wait_settings::loss_of_waits;
 use crate::client::admin::share::wait_settings::ordering_warnings;
 use crate::client::admin::topics::alter::alter;
 use crate::client::admin::topics::min_isr::{MIN_ISR, registered_brokers, spare_replica_warning};
 use crate::client::connection::Kafka;
 use crate::client::procedures::rebalance::THROTTLE_DEFAULT;
 use crate::client::procedures::rebalance::resize::{Factors, Resize};
+use crate::client::procedures::retention::loss_of_change;
 use crate::client::procedures::topics::replication::{BrokerDefaults, min_isr};
+use crate::client::procedures::topics::split_keys::loss_of_more_partitions;
 use crate::cmd::Ctx;
 use crate::cmd::reassigning::follow;
 use crate::failure::Failure;
+use crate::loss::LossKind;
 use crate::output::{Column, OutputSchema, Ui};
 use crate::units::format_size;
 use kq::collections::CollectMap;
+use kq::config::guard_rails::RETENTION;
 use serde_json::json;
 
 /// The flags that cannot accompany a new replication factor, because that command must be safe to repeat.
@@ -62,6 +67,11 @@ pub struct Args {
     /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     yes: bool,
+    #[command(flatten)]
+    loss: DataLossArgs,
+    /// Add partitions to a compacted topic without asking, although its keys then move to other partitions
+    #[arg(long)]
+    split_keys: bool,
     /// Validate the change on the broker without applying it
     #[arg(long)]
     dry_run: bool,
@@ -118,6 +128,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let rows: Vec<Row> = args.names.iter().map(|name| Row { topic: name.clone(), result: result.into() }).collect();
         return ui.rows(COLUMNS, &rows);
     }
+    accept_losses(ui, &mut kafka, args, &changes)?;
     if args.partitions.or(args.add_partitions).is_some() {
         let warnings: Vec<String> = args.names.iter().flat_map(|name| ordering_warnings(&mut kafka, name)).collect();
         warnings.iter().for_each(|warning| ui.warn(warning));
@@ -151,6 +162,25 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     ui.rows(COLUMNS, &rows)?;
     Failure::of_many(failures, args.names.len())
+}
+
+/// Asks about the topics for which the broker would accept the change.
+fn accept_losses(ui: &Ui, kafka: &mut Kafka, args: &Args, changes: &[Alteration]) -> Result<(), Failure> {
+    let adds_partitions = args.partitions.or(args.add_partitions).is_some();
+    if !adds_partitions && !changes.iter().any(|(_, name, _)| RETENTION.contains(&name.as_str())) {
+        return Ok(());
+    }
+    let mut valid = args.names.clone();
+    valid.retain(|name| alter(kafka, name, changes, args.partitions, args.add_partitions, true).is_ok());
+    let topics: Vec<Entity> = valid.iter().cloned().map(Entity::Topic).collect();
+    let mut losses = Vec::from_iter(loss_of_change(kafka, &topics, changes));
+    losses.extend(topics.iter().filter_map(|topic| loss_of_waits(kafka, topic, changes)));
+    if adds_partitions {
+        losses.extend(loss_of_more_partitions(kafka, &valid));
+    }
+    ui.accept(losses, &args.loss.consent(args.dry_run).with(LossKind::SplitKeys, args.split_keys))?;
+    kafka.reset_deadline();
+    Ok(())
 }
 
 fn min_isr_warning(kafka: &mut Kafka, name: &str) -> Option<String> {

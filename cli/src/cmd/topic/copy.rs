@@ -1,6 +1,6 @@
 //! `kq topic copy`.
 
-use crate::args::{ChangeArgs, CommonArgs, RegistryArgs};
+use crate::args::{ChangeArgs, CommonArgs, DataLossArgs, RegistryArgs};
 use crate::client::admin::topics::select::suggest_topic;
 use crate::client::connection::profile::Profiles;
 use crate::client::connection::{Kafka, SettingSources, Settings, URL_SETTING};
@@ -11,6 +11,7 @@ use crate::client::records::consumer::range::Range;
 use crate::client::records::offsets::select_partitions;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
+use crate::loss::LossKind;
 use crate::output::{Column, OutputSchema, Ui};
 use crate::report::Reporter;
 use crate::safety::Safety;
@@ -55,6 +56,8 @@ pub struct Args {
     resume: Option<Resumption>,
     #[command(flatten)]
     change: ChangeArgs,
+    #[command(flatten)]
+    loss: DataLossArgs,
     /// Bootstrap servers of the target's cluster [default: the source's cluster]
     #[arg(long, value_name = "HOST:PORT", help_heading = "Target cluster")]
     to: Option<String>,
@@ -220,8 +223,7 @@ fn select(ui: &Ui, args: &Args, source: &mut Side, range: Range) -> Result<Range
     Ok(ranges)
 }
 
-fn agree(ui: &mut Ui, args: &Args, found: &Target, concerns: &Concerns) -> Result<(), Failure> {
-    concerns.risks.iter().for_each(|risk| ui.warn(risk));
+fn agree(ui: &Ui, args: &Args, found: &Target, concerns: &Concerns) -> Result<(), Failure> {
     if !concerns.obstacles.is_empty() {
         let failure =
             Failure::refusal("COPY_REFUSED", format!("{} would reject records, so nothing was copied", args.target));
@@ -231,10 +233,11 @@ fn agree(ui: &mut Ui, args: &Args, found: &Target, concerns: &Concerns) -> Resul
         };
         return Err(Failure { causes: concerns.obstacles.clone(), ..failure }.hint(hint));
     }
-    if concerns.risks.is_empty() || args.change.dry_run {
-        return Ok(());
-    }
-    args.change.confirm(ui, &ui.with_cluster(&format!("copy {} to {} all the same?", args.source, args.target)))
+    let accepts_risks = args.change.yes || args.loss.allow_data_loss;
+    ui.accept(
+        concerns.losses(&args.target),
+        &args.loss.consent(args.change.dry_run).with(LossKind::Doubt, accepts_risks),
+    )
 }
 
 fn show(ui: &mut Ui, ranges: &Ranges, progress: Option<&Progress>) -> Result<(), Failure> {

@@ -14,8 +14,8 @@ use serde_json::json;
 
 /// Delete users' SCRAM credentials
 #[derive(clap::Args, Debug)]
-#[command(after_help = "ACLs and quotas are kept, and open connections stay logged in until they re-authenticate. To \
-         revoke access at once, also run `kq acl remove NAME`. Asks for confirmation; without a terminal, -y is \
+#[command(after_help = "ACLs, quotas and delegation tokens are kept. kqd closes the connections of a user who has no \
+         credential left; Apache Kafka does not. Asks for confirmation; without a terminal, -y is \
          required.\n\nExamples:\n  kq user delete alice\n  kq user delete bob --mechanism SCRAM-SHA-256 -y")]
 pub struct Args {
     /// User names

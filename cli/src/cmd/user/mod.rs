@@ -1,5 +1,6 @@
 //! `kq user`: the users that log in with SCRAM.
 
+mod client_files;
 mod delete;
 mod list;
 mod set_password;

@@ -1,15 +1,17 @@
 //! `kq user create` and `kq user passwd`.
 
+use super::client_files::{ClientFile, ClientFileArgs};
 use super::{parse_mechanism, parse_name};
 use crate::args::CommonArgs;
 use crate::client::admin::configs::Bootstrap;
 use crate::client::admin::users::{Credential, list_credentials, parse_iterations, set_credentials, unknown_user};
+use crate::client::connection::client_file::{ClientAccess, ClientLogin};
 use crate::client::connection::{Kafka, To};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
 use crate::{input, password, target};
-use kq::config::security::{Mechanism, Secret};
+use kq::config::security::{Credentials, Mechanism, Secret};
 use kq::meta::SCRAM_MECHANISMS;
 use kq::security::sasl::scram::ITERATIONS_MIN;
 use serde_json::json;
@@ -20,6 +22,7 @@ use std::path::PathBuf;
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Prompts for the password unless a flag supplies it. The user gets both SCRAM mechanisms, and \
          has no rights until `kq acl add` grants some.\n\nExamples:\n  kq user create alice\n  \
+         kq user create shop --java-config app.properties --librdkafka-config app.conf\n  \
          kq user create billing --generate -o json\n  kq user create bob --password-file bob.secret --if-not-exists")]
 pub struct CreateArgs {
     #[command(flatten)]
@@ -65,6 +68,8 @@ struct CredentialArgs {
     /// Iteration count of the password hash, from 4096 to 16384 [default: the current count, else 4096]
     #[arg(long, value_name = "N", value_parser = parse_iterations)]
     iterations: Option<i32>,
+    #[command(flatten)]
+    files: ClientFileArgs,
 }
 
 struct Row {
@@ -92,6 +97,10 @@ pub fn create(ui: &mut Ui, ctx: &Ctx, args: &CreateArgs) -> Result<(), Failure> 
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let existing = list_credentials(&mut kafka, To::Any, Some(name))?;
     if existing.is_empty() {
+        if let Some(path) = args.credential.files.paths().find(|path| path.exists()) {
+            return Err(Failure::usage(format!("{} already exists, and may hold another login", path.display()))
+                .hint("remove it, or choose another file"));
+        }
         let all = SCRAM_MECHANISMS.map(|(_, mechanism)| mechanism).to_vec();
         let credentials = args.credential.credentials(all, &existing);
         return args.credential.store(ui, &mut kafka, &credentials, "created");
@@ -99,6 +108,13 @@ pub fn create(ui: &mut Ui, ctx: &Ctx, args: &CreateArgs) -> Result<(), Failure> 
     if !args.if_not_exists {
         return Err(Failure::new("USER_EXISTS", format!("user {name} already exists"))
             .hint("change the password with `kq user passwd`, or add --if-not-exists"));
+    }
+    if let Some(path) = args.credential.files.paths().find(|path| !path.exists()) {
+        let message =
+            format!("cannot write {}, because the password of the existing user {name} is not known", path.display());
+        return Err(
+            Failure::new("USER_EXISTS", message).hint("`kq user passwd` sets a new one, and has the same flags")
+        );
     }
     let row = Row { user: name.clone(), mechanisms: mechanism_names(&existing), result: "exists", generated: None };
     ui.rows(COLUMNS, &[row])
@@ -139,8 +155,13 @@ impl CredentialArgs {
     ) -> Result<(), Failure> {
         let password = self.password(ui)?;
         password::warn_about_spaces(ui, "the password", &password);
+        let files = self.client_files(kafka, credentials, &password)?;
         kafka.reset_deadline();
         set_credentials(kafka, Bootstrap::Brokers, credentials, &password)?;
+        for file in &files {
+            file.write()?;
+            ui.note(format!("wrote {}", file.0.display()));
+        }
         target::save_password(ui, kafka.settings(), credentials, &password);
         let generated = self.generate.then_some(password);
         ui.rows(
@@ -149,12 +170,31 @@ impl CredentialArgs {
         )
     }
 
+    fn client_files(
+        &self,
+        kafka: &Kafka,
+        credentials: &[Credential],
+        password: &Secret,
+    ) -> Result<Vec<ClientFile>, Failure> {
+        if self.files.paths().next().is_none() {
+            return Ok(Vec::new());
+        }
+        // The listener is known to offer the mechanism with which kq has logged in.
+        let own = kafka.settings().security.config().sasl.as_ref().map(Credentials::mechanism);
+        let mechanisms = credentials.iter().map(|credential| credential.mechanism);
+        let mechanism =
+            mechanisms.max_by_key(|mechanism| (Some(*mechanism) == own, *mechanism == Mechanism::ScramSha512));
+        let login = ClientLogin { user: &self.name, password, mechanism: mechanism.expect("a user has a credential") };
+        self.files.prepare(&ClientAccess::of(kafka.settings())?, &login)
+    }
+
     fn password(&self, ui: &Ui) -> Result<Secret, Failure> {
         match &self.password_file {
             Some(path) => password::from_file(path),
             None if self.generate => password::generate(),
             // A terminal would echo the password.
             None if self.password_stdin && !std::io::stdin().is_terminal() => input::password::from_stdin(),
+            None if !self.password_stdin && self.files.paths().next().is_some() => password::generate(),
             None if ui.can_prompt() => input::password::prompt(ui, &self.name),
             None => Err(Failure::usage("cannot prompt for a password without a terminal")
                 .hint("use --password-stdin with a pipe, --password-file or --generate")),

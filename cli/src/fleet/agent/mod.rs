@@ -15,6 +15,7 @@ pub mod health;
 pub mod inspect;
 pub mod link;
 pub mod lock;
+pub mod losses;
 pub mod maintenance;
 pub mod membership;
 pub mod metrics;
@@ -93,6 +94,15 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
         service::Prepare::NAME => one::<service::Prepare>(question, link),
         service::Chown::NAME => one::<service::Chown>(question, link),
         service::FixOwnership::NAME => one::<service::FixOwnership>(question, link),
+        service::KeepClusterId::NAME => one::<service::KeepClusterId>(question, link),
+        service::ReplaceClusterId::NAME => one::<service::ReplaceClusterId>(question, link),
+        service::FindOpenDirs::NAME => one::<service::FindOpenDirs>(question, link),
+        service::CloseDirs::NAME => one::<service::CloseDirs>(question, link),
+        service::FindOwnAddresses::NAME => one::<service::FindOwnAddresses>(question, link),
+        tail::IsDenied::NAME => one::<tail::IsDenied>(question, link),
+        losses::CountRetentionLoss::NAME => one::<losses::CountRetentionLoss>(question, link),
+        losses::ListPlaintextClients::NAME => one::<losses::ListPlaintextClients>(question, link),
+        rebalance::Pin::NAME => one::<rebalance::Pin>(question, link),
         service::Ports::NAME => one::<service::Ports>(question, link),
         service::Install::NAME => one::<service::Install>(question, link),
         service::Boot::NAME => one::<service::Boot>(question, link),
@@ -116,6 +126,7 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
         tail::Tail::NAME => one::<tail::Tail>(question, link),
         service::InspectConfig::NAME => one::<service::InspectConfig>(question, link),
         service::RecordConfig::NAME => one::<service::RecordConfig>(question, link),
+        service::Drain::NAME => one::<service::Drain>(question, link),
         service::ReloadConfig::NAME => one::<service::ReloadConfig>(question, link),
         service::ListOverrides::NAME => one::<service::ListOverrides>(question, link),
         service::StartAcceptingLostLogs::NAME => one::<service::StartAcceptingLostLogs>(question, link),

@@ -158,3 +158,25 @@ fn with_progress<T>(link: &mut Link, run: impl FnOnce(&mut dyn FnMut(&Progress) 
     let _ = link.send_json(&None::<Progress>);
     result
 }
+
+/// Request: set this `min.insync.replicas` on the topics with few replicas that follow the brokers' files.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Pin {
+    pub access: BrokerAccess,
+    pub minimum: usize,
+    pub within: Duration,
+}
+
+impl AgentRequest for Pin {
+    const NAME: &'static str = "pin-min-isr";
+    /// The number of topics.
+    type Response = usize;
+
+    fn idle_timeout(&self) -> Duration {
+        self.within
+    }
+
+    fn handle(self, _: &mut Link) -> Result<usize, Failure> {
+        crate::client::procedures::topics::replication::pin_min_isr(&mut self.access.client(self.within)?, self.minimum)
+    }
+}

@@ -14,6 +14,7 @@ use crate::fleet::agent::diagnostics::ReadDiagnostic;
 use crate::fleet::agent::service::{Deployment, State};
 use crate::fleet::agent::tail::LocateLog;
 use crate::fleet::host::{Agent, ConnectOptions, connect, each};
+use crate::fleet::logs::source::start_log_reader;
 use crate::fleet::plan::{start_agent_read_only, start_client_agent};
 use crate::fleet::topology::{HostArgs, LOG_DIR, Node, Target, Topology};
 use crate::time::{format_time, now_ms};
@@ -95,7 +96,12 @@ fn collect_host(
             let (agent, deployment) = start_agent_read_only(topology, node, options)?;
             (agent, Some(deployment))
         }
-        None => (Agent::start(&connect(&target.host, options)?)?, None),
+        None => {
+            let host = connect(&target.host, options)?;
+            // Without the log, the bundle still gets the host's other parts.
+            let reader = start_log_reader(&host, &Path::new(LOG_DIR).join("server.log"));
+            (reader.or_else(|_| Agent::start(&host))?, None)
+        }
     };
     let directory = directory(target);
     archive.add_json(&format!("{directory}/host.json"), &describe_host(&mut agent, target, deployment.as_ref())?);

@@ -4,7 +4,7 @@ use super::Fix;
 use crate::failure::Failure;
 use crate::fleet::agent::inspect::{Clock, HostInspection, Inspect, Tune};
 use crate::fleet::agent::remote_store::CheckStore;
-use crate::fleet::agent::service::{Deployment, Prepare};
+use crate::fleet::agent::service::{CloseDirs, Deployment, FindOpenDirs, OpenDir, Prepare};
 use crate::fleet::agent::zookeeper::{EnsembleInspection, InspectEnsemble};
 use crate::fleet::host::{Agent, ConnectOptions, connect, each};
 use crate::fleet::peers::{Participant, Scope, View, observe};
@@ -27,6 +27,7 @@ pub struct HostFacts {
     /// Missing directories and users, or the reason they cannot be created.
     pub missing_dirs: Result<Vec<String>, Failure>,
     /// Whether systemd will run kqd. If so, the unit file sets the limits.
+    pub open_dirs: Vec<OpenDir>,
     pub systemd: bool,
     pub clock: ClockOffset,
     pub peers: View,
@@ -68,6 +69,7 @@ pub fn collect(
         let bucket = topology.remote_store(node).filter(|store| store.kind != StoreKind::Directory);
         let remote_store = bucket.map(|_| agent.call(&CheckStore(topology.settings(node)))).transpose()?;
         let found = agent.call(&Inspect { deployment: deployment.clone() })?;
+        let open_dirs = agent.call(&FindOpenDirs(deployment.clone()))?;
         let systemd = deployment.systemd;
         let directories = agent.call(&Prepare { place: deployment, dry_run: true });
         Ok((
@@ -77,6 +79,7 @@ pub fn collect(
                 connect_time: took,
                 inspection: found,
                 missing_dirs: directories,
+                open_dirs,
                 systemd,
                 clock,
                 peers: View::default(),
@@ -123,6 +126,9 @@ pub fn repair(
 ) -> Result<(), Failure> {
     let (mut agent, deployment) = start_agent(topology, host, reach)?;
     let _lock = record.lock(agent.host(), topology)?;
+    if fixes.contains(&&Fix::Close) {
+        agent.call(&CloseDirs(deployment.clone()))?;
+    }
     if fixes.contains(&&Fix::Prepare) {
         agent.call(&Prepare { place: deployment, dry_run: false })?;
     }

@@ -144,6 +144,16 @@ fn disks(report: &mut HostReport<'_>, seen: &HostFacts, node: &Node, cluster: Op
             report.add(Disk, "user and directories", Fail, value.join(": "), "writable", fix);
         }
     }
+    for dir in &seen.open_dirs {
+        let fix = match dir.is_shared {
+            true => {
+                Fix::Manual("it has other files too: give kq a directory of its own, or run chmod o-rwx".to_owned())
+            }
+            false => Fix::Close,
+        };
+        let value = format!("mode {:04o}: every user may read the files", dir.mode);
+        report.add(Disk, &format!("access to {}", dir.path.display()), Warn, value, "mode 0750", fix);
+    }
     for disk in &seen.inspection.disks {
         let path = disk.path.display();
         let free = disk.free_bytes * 100 / disk.total_bytes.max(1);
@@ -286,6 +296,7 @@ mod tests {
             connect_time: Duration::ZERO,
             inspection: found,
             missing_dirs: Ok(Vec::new()),
+            open_dirs: Vec::new(),
             systemd: true,
             clock,
             peers: View::default(),

@@ -39,6 +39,8 @@ pub enum Fix {
     Manual(String),
     /// `--fix` creates the user and the directories.
     Prepare,
+    /// `--fix` closes the directories to other users.
+    Close,
     /// `--fix` sets this kernel parameter.
     Tune(&'static str, u64),
 }

@@ -1,7 +1,9 @@
 //! Compares a node's configuration with the one that the topology generates, and shows the result to the operator.
 
 mod diff;
+mod losses;
 mod preview;
 
 pub use diff::{diff, hide_secrets, is_equivalent};
+pub use losses::losses;
 pub use preview::preview;

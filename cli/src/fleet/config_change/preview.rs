@@ -1,5 +1,4 @@
-//! Prints each host's pending changes of settings, and warns about a lower retention and about dynamic overrides that
-//! hide values of its file.
+//! Prints each host's pending changes of settings, and warns about dynamic overrides that hide values of its file.
 
 use super::diff;
 use crate::failure::Failure;
@@ -8,8 +7,8 @@ use crate::fleet::host::each;
 use crate::fleet::plan::start_agent_read_only;
 use crate::fleet::topology::{HostArgs, Node, Role, Topology, by_hosts};
 use crate::report::Reporter;
-use kq::config::guard_rails::{is_retention_default, lowered_defaults};
-use kq::config::{BrokerSettings, Entry, parse_properties, table};
+use kq::config::guard_rails::is_retention_default;
+use kq::config::{Entry, table};
 use std::collections::BTreeSet;
 
 /// Reports the preview without changing anything. With `write_only`, no running kqd is going to be updated. Hosts that
@@ -30,7 +29,6 @@ pub fn preview(
     for (node, inspection) in nodes.iter().zip(inspected) {
         let Ok((status, overrides)) = inspection else { continue };
         let wanted = topology.server_properties(node);
-        warnings.extend(status.current().and_then(|current| retention_warning(current, &wanted)));
         if status.current().is_none() {
             warnings.insert(format!(
                 "this command does not install kqd on {0}; for that, run `kq cluster deploy --start -N {0}`",
@@ -95,14 +93,6 @@ fn describe_changes(status: &ConfigStatus, wanted: &str, write_only: bool) -> Ch
     Changes::Lines(lines)
 }
 
-fn retention_warning(current: &str, wanted: &str) -> Option<String> {
-    let settings = |text| BrokerSettings::check(&parse_properties(text).ok()?, |_| true).settings;
-    let lowered = lowered_defaults(&settings(current)?, &settings(wanted)?).join(" or ");
-    (!lowered.is_empty()).then(|| {
-        format!("topics that take {lowered} from the brokers' files will keep fewer records, unless they are protected")
-    })
-}
-
 fn override_warnings(topology: &Topology, node: &Node, overrides: &Overrides) -> Vec<String> {
     let entries = topology.entries(node);
     let layers = [
@@ -134,6 +124,7 @@ fn hidden_by<'a>(name: &'a str, entries: &'a [Entry]) -> impl Iterator<Item = &'
 mod tests {
     use super::*;
     use crate::fleet::agent::service::InEffect;
+    use kq::config::parse_properties;
 
     #[test]
     fn an_override_hides_its_setting_and_the_synonyms() {
@@ -141,19 +132,6 @@ mod tests {
         assert_eq!(hidden_by("log.retention.ms", &entries).collect::<Vec<_>>(), ["log.retention.hours"]);
         assert_eq!(hidden_by("num.io.threads", &entries).collect::<Vec<_>>(), ["num.io.threads"]);
         assert_eq!(hidden_by("max.connections", &entries).count(), 0);
-    }
-
-    #[test]
-    fn only_a_lower_retention_gets_a_warning() {
-        for (current, wanted, is_lower) in [
-            ("", "log.retention.ms=1000", true),
-            ("log.retention.hours=720", "", true),
-            ("", "log.retention.bytes=1000", true),
-            ("log.retention.hours=1", "log.retention.ms=3600000", false),
-            ("", "log.retention.ms=-1", false),
-        ] {
-            assert_eq!(retention_warning(current, wanted).is_some(), is_lower, "{current} -> {wanted}");
-        }
     }
 
     #[test]

@@ -2,8 +2,8 @@
 
 use super::{Copied, Row, with_progress};
 use crate::failure::{Failure, Kind, UNIT_ERROR};
-use crate::fleet::agent::service::CONFIG_MODE;
-use crate::fleet::config_change::hide_secrets;
+use crate::fleet::agent::service::{CONFIG_MODE, KeepClusterId};
+use crate::fleet::config_change::{hide_secrets, losses};
 use crate::fleet::downgrade::check_features;
 use crate::fleet::host::split_results;
 use crate::fleet::plan::{HostContext, Plan, PlanReporter, Record, RunOptions, Step, with_hosts};
@@ -89,6 +89,7 @@ impl<'a> ClusterFiles<'a> {
             }
             let edits = Edits::of(self.topology);
             edits.check_run(reporter, hosts, &node_ids(nodes))?;
+            reporter.accept(losses(self.topology, hosts, &node_ids(nodes))?, &run.consent)?;
             let mut publisher = Publisher::begin(self.topology, hosts, run)?;
             let deliver = |host: &mut HostContext<'_>| {
                 let began = Instant::now();
@@ -165,6 +166,9 @@ impl<'a> ClusterFiles<'a> {
         if let Some(Release { version, .. }) = &self.release {
             let changed = host.ensure(&Switch { version: version.clone() }, dry_run)?;
             outcome.count(changed, &format!("switch {} to {version}", host.deployment.current().display()));
+        }
+        if !dry_run {
+            host.agent.call(&KeepClusterId(host.deployment.clone()))?;
         }
         outcome.paths.extend(setup);
         Ok(outcome)

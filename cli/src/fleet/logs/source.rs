@@ -2,9 +2,11 @@
 //! the last position.
 
 use crate::failure::{Failure, Kind};
-use crate::fleet::agent::tail::{Batch, LocateLog, LogPosition, Tail};
-use crate::fleet::host::{Agent, ConnectOptions, connect};
+use crate::fleet::agent::tail::{Batch, IsDenied, LocateLog, LogPosition, Tail};
+use crate::fleet::host::{Agent, ConnectOptions, Host, connect};
 use crate::fleet::topology::Target;
+use std::path::Path;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::Builder;
 use std::time::Duration;
@@ -61,6 +63,22 @@ fn follow(target: &Target, reach: ConnectOptions, mut question: Tail, events: &S
     }
 }
 
+/// Starts an agent that can read the log at `path`, with sudo if the login user cannot.
+///
+/// # Errors
+/// The host is unusable, or the log needs sudo and that fails.
+pub fn start_log_reader(host: &Arc<dyn Host>, path: &Path) -> Result<Agent, Failure> {
+    let mut agent = Agent::start(host)?;
+    if !agent.call(&IsDenied(path.to_owned()))? {
+        return Ok(agent);
+    }
+    Agent::start_as_root(host).map_err(|failure| {
+        let message = format!("{} may not read {}", agent.facts.user, path.display());
+        let hint = "log in as kqd's user or a member of its group with --ssh-user, or allow sudo without a password";
+        Failure { kind: failure.kind, ..Failure::new("FILE", message) }.because(&failure).hint(hint).on(host.name())
+    })
+}
+
 /// Finds the log, unless an interrupted stream is being resumed, and requests its lines.
 fn request_lines(
     target: &Target,
@@ -68,7 +86,7 @@ fn request_lines(
     request: &mut Tail,
     events: &SyncSender<Event>,
 ) -> Result<Agent, Failure> {
-    let mut agent = Agent::start(&connect(&target.host, options)?)?;
+    let mut agent = start_log_reader(&connect(&target.host, options)?, &request.path)?;
     if request.after.is_none() {
         let path = agent.call(&LocateLog { expected: request.path.clone(), is_configured: target.id.is_some() })?;
         if path != request.path {

@@ -125,22 +125,24 @@ fn start_with_sudo(
     let existing = agent.call(&InspectRunAs(Deployment::of(cluster, node, false)))?;
     let login = agent.facts.user.clone();
     // Without `user` in the topology, the first deployment decides the user and the service manager.
-    let kept_user = existing.user.filter(|user| cluster.global.user.is_none() && *user != login);
+    let is_or_will_be = |name: &&String| existing.user.as_ref().map_or(agent.facts.uid == 0, |user| user == *name);
+    let named_user = cluster.global.user.as_ref().or(cluster.global.instead_of_root.as_ref().filter(is_or_will_be));
+    let kept_user = existing.user.clone().filter(|user| named_user.is_none() && *user != login);
     let systemd = match cluster.global.service {
         Service::Auto => agent.facts.systemd && (kept_user.is_none() || existing.has_unit || !existing.is_deployed),
         Service::Systemd => true,
         Service::Process => false,
     };
-    let user = cluster.global.user.as_ref().or(kept_user.as_ref());
+    let user = named_user.or(kept_user.as_ref());
     let other_user = user.is_some_and(|user| *user != login);
     let mut deployment = Deployment::of(cluster, node, systemd);
-    deployment.user = deployment.user.or(kept_user.clone().filter(|user| user != "root"));
+    deployment.user = named_user.cloned().or(kept_user.clone().filter(|user| user != "root"));
     if agent.facts.uid == 0 || !(systemd || other_user) {
         return Ok((agent, deployment, None));
     }
     if user.is_none() {
         // Root is only used for setup; kqd runs as the login user.
-        deployment.user = Some(login);
+        deployment.user = Some(login.clone());
     }
     let failure = match Agent::start_as_root(host) {
         Ok(root) => return Ok((root, deployment, None)),
@@ -151,7 +153,7 @@ fn start_with_sudo(
     if may_supervise && !existing.has_unit {
         return Ok((agent, Deployment::of(cluster, node, false), None));
     }
-    let failure = match kept_user {
+    let failure = match existing.user.filter(|user| cluster.global.user.is_none() && *user != login) {
         Some(user) => failure.and_hint(&format!("kqd runs as {user} there, who can also log in with --ssh-user")),
         None => failure,
     };

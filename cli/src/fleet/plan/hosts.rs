@@ -5,7 +5,9 @@ use super::interrupt::Interrupt;
 use super::progress::{PlanReporter, RunProgress};
 use super::{Plan, Record, RunOptions};
 use crate::failure::Failure;
+use crate::fleet::agent::service::KeepClusterId;
 use crate::fleet::host::{each, split_results};
+use crate::report::Reporter;
 use crate::time::now_ms;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -60,6 +62,15 @@ impl<'a> Hosts<'a> {
     /// Borrows all hosts at once.
     pub fn all(&self) -> Vec<MutexGuard<'_, HostContext<'a>>> {
         (0..self.contexts.len()).map(|index| self.get(index)).collect()
+    }
+
+    /// Makes each host that has joined the cluster keep the cluster's ID.
+    ///
+    /// # Errors
+    /// A host cannot write it.
+    pub fn keep_cluster_id(&self, reporter: &dyn Reporter) -> Result<(), Failure> {
+        let (_, failures) = split_results(self.each(|host| host.agent.call(&KeepClusterId(host.deployment.clone()))));
+        Failure::of_hosts(reporter, failures, self.contexts.len())
     }
 
     /// Runs `work` on all hosts in parallel.

@@ -9,8 +9,10 @@ use crate::time::{format_time, now_ms};
 use kq::collections::SharedSort;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
+use std::fs::Permissions;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -125,14 +127,17 @@ impl Journal {
     /// The journal cannot be written. The run must not start in that case.
     pub fn begin(mut began: RunHeader) -> Result<Journal, Failure> {
         let dir = home();
-        fs::create_dir_all(&dir).map_err(|error| failed(&dir, &error))?;
+        // A command line or a diff may hold a secret that is not recognized as one.
+        let made_private =
+            fs::create_dir_all(&dir).and_then(|()| fs::set_permissions(&dir, Permissions::from_mode(0o700)));
+        made_private.map_err(|error| failed(&dir, &error))?;
         let day = format_time(began.at_ms)[..10].replace('-', "");
         let mut salt = now_ms().unsigned_abs() ^ u64::from(std::process::id()) << 20;
         loop {
             salt = salt.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
             began.id = format!("{day}-{:04x}", salt >> 48);
             let path = path(&dir, &began.id);
-            match File::options().append(true).create_new(true).open(&path) {
+            match File::options().append(true).create_new(true).mode(0o600).open(&path) {
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
                 Err(error) => return Err(failed(&path, &error)),
                 Ok(file) => {

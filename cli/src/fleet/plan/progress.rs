@@ -3,11 +3,18 @@
 use super::journal::Outcome;
 use crate::failure::Failure;
 use crate::fleet::topology::Node;
+use crate::loss::{Consent, Loss};
 use crate::report::Reporter;
 
 /// The reporter of a front end that runs plans.
 pub trait PlanReporter: Reporter {
     fn begin_run(&self, nodes: &[Node]) -> Box<dyn RunProgress + '_>;
+
+    /// Shows what a run would lose. The run holds its locks meanwhile, so the answer still fits when it goes on.
+    ///
+    /// # Errors
+    /// The user does not accept the losses.
+    fn accept(&self, losses: Vec<Loss>, consent: &Consent) -> Result<(), Failure>;
 }
 
 /// Receives the progress of one run, from all of its threads.

@@ -114,6 +114,10 @@ impl Record {
     pub(super) fn write_end(&self, result: Result<(), Failure>) -> Result<(), Failure> {
         self.journal.write(&Entry::Ended { at_ms: now_ms(), failure: result.as_ref().err().cloned() })?;
         result.map_err(|mut failure| {
+            // A resumed run would lack the flag too.
+            if crate::loss::Loss::is_refusal(&failure) {
+                return failure;
+            }
             let resume = format!("`kq resume {}`", self.journal.id);
             let hint =
                 failure.hint.take().map_or(format!("continue with {resume}"), |hint| format!("{hint}; then {resume}"));

@@ -9,13 +9,15 @@ use super::record::{Intent, Record};
 use super::{Hosts, Plan, Planned, TopologyChange};
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::spare::NOT_SPARE;
+use crate::fleet::config_change::losses;
 use crate::fleet::host::open_files::batch_max;
 use crate::fleet::host::{each, split_results};
 use crate::fleet::peers::check_before_start;
 use crate::fleet::revision::{Edits, Publisher};
 use crate::fleet::survey::{check_start, record_new_cluster};
 use crate::fleet::topology::{HostArgs, Role};
-use crate::report::Reporter;
+use crate::loss::Consent;
+use crate::report::Silent;
 use crate::safety::UNCHECKED;
 use kq::collections::SharedSort;
 use std::time::Instant;
@@ -28,6 +30,8 @@ pub struct RunOptions<'a> {
     pub dry_run: bool,
     /// The id of the run to resume.
     pub resumes: Option<&'a str>,
+    /// The losses that the run may cause without asking.
+    pub consent: Consent,
 }
 
 /// A run that has ended, successfully or not.
@@ -67,7 +71,7 @@ fn open(plan: &Plan, order: &RunOptions<'_>) -> Result<Record, Failure> {
 }
 
 struct Run<'a> {
-    reporter: &'a dyn Reporter,
+    reporter: &'a dyn PlanReporter,
     plan: &'a Plan,
     order: &'a RunOptions<'a>,
     /// `None` in a dry run.
@@ -115,11 +119,21 @@ impl Run<'_> {
         })?;
         tracing::debug!("connected in {:?}", connecting.elapsed());
         Edits::of(&plan.cluster).check_run(reporter, &hosts, &plan.deployed_nodes())?;
+        reporter.accept(losses(&plan.cluster, &hosts, &plan.deployed_nodes())?, &order.consent)?;
         if plan.checks_peers {
             check_before_start(reporter, &plan.cluster, &hosts, order)?;
         }
         let mut publisher = Publisher::begin(&plan.cluster, &hosts, order)?;
-        self.perform_steps(&hosts, &mut publisher, outcomes)?;
+        let performed = self.perform_steps(&hosts, &mut publisher, outcomes);
+        match &performed {
+            _ if order.dry_run => {}
+            Ok(()) => hosts.keep_cluster_id(reporter)?,
+            // An agent may still be busy with the request that was interrupted.
+            Err(failure) if failure.kind == Kind::Interrupted => {}
+            // The run may have formed the cluster, or have upgraded some hosts.
+            Err(_) => drop(hosts.keep_cluster_id(&Silent)),
+        }
+        performed?;
         if is_new && !order.dry_run {
             record_new_cluster(reporter, &plan.cluster, order.hosts);
         }

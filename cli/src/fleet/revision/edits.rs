@@ -188,23 +188,24 @@ mod tests {
     use std::path::Path;
     use toml::Table;
 
-    const FILE: &str = "[cluster]\nname = 'p'\n[global]\n[server]\n[remote_storage]\nurl = 's3://bucket/a'\n\
+    const FILE: &str = "[cluster]\nname = 'p'\n[global]\nmetrics_port = 9644\n[server]\n[remote_storage]\nurl = 's3://bucket/a'\n\
         access_key_id = 'a'\nsecret_access_key = 'a'\n[security]\nstage = 'add-listeners'\nport = 9095\n\
         controller_port = 9096\n[[nodes]]\nid = 1\nhost = 'a'\n[[nodes]]\nid = 2\nhost = 'b'\n";
     /// Another value for each key.
     const EDITS: &str = "[cluster]\nversion = '9.9.9'\n\
-        [global]\nuser = 'x'\ndata_dirs = ['/x']\nlog_dir = '/x'\nservice = 'process'\nport = 7000\n\
+        [global]\nuser = 'x'\nbind = 'address'\ndata_dirs = ['/x']\nlog_dir = '/x'\nservice = 'process'\nport = 7000\n\
         controller_port = 7000\nmetrics_port = 7000\nschema_registry_port = 7000\n\
         [server]\n'num.partitions' = 7\n\
         [remote_storage]\nurl = 's3://bucket/x'\nendpoint = 'https://x'\nregion = 'x'\naccess_key_id = 'x'\n\
         secret_access_key = 'x'\n\
         [security]\nstage = 'move-nodes'\nport = 7000\ncontroller_port = 7000\ninter_broker_port = 7000\n\
-        certificate_days = 99\n\
+        certificate_days = 99\nmetrics_login = true\n\
         [nodes]\nid = 7\nhost = 'x'\nrack = 'x'\nroles = ['broker']\naddress = 'x'\nadvertised = 'x:7000'\n\
         listeners = ['PLAINTEXT://:7000']\nport = 7000\ncontroller_port = 7000\ndata_dirs = ['/x']\n\
         server = { 'num.partitions' = 7 }\n";
-    /// Every command refuses an edit of the first three. The last is a path on the operator's machine.
-    const NOT_COMPARED: [&str; 4] = ["cluster.name", "cluster.id", "global.deploy_dir", "security.dir"];
+    /// Every command refuses an edit of the first three. The others change no host that is deployed.
+    const NOT_COMPARED: [&str; 5] =
+        ["cluster.name", "cluster.id", "global.deploy_dir", "security.dir", "global.instead_of_root"];
 
     fn edited(table: &str, key: &str, value: toml::Value) -> String {
         let mut file: Table = FILE.parse().unwrap();

@@ -1,19 +1,22 @@
 //! The plan of `kq cluster scale-out`.
 
 use super::join::{Installation, check_hosts};
-use super::{ScaleOptions, affects_others, inspect, invalid_result, require_running, warn_of_vital_rack};
+use super::{ScaleOptions, affects_others, defaults, inspect, invalid_result, require_running, warn_of_vital_rack};
 use crate::client::procedures::rebalance::Goal;
 use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;
 use crate::fleet::agent::membership::MembershipChange;
-use crate::fleet::plan::Plan;
+use crate::fleet::agent::service::Config;
+use crate::fleet::plan::{Plan, start_agent_read_only};
 use crate::fleet::step::{
-    CheckSecurity, Healthy, Membership, MoveReplicas, ReplicateInternalTopics, SaveTopology, UpdateConfig,
+    CheckSecurity, Healthy, Membership, MoveReplicas, PinMinIsr, ReplicateInternalTopics, SaveTopology, UpdateConfig,
 };
 use crate::fleet::topology::{
-    Edit, NewNode, Node, Role, Topology, check_writable, group_hosts, host_list, host_ranges, node_ids, racks_of,
+    DEFAULT_FACTOR, Edit, MIN_ISR, NewNode, Node, Role, Topology, check_writable, group_hosts, host_list, host_ranges,
+    node_ids, racks_of,
 };
 use crate::report::Reporter;
+use kq::config::parse_properties;
 use kq::placement::redundancy::REPLICAS_RECOMMENDED;
 use kq::placement::voters::{VOTERS_MAX, choose_voters};
 
@@ -50,10 +53,14 @@ pub fn scale_out(
     }
     check_writable(&before.path)?;
     let (_, report) = inspect(before, member, options)?;
-    let edit = Edit::Add(new_nodes(before, new, &report)?);
-    let after = edit.preview(before).map_err(|failure| {
-        invalid_result(format!("cannot add {} to cluster {}", new.hosts.join(", "), before.name), failure)
-    })?;
+    let invalid =
+        |failure| invalid_result(format!("cannot add {} to cluster {}", new.hosts.join(", "), before.name), failure);
+    let addition = Edit::Add(new_nodes(before, new, &report)?);
+    let grown = addition.preview(before).map_err(invalid)?;
+    let (added, former): (Vec<&Node>, Vec<&Node>) = grown.nodes.iter().partition(|node| new.hosts.contains(&node.host));
+    let raised = defaults::raised(&grown, brokers(&former), brokers(&former) + brokers(&added));
+    let edit = Edit::All([vec![addition], raised.clone()].concat());
+    let after = edit.preview(before).map_err(invalid)?;
     let nodes: Vec<&Node> = after.nodes.iter().collect();
     let joining: Vec<&Node> = after.nodes.iter().filter(|node| new.hosts.contains(&node.host)).collect();
     if !options.resumed {
@@ -64,6 +71,7 @@ pub fn scale_out(
 
     describe_racks(&joining).iter().for_each(|line| reporter.note(line));
     warn_of_vital_rack(reporter, &after);
+    defaults::announce(reporter, &after, &raised);
 
     let installation = Installation::like(before, member, options)?;
     let new_ids = node_ids(&joining);
@@ -78,9 +86,6 @@ pub fn scale_out(
         plan = plan.one(member.id, Membership { node_id: node.id, change: MembershipChange::AddVoter, within });
     }
     let members: Vec<&Node> = after.nodes.iter().filter(|node| !new_ids.contains(&node.id)).collect();
-    if affects_others(&after, &new_ids) {
-        plan = plan.on(&node_ids(&members), UpdateConfig);
-    }
     plan = plan.one(member.id, Healthy { within });
     let adds_broker = brokers(&joining) > 0;
     if adds_broker && brokers(&nodes) >= REPLICAS_RECOMMENDED {
@@ -88,15 +93,38 @@ pub fn scale_out(
         if brokers(&members) < REPLICAS_RECOMMENDED {
             reporter.note(
                 "your own topics keep their replication factor: raise it afterwards with `kq topic alter TOPIC \
-                 --replication-factor 3`, and raise default.replication.factor for new topics",
+                 --replication-factor 3`, and then their min.insync.replicas",
             );
         }
+    }
+    // The internal topics have their replicas by now, so they take the new minimum. A resumed run finds the file changed.
+    let (old_factor, old_minimum) = deployed_defaults(before, member, options)?;
+    let raises_minimum = after.shared_number(MIN_ISR).is_some_and(|minimum| minimum > old_minimum);
+    if raises_minimum {
+        plan = plan.one(member.id, PinMinIsr { minimum: old_minimum, within });
+    }
+    let raises_factor = after.shared_number(DEFAULT_FACTOR).is_some_and(|factor| factor > old_factor);
+    if raises_factor || raises_minimum || options.resumed || affects_others(&after, &new_ids) {
+        plan = plan.on(&node_ids(&members), UpdateConfig);
     }
     if new.rebalance && adds_broker {
         let goal = Goal { drain: Vec::new(), throttle: options.throttle };
         plan = plan.one(member.id, MoveReplicas { goal, within });
     }
     Ok(plan)
+}
+
+/// The replication factor and the minimum ISR in a member's configuration.
+fn deployed_defaults(
+    topology: &Topology,
+    member: &Node,
+    options: &ScaleOptions<'_>,
+) -> Result<(usize, usize), Failure> {
+    let (mut agent, deployment) = start_agent_read_only(topology, member, options.hosts.connect_options())?;
+    let entries = parse_properties(&agent.call(&Config(deployment))?.unwrap_or_default()).unwrap_or_default();
+    let number =
+        |name: &str| entries.iter().rfind(|entry| entry.key == name).and_then(|it| it.value.trim().parse().ok());
+    Ok((number(DEFAULT_FACTOR).unwrap_or(1), number(MIN_ISR).unwrap_or(1)))
 }
 
 /// One line for each rack that gets hosts.

@@ -1,6 +1,7 @@
 //! Plans that add, replace or remove hosts of a running cluster, without restarting the others. Each checks its input
 //! before any host changes. A resumed run skips the checks that its own earlier steps would fail.
 
+mod defaults;
 mod grow;
 mod join;
 mod replace;

@@ -1,6 +1,6 @@
 //! The plan of `kq cluster scale-in`.
 
-use super::{ScaleOptions, affects_others, inspect, invalid_result, require_running, warn_of_vital_rack};
+use super::{ScaleOptions, affects_others, defaults, inspect, invalid_result, require_running, warn_of_vital_rack};
 use crate::client::procedures::rebalance::Goal;
 use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;
@@ -41,7 +41,11 @@ pub fn scale_in(
         return Err(Failure::usage(format!("cannot remove every host of cluster {}", before.name))
             .hint("to remove the cluster, run `kq cluster destroy`"));
     }
-    let edit = Edit::Remove(leaving.nodes.iter().map(|node| node.host.clone()).collect());
+    let brokers_left =
+        before.nodes.iter().filter(|node| node.is(Role::Broker) && !leaving_ids.contains(&node.id)).count();
+    let lowered = defaults::lowered(before, brokers_left);
+    let removal = Edit::Remove(leaving.nodes.iter().map(|node| node.host.clone()).collect());
+    let edit = Edit::All([lowered.clone(), vec![removal]].concat());
     let suggest_replacement = |failure: Failure| match leaving.nodes.first().filter(|_| leaving.dead) {
         Some(node) => {
             let other = failure.hint.as_ref().map(|hint| format!("{hint}; or ")).unwrap_or_default();
@@ -76,6 +80,7 @@ pub fn scale_in(
         reporter.warn(&format!("with {voters_left} voters left, losing one stops the metadata quorum"));
     }
     warn_of_vital_rack(reporter, &after);
+    defaults::announce(reporter, &after, &lowered);
 
     let reachable: &[&Node] = if leaving.dead { &[] } else { &leaving.nodes };
     let title = format!("remove {hosts} from cluster {}", before.name);
@@ -91,7 +96,7 @@ pub fn scale_in(
         plan = plan.one(member.id, Membership { node_id, change: MembershipChange::Unregister, within });
     }
     plan = plan.on(&node_ids(reachable), Remove { keep_data: leaving.keep_data, keep_logs: leaving.keep_data });
-    if affects_others(before, &leaving_ids) {
+    if !lowered.is_empty() || affects_others(before, &leaving_ids) {
         plan = plan.on(&node_ids(&staying), UpdateConfig);
     }
     Ok(plan.one(member.id, Healthy { within }).one(member.id, SaveTopology(edit)))

@@ -6,7 +6,8 @@ mod trust;
 
 pub use trust::Trust;
 
-use crate::client::connection::profile::{JAAS_SETTING, scram_jaas_config, write_private};
+use crate::client::connection::client_file::{TRUST_SETTING, login_setting, trust_setting};
+use crate::client::connection::profile::{JAAS_SETTING, write_private};
 use crate::failure::{Failure, Kind};
 use crate::password;
 use crate::time::now_ms;
@@ -36,7 +37,6 @@ pub const KEY_STORE_FILE: &str = "node.pem";
 
 const AUTHORITY_KEY_FILE: &str = "ca.key";
 const ADMIN_FILE: &str = "admin.properties";
-const TRUST_SETTING: &str = kq::declared!(Client, "ssl.truststore.certificates");
 const AUTHORITY_DAYS: u32 = 20 * 365;
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -71,7 +71,7 @@ impl Secrets {
             "# The admin of cluster {cluster}, for --command-config.\nsecurity.protocol=SASL_SSL\nsasl.mechanism={}\n\
              {}ssl.truststore.type=PEM\n{}",
             ADMIN_MECHANISM.name(),
-            login_setting(&password),
+            login_setting(ADMIN, &password),
             trust_setting(&certificate)
         );
         let files = [
@@ -130,7 +130,7 @@ impl Secrets {
     /// # Errors
     /// The file cannot be read or written, or has the password in another form than kq gave it.
     pub fn set_admin_password(&self, password: &Secret) -> Result<(), Failure> {
-        self.replace_admin_setting(JAAS_SETTING, &login_setting(password))?;
+        self.replace_admin_setting(JAAS_SETTING, &login_setting(ADMIN, password))?;
         if self.admin_password()? != *password {
             return Err(self.unwritable(ADMIN_FILE, &format!("the password is not in {JAAS_SETTING}")));
         }
@@ -202,24 +202,6 @@ impl Authority {
                 .hint("check the node's `address` and `advertised` in the topology")
         })
     }
-}
-
-/// The line of `admin.properties` that holds the login. It is ASCII, because Java reads the file as Latin-1.
-fn login_setting(password: &Secret) -> String {
-    let mut line = format!("{JAAS_SETTING}=");
-    for unit in scram_jaas_config(ADMIN, password).encode_utf16() {
-        match u8::try_from(unit) {
-            Ok(b'\\') => line += "\\\\",
-            Ok(byte) if byte.is_ascii() => line.push(char::from(byte)),
-            _ => line += &format!("\\u{unit:04x}"),
-        }
-    }
-    line + "\n"
-}
-
-/// The lines of `admin.properties` that hold the trusted certificates.
-fn trust_setting(certificates: &str) -> String {
-    format!("{TRUST_SETTING}={}\n", certificates.trim_end().replace('\n', " \\\n  "))
 }
 
 /// Returns the key and the certificate in PEM format.

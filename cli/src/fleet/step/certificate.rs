@@ -56,13 +56,18 @@ pub fn check_other_hosts(
     let Some(security) = topology.security.as_ref().filter(|_| !others.is_empty()) else { return Ok(()) };
     let Ok(own) = security.secrets.trust() else { return Ok(()) };
     let plan = Plan::new("check the CA".to_owned(), topology, &others);
-    let refusals =
-        with_hosts(reporter, &plan, &RunOptions { hosts, dry_run: true, resumes: None }, None, |hosts, _| {
+    let refusals = with_hosts(
+        reporter,
+        &plan,
+        &RunOptions { hosts, dry_run: true, resumes: None, consent: Default::default() },
+        None,
+        |hosts, _| {
             hosts.each(|host| match inspect(host) {
                 Ok(status) if trusted(&status).is_newer_than(&own) => Err(other_authority(security, host, &status)),
                 _ => Ok(()),
             })
-        });
+        },
+    );
     refusals.into_iter().collect()
 }
 

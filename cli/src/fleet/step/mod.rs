@@ -1,15 +1,18 @@
 //! The steps from which a [`Plan`](crate::plan::Plan) is built, one per file.
 
 mod accept_lost_logs;
+mod bind;
 mod boot;
 pub mod certificate;
 mod check;
 mod create_admin;
+mod drain;
 mod elect_leaders;
 mod healthy;
 mod hook;
 mod membership;
 mod move_replicas;
+mod pin_min_isr;
 mod prepare;
 mod push_config;
 mod push_release;
@@ -31,11 +34,13 @@ pub use boot::Boot;
 pub use certificate::{CheckSecurity, IssueCertificate, ServeCertificate};
 pub use check::{Check, IsRelease};
 pub use create_admin::CreateAdmin;
+pub use drain::Drain;
 pub use elect_leaders::ElectLeaders;
 pub use healthy::Healthy;
 pub use hook::Hooks;
 pub use membership::Membership;
 pub use move_replicas::{MoveReplicas, ReplicateInternalTopics};
+pub use pin_min_isr::PinMinIsr;
 pub use prepare::Prepare;
 pub use push_config::PushConfig;
 pub use push_release::PushRelease;

@@ -52,6 +52,7 @@ impl Step for SetAside {
 
     fn apply(&self, host: &mut HostContext<'_>) -> Result<String, Failure> {
         let request = service::SetAside { deployment: host.deployment.clone(), cluster_id: self.cluster_id.clone() };
+        host.agent.call(&service::ReplaceClusterId(host.deployment.clone(), self.cluster_id.clone()))?;
         Ok(format!("kept in {}", host.agent.call(&request)?.join(", ")))
     }
 }

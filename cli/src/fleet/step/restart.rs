@@ -204,6 +204,10 @@ impl Step for Restart {
         format!("{TITLE}{release}{deployment}")
     }
 
+    fn check(&self, site: &mut HostContext<'_>) -> Result<(), Failure> {
+        super::bind::check_bind(site)
+    }
+
     fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
         let state = site.state()?;
         let Some(running) = state.running else {

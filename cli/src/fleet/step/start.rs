@@ -17,6 +17,10 @@ impl Step for Start {
         "Start kqd".to_owned()
     }
 
+    fn check(&self, site: &mut HostContext<'_>) -> Result<(), Failure> {
+        super::bind::check_bind(site)
+    }
+
     fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
         let Some(running) = site.state()?.running else { return Ok(None) };
         // The run being resumed may have started kqd just now, so it may not be ready yet.
@@ -75,6 +79,12 @@ pub fn start_with(
     }
     let ready = ready.map_err(|failure| match handed_over {
         Err(unready) => failure.because(unready.message),
+        Ok(_) if failure.causes.iter().chain([&failure.message]).any(|line| line.contains("Permission denied")) => {
+            let deploy = format!("kq cluster deploy -N {}", site.node.host);
+            failure.and_hint(&format!(
+                "if a disk was replaced and is mounted, `{deploy}` gives its directory to kqd's user"
+            ))
+        }
         Ok(_) => failure,
     })?;
     site.mark_up();

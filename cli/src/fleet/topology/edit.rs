@@ -22,7 +22,7 @@ pub struct NewNode {
     pub roles: Option<Vec<Role>>,
 }
 
-/// A change to the list of nodes. Making it a second time has no effect.
+/// A change to the list of nodes, or to a setting that depends on it. Making it a second time has no effect.
 #[derive(Clone, Debug)]
 pub enum Edit {
     Add(Vec<NewNode>),
@@ -34,6 +34,10 @@ pub enum Edit {
         new: String,
         address: Option<String>,
     },
+    /// Changes a number under `[server]`, which has that setting.
+    Set(&'static str, usize),
+    /// Makes these edits in turn. The file must be valid after each.
+    All(Vec<Edit>),
 }
 
 impl Edit {
@@ -66,6 +70,12 @@ impl Edit {
         let mut document: DocumentMut =
             text.parse().map_err(|error| Failure::usage(format!("cannot edit {}", path.display())).because(error))?;
         match self {
+            Edit::All(edits) => return edits.iter().try_fold(text.to_owned(), |text, edit| edit.edited(path, &text)),
+            Edit::Set(name, number) => {
+                if let Some(old) = document.get_mut("server").and_then(|server| server.get_mut(name)?.as_value_mut()) {
+                    set_value(old, *number as i64);
+                }
+            }
             Edit::Add(nodes) => {
                 for node in nodes.iter().filter(|node| current.node(&node.host).is_none()) {
                     add(&mut document, node);
@@ -212,7 +222,7 @@ fn change_host(document: &mut DocumentMut, node: &Node, host: &str, address: Opt
     let new_address = address.map_or_else(|| plain_name(host), str::to_owned);
     for (key, text) in [("host", host), ("address", new_address.as_str())] {
         match table.get_mut(key).and_then(Item::as_value_mut) {
-            Some(old) => set_text(old, text),
+            Some(old) => set_value(old, text),
             None if address.is_some() => {
                 table.insert(key, value(text));
             }
@@ -223,7 +233,7 @@ fn change_host(document: &mut DocumentMut, node: &Node, host: &str, address: Opt
         let text = endpoint.as_str().unwrap_or_default().to_owned();
         let (scheme, rest) = text.split_at(text.find("://").map_or(0, |at| at + "://".len()));
         if let Some((_, port)) = split_host_port(rest).filter(|(host, _)| *host == node.address) {
-            set_text(endpoint, &format!("{scheme}{}", host_port(without_brackets(&new_address), port)));
+            set_value(endpoint, format!("{scheme}{}", host_port(without_brackets(&new_address), port)));
         }
     };
     if let Some(advertised) = table.get_mut("advertised").and_then(Item::as_value_mut) {
@@ -240,10 +250,10 @@ fn change_host(document: &mut DocumentMut, node: &Node, host: &str, address: Opt
     }
 }
 
-/// Replaces a string, and keeps the comments around it.
-fn set_text(old: &mut Value, text: &str) {
+/// Replaces a value, and keeps the comments around it.
+fn set_value(old: &mut Value, new: impl Into<Value>) {
     let decor = old.decor().clone();
-    *old = Value::from(text);
+    *old = new.into();
     *old.decor_mut() = decor;
 }
 

@@ -25,11 +25,12 @@ pub use import::import;
 pub use ranges::{by_hosts, group_hosts, host_ranges};
 pub use read::without_brackets;
 pub use render::cluster_of;
-pub use security::{NEW_CLUSTER_SECTION, Security, SecurityStage};
+pub use security::{Security, SecurityStage};
 pub use select::{HostArgs, Target, expand_hosts};
-pub use starter::Starter;
+pub use starter::{DEFAULT_FACTOR, MIN_ISR, Starter, replication_defaults};
 pub use voters::{racks_of, voter_count};
 
+use crate::client::connection::host_port;
 use crate::failure::{Failure, TOPOLOGY_ERROR};
 use kq::config::Entry;
 use kq::config::security::Secret;
@@ -66,6 +67,8 @@ pub struct Topology {
     pub warnings: Vec<String>,
     /// `zookeeper.connect` in `[server]`.
     zookeeper: Option<String>,
+    /// The settings under `[server]`.
+    shared: Vec<Entry>,
     /// The content of the file. That of a previewed edit is the content before the edit.
     pub text: Secret,
     /// The settings that have a placeholder instead of their secret. The nodes lack them.
@@ -77,6 +80,8 @@ pub struct Topology {
 pub struct Global {
     /// The user that kqd runs as. Defaults to the login user.
     pub user: Option<String>,
+    /// The user that a first deployment creates for kqd, if it would otherwise run as root.
+    pub instead_of_root: Option<String>,
     /// Holds `releases/VERSION`, `current` and `config/server.properties`.
     pub deploy_dir: PathBuf,
     /// The default `log.dirs`.
@@ -98,6 +103,17 @@ pub enum Service {
     /// A detached process under kq's supervisor.
     #[serde(alias = "none")]
     Process,
+}
+
+/// The addresses on which a node listens.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Bind {
+    /// All interfaces of the host.
+    #[default]
+    All,
+    /// Only [`Node::address`].
+    Address,
 }
 
 /// A node's role, as in `process.roles`.
@@ -123,11 +139,12 @@ pub struct Node {
     pub roles: Vec<Role>,
     /// The hostname or IP address that other nodes connect to.
     pub address: String,
+    pub bind: Bind,
     /// The client port, unless `[security]` has another: see [`Node::client_port`].
     pub port: u16,
     /// The `HOST:PORT` advertised to clients. Defaults to [`Node::address`] and the client port.
     pub advertised: String,
-    /// The line number and value of the client `listeners`. By default kqd listens on all interfaces.
+    /// The line number and value of the client `listeners`, which override [`Node::bind`].
     listeners: Option<(usize, String)>,
     /// The port of the metadata quorum, unless `[security]` has another: see [`Node::voter_port`].
     pub controller_port: u16,
@@ -151,6 +168,14 @@ impl Node {
     /// The port of the metadata quorum, or `None` if the metadata is stored in ZooKeeper.
     pub fn quorum_port(&self) -> Option<u16> {
         zookeeper_entry(&self.settings).is_none().then_some(self.voter_port())
+    }
+
+    /// The `HOST:PORT` of a listener on this port. An empty host stands for all interfaces.
+    fn listen_address(&self, port: u16) -> String {
+        match self.bind {
+            Bind::All => format!(":{port}"),
+            Bind::Address => host_port(&self.address, port),
+        }
     }
 
     /// `metadata.log.dir`, as it is written.
@@ -196,6 +221,11 @@ impl Topology {
     /// [`Role::Broker`], and the brokers elect one of themselves as the controller.
     pub fn zookeeper(&self) -> Option<&str> {
         self.zookeeper.as_deref()
+    }
+
+    /// The number that `[server]` gives for a setting.
+    pub fn shared_number(&self, setting: &str) -> Option<usize> {
+        self.shared.iter().find(|entry| entry.key == setting)?.value.trim().parse().ok()
     }
 
     /// The node on `host`.

@@ -3,7 +3,7 @@
 use super::remote_storage::RemoteStorageTable;
 use super::security::SecurityTable;
 use super::shared::is_placeholder;
-use super::{Global, Node, Role, Service, Topology, ZOOKEEPER_CONNECT, zookeeper_entry};
+use super::{Bind, Global, Node, Role, Service, Topology, ZOOKEEPER_CONNECT, zookeeper_entry};
 use crate::client::connection::host_port;
 use crate::failure::{Failure, TOPOLOGY_ERROR};
 use kq::config::security::Secret;
@@ -44,11 +44,14 @@ struct ClusterTable {
 #[serde(deny_unknown_fields)]
 struct GlobalTable {
     user: Option<String>,
+    instead_of_root: Option<String>,
     deploy_dir: Option<Spanned<PathBuf>>,
     data_dirs: Option<Spanned<Vec<PathBuf>>>,
     log_dir: Option<Spanned<PathBuf>>,
     #[serde(default)]
     service: Service,
+    #[serde(default)]
+    bind: Bind,
     port: Option<u16>,
     controller_port: Option<u16>,
     metrics_port: Option<Spanned<u16>>,
@@ -153,6 +156,7 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
         version: file.cluster.version,
         global: Global {
             user: global.user,
+            instead_of_root: global.instead_of_root,
             deploy_dir: source.directory(global.deploy_dir, super::DEPLOY_DIR)?,
             data_dirs: data_dirs.clone(),
             log_dir: source.directory(global.log_dir, super::LOG_DIR)?,
@@ -161,6 +165,7 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
         nodes: Vec::with_capacity(file.nodes.len()),
         warnings: Vec::new(),
         zookeeper: None,
+        shared: Vec::new(),
         text: Secret::new(text.to_owned()),
         hidden: Vec::new(),
     };
@@ -183,14 +188,16 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
     let lines: Vec<usize> = file.nodes.iter().map(|node| source.line(node.get_ref().host.span().start)).collect();
     for table in file.nodes {
         let mut node = node(&source, table, &shared, &data_dirs, port, controller_port)?;
+        node.bind = global.bind;
         topology.hidden.extend(node.settings.extract_if(.., |entry| is_placeholder(&entry.value)));
         if let Some(security) = &topology.security {
             node.security = Some(security.clone());
             security.check(&node).map_err(|error| source.locate(error))?;
         }
-        http_ports.iter().flatten().try_for_each(|port| port.check(&source, &node))?;
+        http_ports.iter().flatten().try_for_each(|port| port.bind(&source, &mut node))?;
         topology.nodes.push(node);
     }
+    topology.shared = shared;
     check_addresses(&source, &topology, &lines)?;
     // A configuration may be invalid just because it lacks a secret.
     topology.warnings =
@@ -208,8 +215,7 @@ struct HttpPort {
 }
 
 impl HttpPort {
-    /// The broker setting. Like the client listener it binds all interfaces, because a node's address may be translated
-    /// or may resolve to loopback on the host itself. kqd refuses reloads from other hosts.
+    /// The broker setting for all interfaces. kqd refuses reloads from other hosts.
     fn entry(&self, source: &Source<'_>, shared: &[Entry]) -> Result<Entry, Failure> {
         let HttpPort { key, setting, usual, port } = self;
         let line = source.line(self.port.span().start);
@@ -231,12 +237,15 @@ impl HttpPort {
         Ok(Entry { line, key: (*setting).to_owned(), value })
     }
 
-    /// Rejects a port on which a node that uses it has a Kafka listener.
-    fn check(&self, source: &Source<'_>, node: &Node) -> Result<(), Failure> {
+    /// Puts the port on the same addresses as the node's Kafka listeners. Rejects a port that one of those has.
+    fn bind(&self, source: &Source<'_>, node: &mut Node) -> Result<(), Failure> {
         let line = source.line(self.port.span().start);
         let port = *self.port.get_ref();
-        let is_used = node.settings.iter().any(|entry| entry.key == self.setting && entry.line == line);
-        if is_used && node.ports().any(|(_, taken)| taken == port) {
+        let address = node.listen_address(port);
+        let own = node.settings.iter_mut().find(|entry| entry.key == self.setting && entry.line == line);
+        let Some(entry) = own else { return Ok(()) };
+        entry.value = address;
+        if node.ports().any(|(_, taken)| taken == port) {
             let what = format!("{} {port} is also a Kafka port of node {}", self.key, node.id);
             return Err(source.error(line, what).hint(format!("choose another port, such as {}", self.usual)));
         }
@@ -354,6 +363,7 @@ fn node(
     Ok(Node {
         id: table.id.into_inner(),
         address,
+        bind: Bind::All,
         advertised,
         listeners,
         host,

@@ -83,6 +83,13 @@ const GLOBAL: Table = Table {
             meaning: "The user that runs kqd.",
         },
         Key {
+            name: "instead_of_root",
+            kind: "String",
+            default: IfOmitted::Unset,
+            meaning: "The system user that a host's first deployment creates for kqd, if `user` is not set and the SSH user is \
+                root. `kq cluster init` writes `kq`.",
+        },
+        Key {
             name: "deploy_dir",
             kind: "Path",
             default: IfOmitted::Value(r#""/opt/kq""#),
@@ -107,6 +114,13 @@ const GLOBAL: Table = Table {
             meaning: "How kqd is [supervised](deployment.md#supervision): `auto`, `systemd` or `process`. `none` is \
                 another name for `process`.",
         },
+        Key {
+            name: "bind",
+            kind: "String",
+            default: IfOmitted::Value("\"all\""),
+            meaning: "Where the nodes listen: on `all` interfaces, or only on each node's `address`. `kq cluster init` writes \
+                `address` for a cluster without logins.",
+        },
         Key { name: "port", kind: "Integer", default: IfOmitted::Value("9092"), meaning: "The port for clients." },
         Key {
             name: "controller_port",
@@ -118,9 +132,8 @@ const GLOBAL: Table = Table {
             name: "metrics_port",
             kind: "Integer",
             default: IfOmitted::Unset,
-            meaning: "Serves [metrics](monitoring.md#prometheus) and health checks on this port of all interfaces, \
-                without authentication, instead of on loopback. It conflicts with `http.listener` under \
-                `[server]`.",
+            meaning: "Serves [metrics](monitoring.md#prometheus) and health checks on this port, to other hosts too. Only \
+                `metrics_login` protects it. It conflicts with `http.listener` under `[server]`.",
         },
         Key {
             name: "schema_registry_port",
@@ -180,6 +193,13 @@ const SECURITY: Table = Table {
             kind: "Integer",
             default: IfOmitted::Value("730"),
             meaning: "The lifetime of new host certificates, from 60 to 3650 days.",
+        },
+        Key {
+            name: "metrics_login",
+            kind: "Boolean",
+            default: IfOmitted::Value("false"),
+            meaning: "Whether [metrics](monitoring.md#tls-and-logins) need TLS and a login from other hosts. `kq cluster init` \
+                writes `true`.",
         },
     ],
 };
@@ -261,7 +281,7 @@ const NODES: Table = Table {
         Key {
             name: "listeners",
             kind: "List of strings",
-            default: IfOmitted::Derived("`PLAINTEXT` on `port` of all interfaces"),
+            default: IfOmitted::Derived("`PLAINTEXT` on `port`"),
             meaning: "The broker's listeners, such as `SSL://10.0.0.1:9092`. `advertised` applies to the first. It \
                 conflicts with the node's `port`, and with the security stage `secured`.",
         },

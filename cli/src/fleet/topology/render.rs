@@ -24,14 +24,14 @@ impl Topology {
         let mut listeners = Vec::new();
         let mut advertised = Vec::new();
         if node.is(Role::Broker) {
-            let own =
-                node.listeners.as_ref().map_or_else(|| format!("PLAINTEXT://:{}", node.port), |own| own.1.clone());
+            let default = || format!("PLAINTEXT://{}", node.listen_address(node.port));
+            let own = node.listeners.as_ref().map_or_else(default, |own| own.1.clone());
             let name = own.split("://").next().unwrap_or_default();
             advertised.push(format!("{name}://{}", node.advertised));
             listeners.push(own);
         }
         if node.is(Role::Controller) {
-            listeners.push(format!("CONTROLLER://:{}", node.controller_port));
+            listeners.push(format!("CONTROLLER://{}", node.listen_address(node.controller_port)));
         }
         let paths = |paths: &[std::path::PathBuf]| {
             paths.iter().map(|path| path.to_string_lossy().into_owned()).collect::<Vec<_>>().join(",")

@@ -15,8 +15,8 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 /// The section of a new cluster.
-pub const NEW_CLUSTER_SECTION: &str = "\n# TLS, SCRAM logins and ACLs. `kq cluster init --help` lists the keys.\n\
-    [security]\n";
+pub(super) const NEW_CLUSTER_SECTION: &str = "\n# TLS, SCRAM logins and ACLs. `kq cluster init --help` lists the keys.\n\
+    [security]\nmetrics_login = true              # metrics need a login from other hosts\n";
 /// The section that begins the migration of a running plaintext cluster.
 pub const MIGRATION_SECTION: &str = "\n# Run `kq cluster apply` for each stage: add-listeners, move-nodes, and secured \
     once all clients use the new port.\n# Keep these ports afterwards.\n[security]\nstage = \"add-listeners\"\n\
@@ -32,6 +32,8 @@ const CERTIFICATE_DAYS_RANGE: RangeInclusive<u32> = 60..=3650;
 /// Starts the comment that records the stage in a generated `server.properties`.
 const STAGE_COMMENT: &str = "# Security stage: ";
 const INTER_BROKER_NAME: &str = kq::declared!(Broker, "inter.broker.listener.name");
+const HTTP_LISTENER: &str = kq::declared!(Broker, "http.listener");
+const HTTP_SECURITY: &str = kq::declared!(Broker, "http.security.listener");
 const PROTOCOL_MAP: &str = kq::declared!(Broker, "listener.security.protocol.map");
 /// Prefixes of the settings that the section determines.
 const RESERVED: [&str; 9] = [
@@ -93,6 +95,8 @@ pub(super) struct SecurityTable {
     controller_port: Option<u16>,
     inter_broker_port: Option<u16>,
     certificate_days: Option<u32>,
+    #[serde(default)]
+    metrics_login: bool,
 }
 
 /// The `[security]` section.
@@ -107,6 +111,8 @@ pub struct Security {
     /// The port of the secure controller listener, if it is not the node's own.
     controller_port: Option<u16>,
     inter_broker_port: u16,
+    /// Whether an HTTP port that is open to other hosts has the TLS and the logins of the client listener.
+    metrics_login: bool,
     line: usize,
 }
 
@@ -120,6 +126,7 @@ impl SecurityTable {
             port: self.port,
             controller_port: self.controller_port,
             inter_broker_port: self.inter_broker_port.unwrap_or(INTER_BROKER_PORT),
+            metrics_login: self.metrics_login,
             line,
         }
     }
@@ -226,7 +233,15 @@ impl Topology {
         let plaintext = |key: &str| given(key).filter(|_| is_migrating);
         let store = |name: &str| self.global.deploy_dir.join("config").join(name).display().to_string();
 
-        let listeners = node.secure_listeners().into_iter().map(|(_, name, port)| format!("{name}://:{port}"));
+        let listener = |(_, name, port): (Role, &str, u16)| format!("{name}://{}", node.listen_address(port));
+        let mut listeners: Vec<String> = node.secure_listeners().into_iter().map(listener).collect();
+        let has_metrics_login =
+            security.metrics_login && given(HTTP_LISTENER).is_some() && given(HTTP_SECURITY).is_none();
+        // A dedicated controller has no client listener whose logins the HTTP port could use, so it gets one on loopback.
+        let has_login_listener = has_metrics_login && !node.is(Role::Broker);
+        if has_login_listener {
+            listeners.push(format!("{CLIENT_LISTENER}://127.0.0.1:{}", security.port.unwrap_or(node.port)));
+        }
         let mut protocols = vec![format!("{CLIENT_LISTENER}:SASL_SSL,{BROKER_LISTENER}:SSL,{CONTROLLER_LISTENER}:SSL")];
         protocols.extend(is_migrating.then(|| "CONTROLLER:PLAINTEXT".to_owned()));
         protocols.extend(plaintext(PROTOCOL_MAP));
@@ -257,21 +272,31 @@ impl Topology {
         ];
         if node.is(Role::Broker) {
             let advertised = kq::declared!(Broker, "advertised.listeners");
-            let mechanisms = kq::declared!(Broker, "sasl.enabled.mechanisms");
             let mut addresses: Vec<String> = plaintext(advertised).into_iter().collect();
             addresses.push(format!("{CLIENT_LISTENER}://{}", node.advertised_at(security.port)));
             addresses.push(format!("{BROKER_LISTENER}://{}", host_port(&node.address, security.inter_broker_port)));
             settings.push((advertised, addresses.join(",")));
+        }
+        if node.is(Role::Broker) || has_login_listener {
+            let mechanisms = kq::declared!(Broker, "sasl.enabled.mechanisms");
             settings.push((mechanisms, given(mechanisms).unwrap_or_else(|| "SCRAM-SHA-512,SCRAM-SHA-256".to_owned())));
-            settings.extend(has_moved.then(|| (INTER_BROKER_NAME, BROKER_LISTENER.to_owned())));
+        }
+        if node.is(Role::Broker) && has_moved {
+            settings.push((INTER_BROKER_NAME, BROKER_LISTENER.to_owned()));
+        }
+        if has_metrics_login {
+            settings.push((HTTP_SECURITY, CLIENT_LISTENER.to_owned()));
         }
         if self.zookeeper().is_none() {
             // Nodes connect with the protocol of the first name.
-            let names = match (is_migrating, has_moved) {
+            let mut names = match (is_migrating, has_moved) {
                 (true, false) => format!("CONTROLLER,{CONTROLLER_LISTENER}"),
                 (true, true) => format!("{CONTROLLER_LISTENER},CONTROLLER"),
                 (false, _) => CONTROLLER_LISTENER.to_owned(),
             };
+            if has_login_listener {
+                names = format!("{names},{CLIENT_LISTENER}");
+            }
             settings.push((kq::declared!(Broker, "controller.listener.names"), names));
         }
         for (key, value) in settings {
@@ -357,6 +382,19 @@ mod tests {
             let accepts = |l: &Listener| l.port == voter.port && l.protocol == from.security.controller.protocol();
             assert!(to.cluster.controller_listeners.iter().any(accepts));
         }
+    }
+
+    #[test]
+    fn metrics_need_a_login_on_every_node_of_a_new_cluster_only() {
+        let logins = |section: &str| -> Vec<bool> {
+            let topology = read(&format!("{RAFT}[global]\nmetrics_port = 9644\n{section}")).unwrap();
+            let has_login = |node: &BrokerSettings| {
+                node.http_security_listener().is_some_and(|index| node.security.listeners[index].sasl.is_some())
+            };
+            load(&topology).iter().map(has_login).collect()
+        };
+        assert_eq!(logins(NEW_CLUSTER_SECTION), [true; 3]);
+        assert_eq!(logins("[security]"), [false; 3]);
     }
 
     #[test]

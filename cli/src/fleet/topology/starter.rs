@@ -1,17 +1,32 @@
 //! Writes the text of a new topology file.
 
-use super::{DEPLOY_DIR, LOG_DIR, ZOOKEEPER_CONNECT, voter_count};
+use super::security::NEW_CLUSTER_SECTION;
+use super::{Bind, DEPLOY_DIR, LOG_DIR, ZOOKEEPER_CONNECT, voter_count};
+use kq::config::security::Secret;
 use kq::placement::voters::choose_voters;
 use serde_json::json;
 use std::fmt::Write;
 
 /// Maximum default replication factor.
 const REPLICAS_MAX: usize = 3;
+pub const DEFAULT_FACTOR: &str = kq::declared!(Broker, "default.replication.factor");
+pub const MIN_ISR: &str = kq::declared!(Broker, "min.insync.replicas");
+
+/// The values of [`DEFAULT_FACTOR`] and [`MIN_ISR`] for a new cluster of this many brokers.
+pub fn replication_defaults(brokers: usize) -> (usize, usize) {
+    let factor = brokers.min(REPLICAS_MAX);
+    (factor, factor.max(2) - 1)
+}
 
 /// The contents of a new topology file.
 #[derive(Clone, Debug)]
 pub struct Starter {
     pub name: String,
+    /// Whether a first deployment as root creates a user for kqd.
+    pub avoids_root: bool,
+    pub bind: Bind,
+    /// Whether the file has `[security]`.
+    pub is_secured: bool,
     pub deploy_dir: String,
     pub data_dirs: Vec<String>,
     pub log_dir: String,
@@ -37,20 +52,20 @@ pub struct StarterNode {
 impl Starter {
     /// A cluster with default settings and one node per host, numbered from 1.
     pub fn new(name: &str, hosts: &[String]) -> Starter {
-        let replicas = hosts.len().min(REPLICAS_MAX);
+        let (factor, min_isr) = replication_defaults(hosts.len());
         let node =
             |(id, host): (i32, &String)| StarterNode { id, host: host.clone(), rack: None, listeners: Vec::new() };
         Starter {
             name: name.to_owned(),
+            avoids_root: false,
+            bind: Bind::All,
+            is_secured: false,
             deploy_dir: DEPLOY_DIR.to_owned(),
             data_dirs: vec!["/var/lib/kq".to_owned()],
             log_dir: LOG_DIR.to_owned(),
             port: None,
             controller_port: None,
-            server: vec![
-                (kq::declared!(Broker, "default.replication.factor").to_owned(), replicas.to_string()),
-                (kq::declared!(Broker, "min.insync.replicas").to_owned(), (replicas.max(2) - 1).to_string()),
-            ],
+            server: vec![(DEFAULT_FACTOR.to_owned(), factor.to_string()), (MIN_ISR.to_owned(), min_isr.to_string())],
             nodes: (1..).zip(hosts).map(node).collect(),
         }
     }
@@ -62,9 +77,22 @@ impl Starter {
         self.controller_port = None;
     }
 
+    /// Lets only the nodes read and change the cluster's znodes, unless the settings already decide that.
+    pub fn protect_znodes(&mut self, password: &Secret) {
+        const SET_ACL: &str = kq::declared!(Broker, "zookeeper.set.acl");
+        if self.has_zookeeper() && self.server.iter().all(|(name, _)| name != SET_ACL) {
+            let login = format!("kq:{}", password.expose());
+            self.server.push((SET_ACL.to_owned(), "true".to_owned()));
+            self.server.push((kq::declared!(Broker, "zookeeper.digest.login").to_owned(), login));
+        }
+    }
+
+    fn has_zookeeper(&self) -> bool {
+        self.server.iter().any(|(name, value)| name == ZOOKEEPER_CONNECT && !value.is_empty())
+    }
+
     /// A warning if imported settings give topics only one replica, although there are several nodes.
     pub fn single_replica_warning(&self) -> Option<String> {
-        const DEFAULT_FACTOR: &str = kq::declared!(Broker, "default.replication.factor");
         const INTERNAL_FACTORS: [&str; 3] = [
             kq::declared!(Broker, "offsets.topic.replication.factor"),
             kq::declared!(Broker, "transaction.state.log.replication.factor"),
@@ -91,8 +119,7 @@ impl Starter {
     /// The indexes of the nodes that have the controller role. With ZooKeeper, there is no such role.
     fn voters(&self) -> Option<Vec<usize>> {
         let racks: Vec<Option<&str>> = self.nodes.iter().map(|node| node.rack.as_deref()).collect();
-        let has_zookeeper = self.server.iter().any(|(name, value)| name == ZOOKEEPER_CONNECT && !value.is_empty());
-        (!has_zookeeper).then(|| choose_voters(&[], &racks, voter_count(racks.len())))
+        (!self.has_zookeeper()).then(|| choose_voters(&[], &racks, voter_count(racks.len())))
     }
 
     /// The text of the file.
@@ -104,13 +131,23 @@ impl Starter {
              [global]\n# user = \"kq\"                     # the account kqd runs as; defaults to the login user\n\
              deploy_dir = {}\ndata_dirs = {}\nlog_dir = {}\n\
              service = \"auto\"                  # systemd if the host runs it and you are root or have sudo, else process\n\
-             # metrics_port = 9644             # serve metrics and probes to other hosts, without authentication\n\
+             # metrics_port = 9644             # serve metrics and probes to other hosts\n\
              # schema_registry_port = 8081     # serve the schema registry on every broker\n",
             string(&self.name),
             string(&self.deploy_dir),
             array(&self.data_dirs),
             string(&self.log_dir)
         );
+        if self.avoids_root {
+            text.push_str(
+                "instead_of_root = \"kq\"            # the system user that kqd gets where the login user is root\n",
+            );
+        }
+        if self.bind == Bind::Address {
+            text.push_str(
+                "bind = \"address\"                  # listen only on each node's address, and not on all interfaces\n",
+            );
+        }
         for (key, port) in [("port", self.port), ("controller_port", self.controller_port)] {
             if let Some(port) = port {
                 let _ = writeln!(text, "{key} = {port}");
@@ -119,6 +156,9 @@ impl Starter {
         text.push_str("\n# Kafka settings for every kqd. A node's own `server = { … }` overrides them.\n[server]\n");
         for (name, value) in &self.server {
             let _ = writeln!(text, "{} = {}", string(name), scalar(value));
+        }
+        if self.is_secured {
+            text.push_str(NEW_CLUSTER_SECTION);
         }
         let voters = self.voters();
         for (index, node) in self.nodes.iter().enumerate() {

@@ -234,7 +234,9 @@ impl Scheduler {
             self.concurrency.succeeded(request.start_at, now);
             return Verdict::Accept;
         }
-        if response.outcome == Outcome::Invalid || (is_refused && is_single && self.limits.rejects_immediately) {
+        let is_invalid =
+            response.outcome == Outcome::Invalid || (is_refused && is_single && self.limits.rejects_immediately);
+        if is_invalid && group.may_give_up() {
             self.end_outage();
             return Verdict::Reject;
         }

@@ -28,6 +28,8 @@ enum State {
 
 struct Partition {
     has_dead_letters: bool,
+    /// The worker lacks --drop-failed.
+    holds_failed: bool,
     /// Under key order, the number of keys, which take turns.
     keys: Option<usize>,
     states: [State; RECORDS],
@@ -36,6 +38,10 @@ struct Partition {
 }
 
 impl Group for Partition {
+    fn may_give_up(&mut self) -> bool {
+        self.has_dead_letters || !self.holds_failed
+    }
+
     fn has_dead_letter_topic(&mut self) -> bool {
         self.has_dead_letters
     }
@@ -62,7 +68,7 @@ impl Group for Partition {
 impl Partition {
     fn new(has_dead_letters: bool) -> Partition {
         let states = [State::Available; RECORDS];
-        Partition { has_dead_letters, keys: None, states, deliveries: [0; RECORDS], requests: 0 }
+        Partition { has_dead_letters, holds_failed: false, keys: None, states, deliveries: [0; RECORDS], requests: 0 }
     }
 
     fn is_complete(&self, offset: usize) -> bool {

@@ -18,8 +18,13 @@ pub use owners::{is_bookkeeping, parse_owner};
 use super::change::{Action, Change, Field, Phase, Step};
 use super::declared::{Declared, Location};
 use super::{Kind, Target, snapshot};
+use crate::client::admin::configs::Entity;
+use crate::client::admin::share::wait_settings::loss_of_waits;
 use crate::client::admin::visibility::hidden_topics;
+use crate::client::connection::Kafka;
+use crate::client::procedures::topics::split_keys::loss_of_more_partitions;
 use crate::failure::{Failure, unless_denied};
+use crate::loss::{Loss, LossKind};
 use crate::pattern::Regex;
 use kq::collections::SharedSort;
 use kq::config::excerpt;
@@ -74,6 +79,24 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// What the changes would lose.
+    pub fn losses(&self, kafka: &mut Kafka) -> Vec<Loss> {
+        let lossy: Vec<&Change> = self.changes.iter().filter(|change| change.deletes_records).collect();
+        let names: Vec<&str> = lossy.iter().map(|change| change.name.as_str()).collect();
+        let summary = format!("the plan deletes records of {}", kq::config::excerpt(&names.join(", ")));
+        let details = lossy.iter().map(|change| format!("{}: {}", change.name, change.notes.join("; "))).collect();
+
+        let growing = self.changes.iter().filter(|change| matches!(change.step, Step::AddPartitions(_)));
+        let growing: Vec<String> = growing.map(|change| change.name.clone()).collect();
+        let losses = [Loss::of(LossKind::Records, summary, details), loss_of_more_partitions(kafka, &growing)];
+        // Topics that keep fewer records are in the first loss already.
+        let of_groups = self.changes.iter().filter_map(|change| match &change.step {
+            Step::AlterConfig(group @ Entity::Group(_), changes) => loss_of_waits(kafka, group, changes),
+            _ => None,
+        });
+        losses.into_iter().flatten().chain(of_groups).collect()
+    }
+
     /// Records a difference that cannot be applied.
     fn conflict(&mut self, kind: Kind, name: &str, at: &Location, field: Field, why: &str, hint: &str) {
         self.changes.push(Change::new(Phase::Topics, Step::None, Action::Conflict, kind, name, Some(at)).with([field]));

@@ -15,6 +15,7 @@ use crate::web::request::{Request, encode};
 use crate::web::route::Reply;
 use kq::error::ErrorCode;
 use minijinja::{Value, context};
+use std::collections::BTreeMap;
 use std::sync::{Mutex, TryLockError};
 
 const LISTED_LETTERS_MAX: usize = 50;
@@ -24,7 +25,7 @@ const FIELD_BYTES_MAX: usize = 256;
 /// Locked during a redrive, because two at once may both send a record, as after a double click.
 static RUNNING: Mutex<()> = Mutex::new(());
 
-fn letter_row(fetched: &Fetched<'_>, progress: Option<&Offsets>) -> Value {
+fn letter_row(fetched: &Fetched<'_>, progress: Option<&Offsets>, skipped: &BTreeMap<TopicPartition, i64>) -> Value {
     let letter = fetched.record;
     let header = |field: &str| {
         let wanted = format!("{DEAD_LETTER}{field}");
@@ -47,6 +48,7 @@ fn letter_row(fetched: &Fetched<'_>, progress: Option<&Offsets>) -> Value {
         key => letter.key.map(payload),
         value => letter.value.map(payload),
         is_redriven => progress.map(|all| all.get(&key).is_some_and(|next| letter.offset < next.offset)),
+        may_be_skipped => skipped.get(&key).is_some_and(|first| *first <= letter.offset),
     }
 }
 
@@ -57,7 +59,8 @@ fn summary_row((topic, summary): (&String, &TopicSummary)) -> Value {
         without_headers => summary.without_headers,
         duplicates => summary.duplicates,
         lost => summary.lost,
-        is_compacted => summary.is_compacted,
+        aborted => summary.aborted,
+        superseded => summary.superseded,
     }
 }
 
@@ -84,8 +87,9 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     };
     // A user may read the dead letters without the right to redrive them.
     let progress = redrive.progress(kafka).ok();
+    let skipped = redrive.first_skipped(kafka).unwrap_or_default();
     let mut scanned = scan.run(kafka, &mut |fetched: &Fetched<'_>, _: Option<Mark>| {
-        redrive.is_own(fetched.record).then(|| (letter_row(fetched, progress.as_ref()), 4 * FIELD_BYTES_MAX))
+        redrive.is_own(fetched.record).then(|| (letter_row(fetched, progress.as_ref(), &skipped), 4 * FIELD_BYTES_MAX))
     })?;
     sort(request, &mut scanned.records, Value::clone);
     let planned = request.get("preview").map(|_| redrive.run(kafka, true)).transpose()?.unwrap_or_default().topics;

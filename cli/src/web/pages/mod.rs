@@ -129,6 +129,7 @@ pub const TEMPLATES: &[(&str, &str)] = templates![
     "topic.html",
     "topic_consumers.html",
     "topic_new.html",
+    "topic_loss.html",
     "topic_settings.html",
     "topics.html",
     "transaction.html",

@@ -3,7 +3,9 @@
 use super::settings::{self, is_destructive};
 use crate::client::admin::configs::{Change, Documented, Entity, ValidateOnly, alter_configs, describe_configs};
 use crate::client::admin::guard_rails::values;
+use crate::client::admin::share::wait_settings::loss_of_waits;
 use crate::client::connection::Kafka;
+use crate::client::procedures::retention::loss_of_change;
 use crate::client::procedures::usage::usage_before_deletion;
 use crate::failure::Failure;
 use crate::time::format_age;
@@ -50,6 +52,18 @@ pub fn change(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
             (Change::Set, Some(crate::units::setting_value(setting, value)?), format!("Changed {setting}."))
         }
     };
-    alter_configs(kafka, &Entity::Topic(name.to_owned()), &[(change, setting.to_owned(), value)], ValidateOnly::No)?;
+    let topic = Entity::Topic(name.to_owned());
+    let changes = [(change, setting.to_owned(), value)];
+    if request.get("allow-data-loss").is_none()
+        && let Some(loss) = loss_of_change(kafka, std::slice::from_ref(&topic), &changes)
+            .or_else(|| loss_of_waits(kafka, &topic, &changes))
+    {
+        alter_configs(kafka, &topic, &changes, ValidateOnly::Yes)?;
+        let value = request.get("value");
+        let reset = request.get("reset");
+        return Ok(Reply::page("topic_loss.html", context! { name, setting, value, reset, loss }));
+    }
+    kafka.reset_deadline();
+    alter_configs(kafka, &topic, &changes, ValidateOnly::No)?;
     Ok(Reply::redirect("topic-settings", &[("name", name)], &notice))
 }

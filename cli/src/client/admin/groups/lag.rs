@@ -5,6 +5,7 @@ use super::positions::{GroupOffsets, PartitionLag};
 use super::{GroupDescription, GroupState};
 use crate::client::connection::{Kafka, TopicPartition};
 use kq::error::ErrorCode;
+use kq::wire::consumer_protocol::PROTOCOL_TYPE;
 use std::collections::BTreeMap;
 
 /// Lag totals over some of a group's partitions.
@@ -17,6 +18,8 @@ pub struct LagSummary {
     pub partitions: usize,
     pub uncommitted: usize,
     pub lag: i64,
+    /// The group has consumers, but nothing shows what they read.
+    pub is_unknown: bool,
     pub max_lag: i64,
     /// The largest of the partitions. `None` if one of them is unknown.
     pub time: Option<LagTime>,
@@ -32,6 +35,7 @@ impl LagSummary {
             partitions: 0,
             uncommitted: 0,
             lag: 0,
+            is_unknown: false,
             max_lag: 0,
             time: Some(LagTime::NONE),
         }
@@ -52,6 +56,10 @@ pub fn sum(offsets: &GroupOffsets) -> LagSummary {
     let described = &offsets.described;
     let mut summary = LagSummary { members: described.members.len(), ..LagSummary::new(described, None) };
     offsets.partitions.iter().filter(|line| line.partition.is_some()).for_each(|line| summary.add(line));
+    if summary.members > 0 && described.protocol_type == PROTOCOL_TYPE && offsets.has_unknown_topics() {
+        summary.is_unknown = true;
+        summary.time = None;
+    }
     summary
 }
 

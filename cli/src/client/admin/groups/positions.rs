@@ -10,6 +10,7 @@ use crate::client::records::commits::{Committed, Offsets};
 use crate::client::records::offsets::{EARLIEST, LATEST, list_offsets};
 use crate::failure::Failure;
 use kq::collections::{CollectMap, CollectSet, SharedSort};
+use kq::meta::check_topic_name;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -62,6 +63,15 @@ pub struct GroupOffsets {
     pub partitions: Vec<PartitionLag>,
 }
 
+impl GroupOffsets {
+    /// Whether nothing shows what the group reads. A classic group has no subscriptions while it rebalances, so that is its state
+    /// until it has committed an offset.
+    pub fn has_unknown_topics(&self) -> bool {
+        self.partitions.iter().all(|line| line.partition.is_none())
+            && self.described.members.iter().all(|member| member.subscribed.is_empty())
+    }
+}
+
 /// Fetches the offsets of these groups. Per-group errors are appended to `failures`.
 ///
 /// # Errors
@@ -93,6 +103,12 @@ pub fn offsets_of(
     failures: &mut Vec<Failure>,
 ) -> Result<Vec<GroupOffsets>, Failure> {
     let mut groups = assigned_or_committed(kafka, described, failures)?;
+    let members = groups.iter().flat_map(|group| &group.described.members);
+    let is_unknown = |topic: &&String| check_topic_name(topic).is_ok() && !kafka.cluster.topics.contains_key(*topic);
+    let subscribed: BTreeSet<&String> = members.flat_map(|member| &member.subscribed).filter(is_unknown).collect_set();
+    if !subscribed.is_empty() {
+        kafka.refresh(&Vec::from_iter(subscribed))?;
+    }
     groups.iter_mut().for_each(|group| add_other_partitions(kafka, group));
     let uncommitted = groups.iter().flat_map(|group| &group.partitions).filter(|line| line.committed.is_none());
     let partitions: BTreeSet<&TopicPartition> = uncommitted.filter_map(|line| line.partition.as_ref()).collect_set();
@@ -118,7 +134,9 @@ fn add_other_partitions(kafka: &Kafka, group: &mut GroupOffsets) {
     for (topic, index) in group.partitions.iter().filter_map(|line| line.partition.as_ref()) {
         listed.entry(topic.as_str()).or_default().insert(*index);
     }
-    for topic in group.described.topology.iter().flat_map(|topology| &topology.input_topics) {
+    // While a group rebalances, its members have subscriptions but no partitions.
+    let subscribed = group.described.members.iter().flat_map(|member| &member.subscribed);
+    for topic in group.described.topology.iter().flat_map(|topology| &topology.input_topics).chain(subscribed) {
         listed.entry(topic.as_str()).or_default();
     }
     let mut others = Vec::new();

@@ -55,7 +55,7 @@ impl Configs {
         self.get(kq::declared!(Topic, "cleanup.policy")).is_some_and(|policy| policy.contains("compact"))
     }
 
-    fn is_true(&self, name: &str) -> bool {
+    pub(super) fn is_true(&self, name: &str) -> bool {
         self.get(name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
 }
@@ -67,18 +67,28 @@ pub struct ShareGroup {
     /// The result of the last successful read.
     configs: Option<Configs>,
     read_at: Option<Instant>,
+    /// Whether this member may give a failed record up although the group has no dead-letter topic.
+    drops_failed: bool,
 }
 
 impl ShareGroup {
-    pub fn new(settings: &Settings, name: &str) -> ShareGroup {
-        ShareGroup { kafka: Kafka::new(settings.clone()), name: name.to_owned(), configs: None, read_at: None }
+    pub fn new(settings: &Settings, name: &str, drops_failed: bool) -> ShareGroup {
+        ShareGroup {
+            kafka: Kafka::new(settings.clone()),
+            name: name.to_owned(),
+            configs: None,
+            read_at: None,
+            drops_failed,
+        }
     }
 
     /// A warning, unless the broker can write the group's dead letters.
     pub fn dead_letter_warning(&mut self) -> Option<String> {
         self.kafka.reset_deadline();
         self.find_dead_letter_problem().unwrap_or_else(|failure| {
-            Some(format!("cannot check whether group {} has a usable dead-letter topic: {failure}", self.name))
+            let effect =
+                if self.drops_failed { "" } else { "; failed records stay in the queue unless you pass --drop-failed" };
+            Some(format!("cannot check whether group {} has a usable dead-letter topic: {failure}{effect}", self.name))
         })
     }
 
@@ -104,6 +114,11 @@ impl ShareGroup {
     /// Whether the group is known to name a dead-letter topic.
     pub(crate) fn has_dead_letter_topic(&mut self) -> bool {
         self.configs().is_some_and(|configs| configs.get(DEAD_LETTER_TOPIC).is_some())
+    }
+
+    /// Whether a failed record may be rejected or use up its attempts.
+    pub(crate) fn may_give_up(&mut self) -> bool {
+        self.drops_failed || self.has_dead_letter_topic()
     }
 
     /// Whether a release after this delivery could end the record without a dead letter.
@@ -218,9 +233,12 @@ impl ShareGroup {
         let group = self.name.as_str();
         let configs = Configs::read(kafka, ResourceKind::Group, group)?;
         let Some(topic) = configs.get(DEAD_LETTER_TOPIC) else {
+            let effect = match self.drops_failed {
+                true => "records that are rejected or use up their delivery attempts are dropped",
+                false => "failed records stay in the queue and can block it, unless you pass --drop-failed",
+            };
             return Ok(Some(format!(
-                "group {group} has no dead-letter topic, so records that are rejected or use up their delivery \
-                 attempts are dropped; name one in the group config {DEAD_LETTER_TOPIC}"
+                "group {group} has no dead-letter topic, so {effect}; name one in the group config {DEAD_LETTER_TOPIC}"
             )));
         };
         let problem = match Configs::read(kafka, ResourceKind::Topic, topic) {

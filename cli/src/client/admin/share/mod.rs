@@ -2,6 +2,7 @@
 
 mod drops;
 pub mod group;
+pub mod new_group;
 pub mod start;
 pub mod wait_settings;
 pub mod waits;

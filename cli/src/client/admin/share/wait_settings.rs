@@ -2,18 +2,19 @@
 
 use super::group::{Configs, DELIVERY_LIMIT, LOOKUP_TIMEOUT};
 use crate::client::admin::configs::{
-    Change, Documented, Entity, ResourceKind, ValidateOnly, alter_configs, describe_configs,
+    Alteration, Change, Documented, Entity, ResourceKind, ValidateOnly, alter_configs, describe_configs,
 };
 use crate::client::admin::groups::list_groups;
 use crate::client::admin::groups::share::share_offsets_of;
 use crate::client::admin::owners::{WORKER_FLAGS, alter_claims, list_claims};
 use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
+use crate::loss::{Loss, LossKind};
 use crate::report::Reporter;
 use crate::shell::quoted;
 use kq::api::describe_share_waits::DescribeShareWaits;
 use kq::collections::{CollectMap, CollectSet};
-use kq::config::{excerpt, share_wait_warnings};
+use kq::config::{excerpt, share_wait_expiry, share_wait_warnings};
 use kq::error::ErrorCode;
 use kq::meta::owners::{Claim, OwnedKind};
 use std::collections::BTreeSet;
@@ -45,6 +46,16 @@ impl WaitOptions {
             ("--ordering", ORDERING, self.ordering.clone()),
         ];
         all.into_iter().filter_map(|(flag, name, value)| Some((flag, name, value?))).collect()
+    }
+
+    /// The loss if these options would make the records of `topic` wait until they expire.
+    pub fn loss(&self, kafka: &mut Kafka, group: &str, topic: &str) -> Option<Loss> {
+        let given = self.given();
+        let values: Vec<(&str, &str)> = given.iter().map(|(_, name, value)| (*name, value.as_str())).collect();
+        if !changes_waits(&values) {
+            return None;
+        }
+        expiry_loss(kafka, |kafka| new_expiries(kafka, group, &values, |_| BTreeSet::from([topic.to_owned()])))
     }
 
     /// Changes the group's configs, and warns if `topic` does not suit them.
@@ -187,6 +198,72 @@ pub fn check_wait_settings(kafka: &mut Kafka, reporter: &dyn Reporter, entity: &
     }
 }
 
+/// The loss if records would expire while they wait in a share group, after these changes of `entity`.
+pub fn loss_of_waits(kafka: &mut Kafka, entity: &Entity, changes: &[Alteration]) -> Option<Loss> {
+    let values: Vec<_> =
+        changes.iter().filter_map(|(_, name, value)| Some((name.as_str(), value.as_deref()?))).collect();
+    let values = values.as_slice();
+    let changes_expiry = values
+        .iter()
+        .any(|(name, _)| [kq::declared!(Topic, "retention.ms"), kq::declared!(Topic, "cleanup.policy")].contains(name));
+    match entity {
+        Entity::Group(group) if changes_waits(values) => {
+            expiry_loss(kafka, |kafka| new_expiries(kafka, group, values, |kafka| topics_of(kafka, group)))
+        }
+        Entity::Topic(topic) if changes_expiry => expiry_loss(kafka, |kafka| {
+            let before = Configs::read(kafka, ResourceKind::Topic, topic)?;
+            let after = Configs(before.0.clone()).with(values);
+            let expiry = |group: &Configs, configs: &Configs| share_wait_expiry(topic, &group.0, &configs.0);
+            for_readers(kafka, topic, &|group| {
+                if_new(expiry(group, &before), expiry(group, &after)).into_iter().collect()
+            })
+        }),
+        _ => None,
+    }
+}
+
+/// A login that may not read these configs still starts its worker, so a failed lookup is no loss.
+fn expiry_loss(kafka: &mut Kafka, find: impl FnOnce(&mut Kafka) -> Result<Vec<String>, Failure>) -> Option<Loss> {
+    kafka.reset_deadline();
+    let details = kafka.with_timeout(LOOKUP_TIMEOUT, find).ok()?;
+    Loss::of(LossKind::Records, "retention would delete records before their delivery", details)
+}
+
+/// The topics whose records would expire while they wait, because the group gets these `values`.
+fn new_expiries(
+    kafka: &mut Kafka,
+    group: &str,
+    values: &[(&str, &str)],
+    topics: impl FnOnce(&mut Kafka) -> BTreeSet<String>,
+) -> Result<Vec<String>, Failure> {
+    let before = Configs::read(kafka, ResourceKind::Group, group)?;
+    let after = Configs(before.0.clone()).with(values);
+    let mut expiries = Vec::new();
+    if !has_waits(kafka)? {
+        return Ok(expiries);
+    }
+    for topic in topics(kafka) {
+        let configs = Configs::read(kafka, ResourceKind::Topic, &topic)?;
+        let expiry = |group: &Configs| share_wait_expiry(&topic, &group.0, &configs.0);
+        expiries.extend(if_new(expiry(&before), expiry(&after)));
+    }
+    Ok(expiries)
+}
+
+/// A conflict that exists already was accepted earlier.
+fn if_new(before: Option<String>, after: Option<String>) -> Option<String> {
+    after.filter(|after| before.as_ref() != Some(after))
+}
+
+fn changes_waits(values: &[(&str, &str)]) -> bool {
+    values.iter().any(|(name, _)| [BACKOFF, BACKOFF_MAX, DELAY, DELIVERY_LIMIT].contains(name))
+}
+
+/// The topics in which a group has state. The group may not exist yet.
+fn topics_of(kafka: &mut Kafka, group: &str) -> BTreeSet<String> {
+    share_offsets_of(kafka, group).unwrap_or_default().partitions.into_iter().map(|(topic, _)| topic).collect_set()
+}
+
 /// The warnings for adding partitions to a topic that groups with key order read.
 pub fn ordering_warnings(kafka: &mut Kafka, topic: &str) -> Vec<String> {
     let text = format!(
@@ -230,7 +307,7 @@ fn for_readers(kafka: &mut Kafka, topic: &str, find: &dyn Fn(&Configs) -> Vec<St
 }
 
 fn check_group(kafka: &mut Kafka, reporter: &dyn Reporter, group: &str, values: &[(&str, &str)]) {
-    if !values.iter().any(|(name, _)| [BACKOFF, BACKOFF_MAX, DELAY, DELIVERY_LIMIT].contains(name)) {
+    if !changes_waits(values) {
         return;
     }
     check(kafka, reporter, group, |kafka| {
@@ -239,9 +316,7 @@ fn check_group(kafka: &mut Kafka, reporter: &dyn Reporter, group: &str, values: 
         if !can_wait(&configs) {
             return Ok(warnings);
         }
-        // The group may not exist yet.
-        let partitions = share_offsets_of(kafka, group).unwrap_or_default().partitions;
-        let topics: BTreeSet<String> = partitions.into_iter().map(|(topic, _)| topic).collect_set();
+        let topics = topics_of(kafka, group);
         if topics.is_empty() && configs.positive(DELAY).is_some() {
             reporter.note(&format!(
                 "No topics of group {group} are known yet; they need {TIMESTAMP_TYPE}=LogAppendTime and a \

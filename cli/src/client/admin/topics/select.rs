@@ -2,6 +2,7 @@
 
 use crate::client::connection::Kafka;
 use crate::failure::Failure;
+use crate::loss::{Loss, LossKind};
 use crate::pattern::{Regex, compile};
 use kq::collections::CollectMap;
 use std::collections::BTreeMap;
@@ -38,4 +39,16 @@ pub fn suggest_topic(kafka: &mut Kafka, missing: &str) -> Result<Option<String>,
         kafka.cluster.topics.keys().map(|name| (strsim::osa_distance(&missing, &name.to_lowercase()), name));
     let nearest = distances.min().filter(|(edits, _)| *edits <= 1 + missing.len() / 5);
     Ok(nearest.map(|(_, name)| format!("did you mean {name}?")))
+}
+
+/// The doubt about a new topic whose name is one edit from an existing one. Names that differ only in digits are a series.
+pub fn likely_typo<'a>(new: &str, existing: impl Iterator<Item = &'a String>) -> Option<Loss> {
+    let without_digits = |name: &str| name.replace(|letter: char| letter.is_ascii_digit(), "");
+    let is_near = |name: &&String| {
+        *name != new
+            && strsim::osa_distance(&new.to_lowercase(), &name.to_lowercase()) <= 1
+            && without_digits(name) != without_digits(new)
+    };
+    let details = existing.filter(is_near).map(|name| format!("did you mean {name}?")).collect();
+    Loss::of(LossKind::Doubt, format!("topic {new} does not exist, and would be created"), details)
 }

@@ -86,6 +86,9 @@ pub(super) fn weakened_by_plan(target: &mut Kafka, source: &mut Kafka, topics: &
         let inherited = INHERITED.iter().filter_map(|&(name, from)| Some((name.to_owned(), broker.get(from)?.clone())));
         let mut values: Values = inherited.collect_map();
         values.insert(kq::declared!(Topic, "remote.storage.enable").to_owned(), "false".to_owned());
+        if let Some(min_isr) = values.get_mut(kq::declared!(Topic, "min.insync.replicas")) {
+            *min_isr = min_isr.parse().unwrap_or(1).max(topic.min_isr).to_string();
+        }
         values.insert(REPLICAS.to_owned(), topic.replication_factor.to_string());
         values.insert(RACKS.to_owned(), racks.len().min(topic.replication_factor).to_string());
         copies.insert(topic.name.clone(), Ok(values));

@@ -9,4 +9,5 @@ pub mod readers;
 pub mod size_limits;
 pub mod source;
 pub mod time_left;
+pub mod truncation;
 pub mod verify;

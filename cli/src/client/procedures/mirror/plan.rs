@@ -19,7 +19,7 @@ use kq::client::Topic;
 use kq::collections::CollectSet;
 use kq::error::ErrorCode;
 use kq::mirror::old_formats::is_converted;
-use kq::mirror::{copied_settings, is_internal_topic};
+use kq::mirror::{copied_min_isr, copied_settings, is_internal_topic};
 use kq::record::batches;
 use kq::security::acl::AclFilter;
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,6 +54,8 @@ pub struct PlannedTopic {
     /// The size is extrapolated, because the topic is tiered or has an old record format, or because the source does
     /// not describe its log directories.
     pub is_estimate: bool,
+    /// The `min.insync.replicas` that the copy gets at least.
+    pub min_isr: usize,
     /// The source's overrides that are not copied.
     pub skipped_settings: Vec<String>,
     /// Remarks on copied settings that have no effect in kqd.
@@ -124,6 +126,7 @@ pub fn plan(
             offsets: 0,
             bytes: 0,
             is_estimate: false,
+            min_isr: 1,
             skipped_settings: Vec::new(),
             ineffective_settings: Vec::new(),
         };
@@ -275,6 +278,10 @@ fn compare_settings(kafka: &mut Kafka, source: &mut Kafka, planned: &mut Planned
         planned.ineffective_settings =
             configs::ineffective_settings(kafka, &entity, settings.copied.keys().map(String::as_str));
         planned.skipped_settings = settings.skipped;
+        planned.min_isr = copied_min_isr(settings.min_isr.unwrap_or(1), planned.replication_factor).max(1);
+        if Some(planned.min_isr) >= settings.min_isr {
+            planned.skipped_settings.retain(|name| name != kq::declared!(Topic, "min.insync.replicas"));
+        }
         let tiering = result.configs.iter().find(|entry| entry.name == kq::declared!(Topic, "remote.storage.enable"));
         is_tiered = tiering.and_then(|entry| entry.value.as_deref()).is_some_and(|on| on.eq_ignore_ascii_case("true"));
     }

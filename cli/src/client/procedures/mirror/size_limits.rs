@@ -1,17 +1,18 @@
-//! Finds the copies that have outgrown the `retention.bytes` of their source, before a promotion applies it.
+//! Finds the copies that have outgrown the `retention.bytes` of their source, before a cutover applies it.
 
 use super::cutover::PROMOTION_REFUSED;
 use super::verify::log_ranges;
-use crate::client::admin::configs::{Documented, Entity, describe_configs};
+use crate::client::admin::configs::{Change, Documented, Entity, ValidateOnly, alter_configs, describe_configs};
 use crate::client::admin::guard_rails::values;
 use crate::client::admin::mirror::state::{Mirror, MirrorTopic};
 use crate::client::admin::mirror::{POLL_INTERVAL, find_mirror};
 use crate::client::admin::topics::describe::sizes;
 use crate::client::connection::{Kafka, TopicPartition};
 use crate::failure::Failure;
+use crate::loss::{Loss, LossKind};
 use crate::safety::{Safety, UNCHECKED};
 use kq::error::ErrorCode;
-use kq::mirror::size_limit::is_warning_of;
+use kq::mirror::size_limit::{is_warning_of, needed_by};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -24,7 +25,7 @@ const REPORT_WAIT: Duration = Duration::from_secs(12);
 type Limits = BTreeMap<String, Option<i64>>;
 
 /// Goes by the mirror's warnings as they are now.
-pub fn check_reported(mirror: &Mirror, topics: &[&MirrorTopic]) -> Safety {
+fn check_reported(mirror: &Mirror, topics: &[&MirrorTopic]) -> Safety {
     let is_selected = |warning: &&String| topics.iter().any(|topic| is_warning_of(&topic.name, warning));
     let causes: Vec<String> = mirror.warnings.iter().filter(is_selected).cloned().collect();
     if causes.is_empty() {
@@ -35,6 +36,28 @@ pub fn check_reported(mirror: &Mirror, topics: &[&MirrorTopic]) -> Safety {
     let refusal =
         Failure::new(PROMOTION_REFUSED, message).hint("set the values above, or accept the loss with --force");
     Safety::Unsafe(Failure { causes, ..refusal })
+}
+
+/// The topics whose copies are known to need a larger `retention.bytes`, with that value.
+pub fn needed_limits(mirror: &Mirror, topics: &[&MirrorTopic]) -> Vec<(String, i64)> {
+    let needed = |topic: &&MirrorTopic| {
+        let warning = mirror.warnings.iter().find(|warning| is_warning_of(&topic.name, warning))?;
+        Some((topic.name.clone(), needed_by(warning)?))
+    };
+    topics.iter().filter_map(needed).collect()
+}
+
+/// Sets the limits, and returns the loss from those that cannot be set.
+pub fn raise(kafka: &mut Kafka, limits: &[(String, i64)], validate_only: ValidateOnly) -> Option<Loss> {
+    let mut details = Vec::new();
+    for (topic, bytes) in limits {
+        let change = (Change::Set, kq::declared!(Topic, "retention.bytes").to_owned(), Some(bytes.to_string()));
+        kafka.reset_deadline();
+        if let Err(failure) = alter_configs(kafka, &Entity::Topic(topic.clone()), &[change], validate_only) {
+            details.push(format!("{topic} needs retention.bytes={bytes}, which cannot be set: {}", failure.message));
+        }
+    }
+    Loss::of(LossKind::Records, "retention.bytes would delete records that were copied", details)
 }
 
 /// Waits until the leaders have judged the complete copies. They report only a limit that is too small, so their silence

@@ -8,9 +8,14 @@
 //! - `kq-redrive-pending.GROUP` exists during a run. It has the end of each partition before the run wrote to it. The
 //!   next run finds the records of an interrupted one from there on, by their headers, and does not repeat them.
 //!
+//! [`skipped`] has further groups for the dead letters that a run has passed without sending them.
+//!
 //! A transaction would not prevent repeats, because a share group reads aborted records by default.
 
 mod origin;
+mod originals;
+mod run;
+mod skipped;
 mod trust;
 
 pub use origin::DEAD_LETTER;
@@ -18,38 +23,35 @@ pub use trust::Trust;
 
 use super::groups::overwrite::offsets_of_inactive_group;
 use crate::client::admin::configs::ResourceKind;
+use crate::client::admin::groups::OffsetKind;
 use crate::client::admin::groups::share::set_start_offsets;
-use crate::client::admin::groups::{OffsetKind, delete_groups};
 use crate::client::admin::share::group::{Configs, DEAD_LETTER_TOPIC};
 use crate::client::connection::{Kafka, TopicPartition};
 use crate::client::records::commits::{Committed, Offsets};
-use crate::client::records::consumer::reader::{Reader, log_offsets};
+use crate::client::records::consumer::reader::log_offsets;
 use crate::client::records::offsets::select_partitions;
 use crate::client::records::producer::message::Message;
 use crate::client::records::producer::single::produce_batch;
 use crate::failure::Failure;
+use crate::safety::UNCHECKED;
 use crate::shell::quoted;
 use crate::time::now_ms;
-use kq::collections::CollectSet;
 use kq::error::ErrorCode;
 use kq::record::{Builder, Codec, Record};
-use origin::{Fingerprint, Identity, Origin, REDRIVEN};
+use origin::Origin;
+use run::Run;
+use skipped::{Reason, Skipped};
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
-use trust::{Unconfirmed, Verifier};
 
 /// Failure code for a group without a dead-letter topic.
 pub const NO_DEAD_LETTER_TOPIC: &str = "NO_DEAD_LETTER_TOPIC";
 
 /// Offsets of the dead-letter topic whose records are in memory together. The progress is stored after each round.
 const ROUND_OFFSETS: i64 = 200;
-/// Original records that are further apart than this many offsets are fetched separately.
-const READ_GAP_MAX: i64 = 100;
 /// A larger batch is split before it is sent, unless it has a single record.
 const BATCH_BYTES_MAX: usize = 1 << 20;
-/// Maximum number of lost records that a summary names per topic.
-const LOST_NAMED_MAX: usize = 10;
 
 /// What a redrive has done, or would do, for one topic.
 #[derive(Debug, Default)]
@@ -65,8 +67,11 @@ pub struct TopicSummary {
     pub lost: u64,
     /// The partition and offset of the first lost records.
     pub first_lost: Vec<(i32, i64)>,
-    /// In a compacted topic, a record that is sent again replaces newer values of its key.
-    pub is_compacted: bool,
+    /// Dead letters that were skipped, because their records belong to aborted transactions.
+    pub aborted: u64,
+    /// Dead letters that were skipped, because their keys have newer values in a compacted topic.
+    pub superseded: u64,
+    is_compacted: bool,
 }
 
 /// What a redrive has done, or would do.
@@ -142,184 +147,50 @@ impl Redrive {
     /// A topic is missing, a dead letter is not confirmed, or a request fails. Another run continues from there.
     pub fn run(&self, kafka: &mut Kafka, is_dry_run: bool) -> Result<Summary, Failure> {
         let progress_group = self.progress_group();
-        let pending_group = format!("kq-redrive-pending.{}", self.group);
         let progress = self.progress(kafka)?;
-        let mut run = Run {
-            group: &self.group,
-            is_dry_run,
-            reader: Reader::new(kafka)?,
-            verifier: Verifier::new(&self.group, &self.trust),
-            pending: load_offsets(kafka, &pending_group)?,
-            pending_group,
-            sent: BTreeMap::new(),
-            summaries: BTreeMap::new(),
-        };
-        run.find_sent_records(kafka)?;
+        let mut run = Run::begin(kafka, &self.group, &self.trust, is_dry_run)?;
         for (partition, log) in &self.logs {
-            let mut position = progress.get(partition).map_or(log.start, |stored| stored.offset.max(log.start));
+            let first_new = progress.get(partition).map_or(log.start, |stored| stored.offset);
+            let mut position = run.first_skipped(partition).unwrap_or(first_new).min(first_new).max(log.start);
             while position < log.end {
                 let end = (position + ROUND_OFFSETS).min(log.end);
-                run.send_round(kafka, partition, position..end)?;
-                if !is_dry_run {
+                run.send_round(kafka, partition, position..end, first_new)?;
+                if !is_dry_run && end > first_new {
                     store_offset(kafka, &progress_group, partition, end)?;
                 }
                 position = end;
             }
         }
-        if !is_dry_run && !run.pending.is_empty() {
-            kafka.reset_deadline();
-            delete_groups(kafka, std::slice::from_ref(&run.pending_group))?.into_values().try_for_each(|done| done)?;
-        }
-        Ok(Summary { topics: run.summaries, skipped: run.verifier.skipped })
-    }
-}
-
-/// The origin of a dead letter, its copy of the key and the value, and what else identifies the original.
-type DeadLetter = (Origin, Message<'static>, Identity);
-
-struct Run<'a> {
-    group: &'a str,
-    is_dry_run: bool,
-    reader: Reader,
-    verifier: Verifier<'a>,
-    pending_group: String,
-    pending: Offsets,
-    /// The records that this run or an interrupted one has sent, by topic.
-    sent: BTreeMap<String, BTreeSet<Fingerprint>>,
-    summaries: BTreeMap<String, TopicSummary>,
-}
-
-impl Run<'_> {
-    fn find_sent_records(&mut self, kafka: &mut Kafka) -> Result<(), Failure> {
-        for (partition, from) in &self.pending {
-            kafka.reset_deadline();
-            kafka.require_topics(&[&partition.0])?;
-            let log = log_offsets(kafka, partition)?;
-            let group = self.group;
-            let sent = self.sent.entry(partition.0.clone()).or_default();
-            self.reader.read(kafka, partition, from.offset.max(log.start)..log.end, &mut |record| {
-                let origin = Origin::parse(record, REDRIVEN, group).filter(|origin| origin.partition.0 == partition.0);
-                sent.extend(origin.map(|origin| origin.fingerprint(record.key, record.value)));
-            })?;
-        }
-        Ok(())
+        run.finish(kafka)
     }
 
-    /// Sends the records of the group's dead letters in this range of the dead-letter topic.
-    fn send_round(
-        &mut self,
-        kafka: &mut Kafka,
-        partition: &TopicPartition,
-        offsets: Range<i64>,
-    ) -> Result<(), Failure> {
-        let group = self.group;
-        let mut by_source = BTreeMap::<TopicPartition, Vec<DeadLetter>>::new();
-        self.reader.read(kafka, partition, offsets, &mut |record| {
-            if let Some(origin) = Origin::parse(record, DEAD_LETTER, group) {
-                let copy = Message { headers: Vec::new(), ..to_message(record) };
-                by_source.entry(origin.partition.clone()).or_default().push((origin, copy, Identity::of(record)));
-            }
-        })?;
-        for (source, letters) in by_source {
-            self.send(kafka, &source, letters)?;
-        }
-        Ok(())
-    }
-
-    fn send(&mut self, kafka: &mut Kafka, source: &TopicPartition, letters: Vec<DeadLetter>) -> Result<(), Failure> {
-        let topic = &source.0;
-        if !self.verifier.accepts_topic(kafka, topic)? {
-            return letters.iter().try_for_each(|(origin, ..)| self.verifier.refuse(origin, Unconfirmed::TopicNotRead));
-        }
-        if !self.summaries.contains_key(topic) {
-            self.summaries.insert(topic.clone(), check_topic(kafka, topic)?);
-        }
-        // A topic that was recreated may have fewer partitions.
-        let partitions = i32::try_from(kafka.topic(topic)?.partitions.len()).unwrap_or(i32::MAX);
-        let topic_id = kafka.topic(topic)?.id;
-        let target = (topic.clone(), source.1 % partitions.max(1));
-        let log = log_offsets(kafka, &target)?;
-        let offsets = letters.iter().map(|(origin, ..)| origin.offset);
-        let wanted: BTreeSet<i64> = offsets.filter(|offset| target == *source && log.contains(offset)).collect_set();
-        let originals = self.read_originals(kafka, source, &wanted)?;
-        let summary = self.summaries.entry(topic.clone()).or_default();
-        let sent = self.sent.entry(topic.clone()).or_default();
-        let mut messages = Vec::new();
-        for (origin, copy, identity) in letters {
-            // The original is preferred for its headers.
-            let has_copy = copy.key.is_some() || copy.value.is_some();
-            let found = originals.get(&origin.offset);
-            let is_original =
-                found.filter(|_| !has_copy).map_or(Some(true), |found| identity.matches(topic_id, found.0));
-            if is_original.is_none() && !self.verifier.is_named(topic) {
-                self.verifier.refuse(&origin, Unconfirmed::RecordMayDiffer)?;
-                continue;
-            }
-            let found = found.filter(|_| is_original != Some(false)).map(|(_, message)| message);
-            let original = found.filter(|found| !has_copy || (found.key == copy.key && found.value == copy.value));
-            let has_existed = target == *source && (0..log.end).contains(&origin.offset);
-            if has_copy && original.is_none() && (found.is_some() || !has_existed) && !self.verifier.is_named(topic) {
-                self.verifier.refuse(&origin, Unconfirmed::CopyDiffers)?;
-                continue;
-            }
-            let Some(mut message) = original.cloned().or(has_copy.then_some(copy)) else {
-                summary.lost += 1;
-                if summary.first_lost.len() < LOST_NAMED_MAX {
-                    summary.first_lost.push((source.1, origin.offset));
-                }
-                continue;
-            };
-            if sent.insert(origin.fingerprint(message.key.as_deref(), message.value.as_deref())) {
-                summary.sent += 1;
-                summary.without_headers += u64::from(original.is_none());
-                summary.unidentified += u64::from(!has_copy && identity.is_unknown());
-                origin.mark(&mut message, self.group);
-                messages.push(message);
-            } else {
-                summary.duplicates += 1;
-            }
-        }
-        if self.is_dry_run || messages.is_empty() {
-            return Ok(());
-        }
-        if !self.pending.contains_key(&target) {
-            store_offset(kafka, &self.pending_group, &target, log.end)?;
-            self.pending.insert(target.clone(), Committed::at(log.end));
-        }
-        write(kafka, &target, &messages, Codec::None).map_err(|failure| {
-            failure.hint("remove the cause and run the redrive again; it repeats none of the records that it has sent")
-        })
-    }
-
-    fn read_originals(
-        &mut self,
-        kafka: &mut Kafka,
-        source: &TopicPartition,
-        wanted: &BTreeSet<i64>,
-    ) -> Result<BTreeMap<i64, (i64, Message<'static>)>, Failure> {
-        let mut originals = BTreeMap::new();
-        let offsets: Vec<i64> = wanted.iter().copied().collect();
-        for near in offsets.chunk_by(|left, right| right - left <= READ_GAP_MAX) {
-            self.reader.read(kafka, source, near[0]..near[near.len() - 1] + 1, &mut |record| {
-                if wanted.contains(&record.offset) {
-                    originals.insert(record.offset, (record.timestamp, to_message(record)));
-                }
-            })?;
-        }
-        Ok(originals)
+    /// The first dead letter of each partition that a run has skipped as aborted or superseded.
+    ///
+    /// # Errors
+    /// The groups that store them cannot be read.
+    pub fn first_skipped(&self, kafka: &mut Kafka) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+        let skipped = Skipped::load(kafka, &self.group, vec![Reason::Aborted, Reason::Superseded], true)?;
+        Ok(self.logs.keys().filter_map(|partition| Some((partition.clone(), skipped.first(partition)?))).collect())
     }
 }
 
 /// Checks that a topic that dead letters name can take their records, and returns its empty summary.
-fn check_topic(kafka: &mut Kafka, topic: &str) -> Result<TopicSummary, Failure> {
+fn check_topic(kafka: &mut Kafka, topic: &str, trust: &Trust) -> Result<TopicSummary, Failure> {
     kafka.reset_deadline();
     kafka.require_topics(&[topic])?;
     if kafka.topic(topic)?.internal {
         let message = format!("a dead letter names the internal topic {topic}");
         return Err(Failure::new(ErrorCode::InvalidTopicException.name(), message));
     }
-    // The right to read the topic's configs is optional.
-    let is_compacted = Configs::read(kafka, ResourceKind::Topic, topic).is_ok_and(|configs| configs.is_compacted());
+    let is_compacted = match Configs::read(kafka, ResourceKind::Topic, topic) {
+        Ok(configs) => configs.is_compacted(),
+        Err(_) if trust.overwrites => false,
+        Err(failure) => {
+            let message = format!("cannot check whether the records would replace newer values in {topic}: {failure}");
+            return Err(Failure::refusal(UNCHECKED, message)
+                .hint("get DESCRIBE_CONFIGS on the topic, or add --allow-data-loss"));
+        }
+    };
     Ok(TopicSummary { is_compacted, ..TopicSummary::default() })
 }
 

@@ -4,6 +4,7 @@
 //! operator's rights. So a dead letter counts only if the cluster confirms it, or the operator names its topic.
 
 use super::origin::Origin;
+use super::skipped::Reason;
 use crate::client::admin::groups::share::share_offsets_of;
 use crate::client::connection::Kafka;
 use crate::failure::Failure;
@@ -11,13 +12,25 @@ use kq::collections::CollectSet;
 use kq::config::excerpt;
 use std::collections::BTreeSet;
 
-/// What the operator has decided about dead letters that the cluster does not confirm.
+/// What the operator has decided about dead letters that are not sent by default.
 #[derive(Debug, Default)]
 pub struct Trust {
-    /// Their records are sent if they name one of these topics.
+    /// Those that the cluster does not confirm are sent if they name one of these topics.
     pub topics: Vec<String>,
     /// The others are skipped instead of ending the run.
     pub skips_others: bool,
+    /// Records of aborted transactions are sent, and come back as ordinary records.
+    pub includes_aborted: bool,
+    /// Records are sent although they replace newer values in a compacted topic.
+    pub overwrites: bool,
+}
+
+impl Trust {
+    pub(super) fn allowed_reasons(&self) -> Vec<Reason> {
+        let flags = [(Reason::Aborted, self.includes_aborted), (Reason::Superseded, self.overwrites)];
+        let given = flags.into_iter().filter(|(_, is_given)| *is_given).map(|(reason, _)| reason);
+        given.chain(self.topics.iter().cloned().map(Reason::Unconfirmed)).collect()
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -41,11 +54,7 @@ impl<'a> Verifier<'a> {
         Verifier { group, trust, topics_read: None, skipped: 0 }
     }
 
-    /// Whether the group reads the topic, or the operator has named it.
-    pub fn accepts_topic(&mut self, kafka: &mut Kafka, topic: &str) -> Result<bool, Failure> {
-        if self.is_named(topic) {
-            return Ok(true);
-        }
+    pub fn reads_topic(&mut self, kafka: &mut Kafka, topic: &str) -> Result<bool, Failure> {
         if self.topics_read.is_none() {
             kafka.reset_deadline();
             let offsets = share_offsets_of(kafka, self.group)?;

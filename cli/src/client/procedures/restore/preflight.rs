@@ -1,5 +1,6 @@
 //! The checks before a restore changes anything: disk space, running groups, and records that do not come back.
 
+use super::Backup;
 use super::offsets::{self, StoredGroups};
 use super::{Options, Outcome, space};
 use crate::client::admin::groups::describe::describe_any_groups;
@@ -7,7 +8,10 @@ use crate::client::admin::groups::{GroupDescription, GroupState, list_groups};
 use crate::client::admin::visibility::sees_all_groups;
 use crate::client::connection::Kafka;
 use crate::failure::Failure;
+use crate::loss::{Loss, LossKind};
+use crate::safety::UNCHECKED;
 use crate::time::format_time;
+use kq::api::restore_backup::DELETED_SINCE;
 use kq::error::ErrorCode;
 use std::time::Duration;
 
@@ -21,8 +25,8 @@ pub struct Findings {
     pub warnings: Vec<String>,
 }
 
-/// Checks the topics that `plan` creates, so that a restore that has created them can always continue. A check that
-/// cannot be made becomes a warning.
+/// Checks the topics that `plan` creates, so that a restore that has created them can always continue. Disk space that
+/// cannot be checked is only a warning.
 pub fn check(kafka: &mut Kafka, plan: &[Outcome], options: &Options) -> Findings {
     let mut findings = Findings::default();
     let created: Vec<&Outcome> = plan.iter().filter(|outcome| outcome.is_new()).collect();
@@ -35,9 +39,35 @@ pub fn check(kafka: &mut Kafka, plan: &[Outcome], options: &Options) -> Findings
         findings.warnings.push(format!("cannot check the disk space: {failure}"));
     }
     if let Err(failure) = check_groups(kafka, &created, options, &mut findings) {
-        findings.warnings.push(format!("cannot check for running groups, which may skip restored records: {failure}"));
+        let message = format!("cannot check for running groups, which may skip restored records: {failure}");
+        findings.refusals.push(Failure::refusal(UNCHECKED, message));
     }
     findings
+}
+
+/// What the topics that `plan` creates will lack, compared with a state that they once had.
+pub fn loss(plan: &[Outcome], backups: &[&Backup], options: &Options) -> Option<Loss> {
+    let mut details = Vec::new();
+    let created = || plan.iter().filter(|outcome| outcome.is_new());
+    for Outcome { name, topic, warnings, .. } in created() {
+        let deleted = warnings.iter().filter(|warning| warning.ends_with(DELETED_SINCE));
+        details.extend(deleted.map(|warning| format!("topic {name}: {warning}")));
+        if topic.is_compacted && options.until.is_some() {
+            details.push(format!("topic {name} is compacted: values that were compacted away since then are missing"));
+        }
+    }
+    let keeps_transactions_whole = !options.latest && options.new_name.is_none();
+    for backup in
+        backups.iter().filter(|backup| keeps_transactions_whole && !backup.is_own && backup.point_at.is_none())
+    {
+        if created().any(|outcome| outcome.topic.backup_id == backup.id) {
+            let id = backup.id.to_text();
+            details.push(format!(
+                "backup {id} has no restore point: a transaction may come back in part, and a group may skip input"
+            ));
+        }
+    }
+    Loss::of(LossKind::Records, "the restored topics may lack records", details)
 }
 
 /// Describes the records before and after those that the bucket has of a topic.

@@ -18,6 +18,8 @@ pub struct Summary {
     pub aborted: u64,
     pub undecided: u64,
     pub damaged_bytes: i64,
+    /// The earliest timestamp of the copied records.
+    pub oldest: Option<i64>,
 }
 
 /// Keeps keys, values, headers and timestamps. Without a `target`, the records are only counted.
@@ -58,6 +60,8 @@ pub fn copy(
                     None if !includes_undecided => summary.undecided += 1,
                     Some(true) | None => {
                         summary.copied += 1;
+                        summary.oldest =
+                            summary.oldest.into_iter().chain(Some(record.timestamp).filter(|at| *at >= 0)).min();
                         let Some(sender) = &mut sender else { continue };
                         let partition = (keeps_partition || record.key.is_none()).then_some(own);
                         let headers: Vec<_> = record.headers.collect();

@@ -4,3 +4,4 @@ pub mod copy;
 pub mod elect;
 pub mod reassign;
 pub mod replication;
+pub mod split_keys;

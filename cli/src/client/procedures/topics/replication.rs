@@ -1,6 +1,7 @@
 //! The settings that go with a replication factor: `min.insync.replicas`, the guard rail, and the brokers' values for
 //! internal topics.
 
+use crate::client::admin::configs::{Bootstrap, RESOURCES_PER_REQUEST_MAX, Setting, alter_many_configs};
 use crate::client::admin::configs::{Change, Documented, Entity, ValidateOnly, alter_configs, describe_configs};
 use crate::client::admin::guard_rails::values;
 use crate::client::admin::topics::min_isr::{MIN_ISR, registered_brokers, spare_replica_warning};
@@ -9,6 +10,7 @@ use crate::client::procedures::rebalance::resize::{Factors, Resize};
 use crate::failure::Failure;
 use kq::config::guard_rails::{Configs, TopicLimits};
 use kq::error::ErrorCode;
+use kq::placement::redundancy::REPLICAS_RECOMMENDED;
 use kq::placement::redundancy::{internal_topics, raised_internal_factor};
 use kq::share::SHARE_STATE_TOPIC;
 use kq::txn::STATE_TOPIC;
@@ -21,6 +23,39 @@ pub fn min_isr(kafka: &mut Kafka, topic: &str) -> Result<usize, Failure> {
     kafka.reset_deadline();
     let settings = describe_configs(kafka, &[Entity::Topic(topic.to_owned())], Documented::No)?.remove(0)?;
     Ok(number(&values(&settings), MIN_ISR).unwrap_or(1))
+}
+
+/// Sets `minimum` on each topic that has fewer than three replicas and takes its `min.insync.replicas` from the brokers'
+/// files. A higher default then stops none of its producers. Returns the number of those topics.
+///
+/// # Errors
+/// A topic cannot be described or changed.
+pub fn pin_min_isr(kafka: &mut Kafka, minimum: usize) -> Result<usize, Failure> {
+    use kq::config::Source::{Default, StaticBroker};
+    kafka.refresh_all()?;
+    let is_small =
+        |topic: &&kq::client::Topic| topic.partitions.iter().any(|it| it.replicas.len() < REPLICAS_RECOMMENDED);
+    let small = kafka.cluster.topics.values().filter(is_small);
+    let small: Vec<Entity> = small.map(|topic| Entity::Topic(topic.name.clone())).collect();
+    let change = [(Change::Set, MIN_ISR.to_owned(), Some(minimum.to_string()))];
+    let follows_files =
+        |setting: &Setting| setting.name == MIN_ISR && [StaticBroker as i8, Default as i8].contains(&setting.source.0);
+
+    let mut pinned = 0;
+    for topics in small.chunks(RESOURCES_PER_REQUEST_MAX) {
+        kafka.reset_deadline();
+        let mut batch = Vec::new();
+        for (topic, settings) in topics.iter().zip(describe_configs(kafka, topics, Documented::No)?) {
+            match settings {
+                Ok(settings) if settings.iter().any(follows_files) => batch.push((topic, change.as_slice())),
+                Err(failure) if !failure.is(ErrorCode::UnknownTopicOrPartition) => return Err(failure),
+                _ => {}
+            }
+        }
+        alter_many_configs(kafka, Bootstrap::Brokers, &batch, ValidateOnly::No)?.into_iter().try_for_each(|it| it)?;
+        pinned += batch.len();
+    }
+    Ok(pinned)
 }
 
 /// The settings of the live brokers that the caller may describe.

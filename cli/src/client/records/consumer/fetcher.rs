@@ -92,6 +92,8 @@ pub struct Fetcher {
     warned_at: Option<Instant>,
     /// The partitions without a successful fetch since a storage error.
     blocked: BTreeSet<TopicPartition>,
+    /// The first offset of the oldest open transaction, in each partition that had one at its last fetch.
+    unstable: BTreeMap<TopicPartition, i64>,
 }
 
 impl Fetcher {
@@ -136,6 +138,7 @@ impl Fetcher {
             refreshed_at: Instant::now(),
             warned_at: None,
             blocked: BTreeSet::new(),
+            unstable: BTreeMap::new(),
         }
     }
 
@@ -193,6 +196,20 @@ impl Fetcher {
         self.delivered.iter().map(|(partition, offset)| (partition, *offset))
     }
 
+    /// The partitions that wait for an open transaction, each with the transaction's first offset.
+    pub fn open_transactions(&self) -> impl Iterator<Item = (&TopicPartition, i64)> {
+        let waits = |(partition, first): &(&TopicPartition, &i64)| {
+            self.states.get(*partition).is_some_and(|state| !state.is_done() && state.position >= **first)
+        };
+        self.unstable.iter().filter(waits).map(|(partition, first)| (partition, *first))
+    }
+
+    /// Whether only open transactions keep the fetcher from its end.
+    pub fn is_held_back(&self) -> bool {
+        let waiting = self.open_transactions().count();
+        waiting > 0 && waiting == self.states.values().filter(|state| !state.is_done()).count()
+    }
+
     /// The storage error at which a partition is stuck, if any.
     pub(crate) fn storage_failure(&self) -> Option<Failure> {
         let partition = self.blocked.first()?;
@@ -233,6 +250,12 @@ impl Fetcher {
                     // Any successful response, even an empty one, resets the retry state.
                     self.retry = None;
                     self.blocked.remove(&topic_partition);
+                    let stable_end = partition.last_stable_offset;
+                    if self.limits.isolation_level == 1 && (0..partition.high_watermark).contains(&stable_end) {
+                        self.unstable.insert(topic_partition.clone(), stable_end);
+                    } else {
+                        self.unstable.remove(&topic_partition);
+                    }
                     if !bytes.is_empty() {
                         let Some(reading) = self.states.get_mut(&topic_partition) else { continue };
                         let from = reading.position;

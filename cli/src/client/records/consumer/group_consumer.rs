@@ -107,9 +107,9 @@ impl GroupConsumer {
         })
     }
 
-    /// See [`Fetcher::storage_failure`].
-    pub(crate) fn storage_failure(&self) -> Option<Failure> {
-        self.fetcher.as_ref()?.storage_failure()
+    /// `None` while the member has no assignment.
+    pub fn fetcher(&self) -> Option<&Fetcher> {
+        self.fetcher.as_ref()
     }
 
     /// Like [`Fetcher::poll`], but also joins the group, sends heartbeats and commits offsets.

@@ -16,6 +16,7 @@ use std::time::Instant;
 /// Most ranges are short. A fetch returns a larger batch all the same.
 const FETCH_BYTES_MAX: i32 = 256 << 10;
 const READ_UNCOMMITTED: i8 = 0;
+const READ_COMMITTED: i8 = 1;
 
 pub struct Reader {
     fetcher: Fetcher,
@@ -23,10 +24,20 @@ pub struct Reader {
 
 impl Reader {
     pub fn new(kafka: &Kafka) -> Result<Reader, Failure> {
+        Reader::with_isolation(kafka, READ_UNCOMMITTED)
+    }
+
+    /// A reader that marks aborted records as such. It cannot pass the last stable offset.
+    pub fn marking_aborted(kafka: &Kafka) -> Result<Reader, Failure> {
+        Reader::with_isolation(kafka, READ_COMMITTED)
+    }
+
+    fn with_isolation(kafka: &Kafka, isolation_level: i8) -> Result<Reader, Failure> {
         let limits = Limits {
             min_bytes: 1,
             partition_max_bytes: FETCH_BYTES_MAX,
-            isolation_level: READ_UNCOMMITTED,
+            isolation_level,
+            keep_aborted: true,
             ..Limits::from_settings(kafka.settings(), None)?
         };
         Ok(Reader { fetcher: Fetcher::at(BTreeMap::new(), None, limits) })
@@ -40,11 +51,22 @@ impl Reader {
         offsets: Range<i64>,
         visit: &mut dyn FnMut(&Record<'_>),
     ) -> Result<(), Failure> {
+        self.read_fetched(kafka, partition, offsets, &mut |fetched| visit(fetched.record))
+    }
+
+    /// Like [`Reader::read`], with what the batch says about each record.
+    pub fn read_fetched(
+        &mut self,
+        kafka: &mut Kafka,
+        partition: &TopicPartition,
+        offsets: Range<i64>,
+        visit: &mut dyn FnMut(&Fetched<'_>),
+    ) -> Result<(), Failure> {
         self.fetcher.seek([(partition.clone(), offsets.start)].into(), [(partition.clone(), offsets.end)].into());
         let mut active_at = Instant::now();
         loop {
             let next = self.fetcher.poll(kafka, &Silent, &mut |fetched: Fetched<'_>| {
-                visit(fetched.record);
+                visit(&fetched);
                 active_at = Instant::now();
                 Ok(Next::More)
             })?;
@@ -83,4 +105,11 @@ pub fn log_offsets(kafka: &mut Kafka, partition: &TopicPartition) -> Result<Rang
         Ok(resolver.offsets(std::slice::from_ref(partition), point)?.into_values().next().unwrap_or(0))
     };
     Ok(offset(Point::Start)?..offset(Point::End)?)
+}
+
+/// The offset of a partition's oldest open transaction, or else its end.
+pub fn last_stable_offset(kafka: &mut Kafka, partition: &TopicPartition) -> Result<i64, Failure> {
+    kafka.reset_deadline();
+    let offsets = OffsetResolver::new(kafka, READ_COMMITTED).offsets(std::slice::from_ref(partition), Point::End)?;
+    Ok(offsets.into_values().next().unwrap_or(0))
 }

@@ -97,9 +97,8 @@ impl StandaloneConsumer {
         Ok(())
     }
 
-    /// See [`Fetcher::storage_failure`].
-    pub(crate) fn storage_failure(&self) -> Option<Failure> {
-        self.fetcher.storage_failure()
+    pub fn fetcher(&self) -> &Fetcher {
+        &self.fetcher
     }
 
     /// Like [`Fetcher::poll`]. `partitions` lists all partitions that should be read.

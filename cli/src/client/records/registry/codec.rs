@@ -301,11 +301,19 @@ impl Encoder {
         Encoder { encoding: Encoding::Plain(message), allows_bare_strings: false, message: None, part, name }
     }
 
-    /// The Protobuf message that is written because none of several was chosen.
-    pub fn assumed_message(&self) -> Option<String> {
-        let Encoding::Registered { schema, .. } = &self.encoding else { return None };
+    /// JSON often fits several Protobuf messages, so a guess could store a record as the wrong type.
+    ///
+    /// # Errors
+    /// The schema has several messages, and none is chosen.
+    pub fn require_message(&self) -> Result<(), Failure> {
+        let (Encoding::Registered { schema, .. }, None) = (&self.encoding, &self.message) else { return Ok(()) };
         let messages = schema.messages();
-        messages.first().filter(|_| self.message.is_none() && messages.len() > 1).cloned()
+        if messages.len() < 2 {
+            return Ok(());
+        }
+        let names = kq::config::excerpt(&messages.join(", "));
+        Err(Failure::usage(format!("{} has several messages: {names}", self.name))
+            .hint(format!("choose one with --{}-message", self.part.name())))
     }
 
     /// Encodes JSON text. If the schema describes a string, the quotes are optional.

@@ -2,11 +2,14 @@
 
 mod boot;
 mod certificate;
+mod cluster_id;
+mod drain;
 pub(super) mod http;
 mod in_effect;
 mod overrides;
 mod ownership;
 mod prepare;
+mod privacy;
 mod ready;
 mod recover;
 mod releases;
@@ -21,10 +24,13 @@ mod stored;
 mod unit;
 
 pub use certificate::{AwaitCertificate, CertificateStatus, InspectCertificate, InstallCertificate, InstallTrust};
+pub use cluster_id::{KeepClusterId, ReplaceClusterId};
+pub use drain::Drain;
 pub use http::BAD_CONFIG;
 pub use in_effect::InEffect;
 pub use overrides::{ListOverrides, Overrides};
-pub use prepare::{Chown, FixOwnership, Ports, Prepare};
+pub use prepare::{Chown, FindOwnAddresses, FixOwnership, Ports, Prepare};
+pub use privacy::{CloseDirs, FindOpenDirs, OpenDir};
 pub use ready::{Probe, Ready};
 pub use recover::{RecoverQuorum, SetAside};
 pub use releases::{LastLines, Releases, VerifyRelease};
@@ -88,6 +94,11 @@ impl Deployment {
         self.deploy_dir.join(CONFIG)
     }
 
+    /// The file with the cluster's ID, which kqd finds beside its configuration.
+    fn cluster_id_file(&self) -> PathBuf {
+        self.config().with_file_name(::kqd::internal::CLUSTER_ID_FILE)
+    }
+
     /// Whether a node is deployed in this directory of this machine.
     pub fn is_in(deploy_dir: &Path) -> bool {
         deploy_dir.join(CONFIG).exists()
@@ -113,9 +124,18 @@ impl Deployment {
         ::kqd::internal::with_metadata_dir(&self.data_dirs, self.metadata_dir.as_deref())
     }
 
+    /// The directories with records and logs.
+    fn private_dirs(&self) -> Vec<PathBuf> {
+        let mut dirs = self.storage_dirs();
+        if !dirs.contains(&self.log_dir) {
+            dirs.push(self.log_dir.clone());
+        }
+        dirs
+    }
+
     /// All directories that belong to the cluster.
     fn directories(&self) -> impl Iterator<Item = PathBuf> {
         let own = ["releases", "config"].map(|part| self.deploy_dir.join(part));
-        [self.deploy_dir.clone()].into_iter().chain(own).chain(self.storage_dirs()).chain([self.log_dir.clone()])
+        [self.deploy_dir.clone()].into_iter().chain(own).chain(self.private_dirs())
     }
 }

@@ -3,7 +3,7 @@
 use super::Deployment;
 use super::ownership::find_foreign_entry;
 use super::state::kqd;
-use super::unit;
+use super::{privacy, unit};
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::{AgentRequest, Link, daemons};
 use kq::log::checkpoint::META_PROPERTIES;
@@ -13,7 +13,7 @@ use rustix::process::Pid;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io::{self, Write};
-use std::net::TcpListener;
+use std::net::{IpAddr, TcpListener, ToSocketAddrs};
 use std::os::unix::fs::{MetadataExt, fchown, lchown};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -84,19 +84,24 @@ impl AgentRequest for Prepare {
             if is_new {
                 missing.push(directory.display().to_string());
                 if !dry_run {
-                    fs::create_dir_all(directory).map_err(|error| write_failure(directory, &error))?;
+                    privacy::create_dir(&deployment, directory).map_err(|error| write_failure(directory, &error))?;
                 }
             } else if is_anothers(directory) {
                 missing.push(format!("ownership of {}", directory.display()));
             }
             if let Some((uid, gid)) = owner.filter(|_| directory.is_dir() && (runs.is_some() || !dry_run)) {
                 check_not_shared(&deployment, directory, uid)?;
+                check_reachable(&deployment, directory, uid)?;
                 if !dry_run && (is_new || !in_use(directory)) {
                     chown_target(directory, uid, gid)?;
                 }
             }
             if directory.is_dir() {
                 access(directory, Access::WRITE_OK).map_err(|error| write_failure(directory, &error.into()))?;
+            }
+            if directory.is_dir() && !dry_run {
+                // The login user may write to a directory without owning it. `kq cluster check` reports that one.
+                let _ = privacy::close_if_unused(&deployment, directory);
             }
             Ok(())
         };
@@ -168,6 +173,21 @@ fn check_not_shared(deployment: &Deployment, dir: &Path, uid: u32) -> Result<(),
             .hint(format!("use a subdirectory in the topology, such as {dir}/kq")));
     }
     Ok(())
+}
+
+/// Checks that no directory above `dir` is only its owner's, as a home directory often is.
+fn check_reachable(deployment: &Deployment, dir: &Path, uid: u32) -> Result<(), Failure> {
+    const GROUP_OR_OTHERS_MAY_ENTER: u32 = 0o011;
+    let is_closed = |above: &&Path| {
+        let is_own = deployment.directories().any(|own| own == *above);
+        !is_own
+            && fs::metadata(above).is_ok_and(|meta| meta.uid() != uid && meta.mode() & GROUP_OR_OTHERS_MAY_ENTER == 0)
+    };
+    let Some(closed) = dir.ancestors().skip(1).find(is_closed).filter(|_| uid != 0) else { return Ok(()) };
+    let user = deployment.user.as_deref().unwrap_or_default();
+    let message = format!("kqd runs as {user}, who cannot enter {} to reach {}", closed.display(), dir.display());
+    Err(Failure { kind: Kind::Preflight, ..Failure::new("FOLDER", message) }
+        .hint("in the topology, choose directories elsewhere, or set `user` under [global] to that directory's owner"))
 }
 
 /// Changes the owner of `path`, or of its target if it is a symlink.
@@ -268,6 +288,7 @@ impl AgentRequest for FixOwnership {
         let settle = |path: &Path| {
             if path.is_dir() {
                 check_not_shared(&deployment, path, uid)?;
+                privacy::close_if_unused(&deployment, path).map_err(|error| write_failure(path, &error))?;
             }
             chown_target(path, uid, gid)
         };
@@ -322,5 +343,19 @@ impl AgentRequest for Ports {
                 .hint("stop the process that uses the port, or choose another port in the topology"));
         }
         Ok(())
+    }
+}
+
+/// Request: list the addresses of this name that belong to the host.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct FindOwnAddresses(pub String);
+
+impl AgentRequest for FindOwnAddresses {
+    const NAME: &'static str = "find-own-addresses";
+    type Response = Vec<IpAddr>;
+
+    fn handle(self, _: &mut Link) -> Result<Vec<IpAddr>, Failure> {
+        let resolved = (self.0.as_str(), 0).to_socket_addrs().into_iter().flatten();
+        Ok(resolved.filter(|address| TcpListener::bind(address).is_ok()).map(|address| address.ip()).collect())
     }
 }

@@ -2,14 +2,14 @@
 
 use super::state::{kqd, service_status, supervisor_pid};
 use super::unit::start_unit;
-use super::{Deployment, prepare};
+use super::{Deployment, prepare, privacy};
 use crate::failure::Failure;
 use crate::fleet::agent::{AgentRequest, Link};
 use kq::log::checkpoint::META_PROPERTIES;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::fchown;
+use std::os::unix::fs::{OpenOptionsExt, fchown};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -80,6 +80,8 @@ fn start(deployment: &Deployment, flag: Option<&str>) -> Result<(), Failure> {
     }
     let _ = fs::remove_file(deployment.stderr_file());
     if deployment.systemd {
+        // systemd would create the file for all users to read. kqd can run without it.
+        let _ = create_stderr_file(deployment);
         return start_unit(deployment, flag);
     }
     match supervisor_pid(deployment) {
@@ -109,7 +111,7 @@ fn require_prepared(deployment: &Deployment) -> Result<(), Failure> {
 
 /// Starts the supervisor as the cluster's user.
 fn spawn_supervisor(deployment: &Deployment, flag: Option<&str>) -> io::Result<()> {
-    let words = File::create(deployment.stderr_file())?;
+    let words = create_stderr_file(deployment)?;
     // Resolve the symlink so that the supervisor stays on this release until it is stopped.
     let program = fs::canonicalize(deployment.current())?.join("bin/kq");
     let mut command = Command::new(program);
@@ -120,10 +122,17 @@ fn spawn_supervisor(deployment: &Deployment, flag: Option<&str>) -> io::Result<(
         .args(flag)
         .current_dir(&deployment.deploy_dir);
     if let Some((uid, gid)) = prepare::other_user(deployment)? {
-        fchown(&words, Some(uid), Some(gid))?;
         command.uid(uid).gid(gid);
     }
     // The child is not waited for: the agent exits soon and the child is reparented.
     command.stdin(Stdio::null()).stdout(words.try_clone()?).stderr(words).spawn()?;
     Ok(())
+}
+
+fn create_stderr_file(deployment: &Deployment) -> io::Result<File> {
+    let file = File::options().create(true).append(true).mode(privacy::FILE_MODE).open(deployment.stderr_file())?;
+    if let Some((uid, gid)) = prepare::other_user(deployment)? {
+        fchown(&file, Some(uid), Some(gid))?;
+    }
+    Ok(file)
 }

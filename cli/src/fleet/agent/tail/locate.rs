@@ -41,6 +41,19 @@ impl LocateLog {
     }
 }
 
+/// Request: report whether the agent's user lacks the permission to read this file.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct IsDenied(pub PathBuf);
+
+impl AgentRequest for IsDenied {
+    const NAME: &'static str = "is-denied";
+    type Response = bool;
+
+    fn handle(self, _: &mut Link) -> Result<bool, Failure> {
+        Ok(fs::File::open(self.0).is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied))
+    }
+}
+
 fn newest(paths: Vec<PathBuf>) -> Option<PathBuf> {
     let dated = paths.into_iter().filter_map(|path| Some((fs::metadata(&path).ok()?.modified().ok()?, path)));
     dated.max().map(|(_, path)| path)

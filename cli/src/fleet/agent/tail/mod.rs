@@ -7,7 +7,7 @@ mod seek;
 mod series;
 
 pub use line::timestamp;
-pub use locate::{LocateLog, record_log_dir};
+pub use locate::{IsDenied, LocateLog, record_log_dir};
 pub use series::copy_end;
 
 use super::{AgentRequest, Link};

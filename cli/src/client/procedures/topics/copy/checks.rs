@@ -7,6 +7,7 @@ use crate::client::records::consumer::limits::Limits;
 use crate::client::records::consumer::reader::read_ranges;
 use crate::client::records::registry::Part;
 use crate::failure::Failure;
+use crate::loss::{Loss, LossKind};
 use crate::time::{format_time, now_ms};
 use kq::declared;
 use kq::record::Record;
@@ -26,6 +27,8 @@ pub struct Concerns {
     pub obstacles: Vec<String>,
     /// What the user must agree to.
     pub risks: Vec<String>,
+    /// How the copy would destroy records that the target has.
+    pub overwrites: Vec<String>,
     /// Whether one of the risks is that retention deletes copied records.
     pub expects_deletion: bool,
 }
@@ -61,7 +64,14 @@ pub fn check(
         ));
     }
     concerns.check_acceptance(name, found, sample);
-    concerns.check_retention(source, name, found, sample, ranges);
+    let by_age = expiry_risk(name, found, sample.timestamps.map(|(oldest, _)| oldest));
+    let by_size = size_risk(name, found, || size::estimate(source, found, ranges));
+    concerns.expects_deletion = by_age.is_some() || by_size.is_some();
+    // The records that an interrupted copy has left in the target are its own.
+    if resumed.is_none() && !found.is_empty() {
+        concerns.overwrites.extend(overwrite_risk(name, found).into_iter().chain(by_size.clone()));
+    }
+    concerns.risks.extend(by_age.into_iter().chain(by_size));
     concerns.risks.extend(schemas::concern(source, target, sample.schema_ids.clone()));
     concerns
 }
@@ -85,7 +95,54 @@ fn earlier_records(name: &str, found: &Target, resumed: Option<&Resumption>) -> 
     }
 }
 
+/// What adding records to an existing topic would cost. `oldest` is their earliest timestamp, and `bytes` their size.
+///
+/// # Errors
+/// The topic cannot be described.
+pub fn loss_of_adding(target: &mut Side, oldest: Option<i64>, bytes: i64) -> Result<Option<Loss>, Failure> {
+    let found = Target::existing(target)?;
+    let name = &target.topic;
+    let mut details = Vec::from_iter(expiry_risk(name, &found, oldest));
+    details.extend(size_risk(name, &found, || Some(found.earlier_bytes? + bytes)));
+    details.extend(overwrite_risk(name, &found));
+    Ok(Loss::of(LossKind::Records, format!("{name} may not keep all records"), details))
+}
+
+fn expiry_risk(name: &str, found: &Target, oldest: Option<i64>) -> Option<String> {
+    let settings = &found.settings;
+    let applies = settings.has_policy("delete") && settings.get(TIMESTAMP_TYPE) != Some("LogAppendTime");
+    let limit = settings.limit(declared!(Topic, "retention.ms")).filter(|_| applies)?;
+    let time = format_time(oldest.filter(|oldest| now_ms() - oldest > limit)?);
+    Some(format!("the retention.ms of {name} may delete records at once, because the oldest is of {time}"))
+}
+
+/// `estimate` gives the size of the target's largest partition after the copy.
+fn size_risk(name: &str, found: &Target, estimate: impl FnOnce() -> Option<i64>) -> Option<String> {
+    let limit = found.settings.size_limit()?;
+    let reason = match estimate() {
+        Some(bytes) if bytes <= limit => return None,
+        Some(_) => format!("it is only {limit}, and a copy can be larger than its source"),
+        None => {
+            format!("it is {limit}, and the sizes of the topics cannot be read, which needs DESCRIBE on the cluster")
+        }
+    };
+    Some(format!("the retention.bytes of {name} may delete records at once, because {reason}"))
+}
+
+fn overwrite_risk(name: &str, found: &Target) -> Option<String> {
+    let replaces = found.settings.has_policy("compact") && !found.is_empty();
+    replaces.then(|| format!("{name} is compacted, so the copies replace the values that their keys have there"))
+}
+
 impl Concerns {
+    pub fn losses(&self, target: &str) -> impl Iterator<Item = Loss> {
+        let doubt =
+            Loss::of(LossKind::Doubt, format!("the copy to {target} may not be what you expect"), self.risks.clone());
+        let records =
+            Loss::of(LossKind::Records, format!("the copy destroys records of {target}"), self.overwrites.clone());
+        records.into_iter().chain(doubt)
+    }
+
     fn check_acceptance(&mut self, name: &str, found: &Target, sample: &Sample) {
         let settings = &found.settings;
         if settings.has_policy("compact") && sample.has_keyless_record {
@@ -114,34 +171,6 @@ impl Concerns {
                 }
             }
         }
-    }
-
-    fn check_retention(&mut self, source: &mut Side, name: &str, found: &Target, sample: &Sample, ranges: &Ranges) {
-        let settings = &found.settings;
-        if !settings.has_policy("delete") {
-            return;
-        }
-        let keeps_timestamps = settings.get(TIMESTAMP_TYPE) != Some("LogAppendTime");
-        let by_age =
-            sample.timestamps.zip(settings.limit(declared!(Topic, "retention.ms"))).filter(|_| keeps_timestamps);
-        if let Some(((oldest, _), _)) = by_age.filter(|((oldest, _), limit)| now_ms() - oldest > *limit) {
-            let time = format_time(oldest);
-            self.expects_deletion = true;
-            self.risks.push(format!(
-                "the retention.ms of {name} may delete records at once, because the oldest is of {time}"
-            ));
-        }
-
-        let Some(limit) = settings.size_limit() else { return };
-        let reason = match size::estimate(source, found, ranges) {
-            Some(bytes) if bytes <= limit => return,
-            Some(_) => format!("it is only {limit}, and a copy can be larger than its source"),
-            None => format!(
-                "it is {limit}, and the sizes of the topics cannot be read, which needs DESCRIBE on the cluster"
-            ),
-        };
-        self.expects_deletion = true;
-        self.risks.push(format!("the retention.bytes of {name} may delete records at once, because {reason}"));
     }
 }
 

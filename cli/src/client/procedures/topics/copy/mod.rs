@@ -7,7 +7,7 @@ mod size;
 mod target;
 mod transfer;
 
-pub use checks::{Concerns, Sample, check};
+pub use checks::{Concerns, Sample, check, loss_of_adding};
 pub use size::find_loss;
 pub use target::Target;
 pub use transfer::{Progress, transfer};

@@ -90,18 +90,33 @@ impl Target {
             found.drop_refused_settings(target, reporter)?;
             return Ok(found);
         }
+        let mut found =
+            Target { source_partitions, source_settings: found.source_settings, ..Target::existing(target)? };
+        if found.partitions != source_partitions {
+            found.placement = KeyPlacement::find(source, source_partitions)?;
+        }
+        Ok(found)
+    }
+
+    /// Describes a target that exists, as if its source were alike.
+    pub(super) fn existing(target: &mut Side) -> Result<Target, Failure> {
         let indexes: Vec<i32> = target.kafka.topic(&target.topic)?.partitions.iter().map(|it| it.index).collect();
         let starts = target.offsets(&indexes, Point::Start, READ_UNCOMMITTED)?;
         let ends = target.offsets(&indexes, Point::End, READ_UNCOMMITTED)?;
-        found.is_new = false;
-        found.partitions = indexes.len();
-        found.settings = describe(target)?.0;
-        found.earlier_offsets = starts.into_iter().zip(ends).map(|(start, end)| start..end).collect();
+        let settings = describe(target)?.0;
+        let mut found = Target {
+            is_new: false,
+            partitions: indexes.len(),
+            replication_factor: None,
+            earlier_offsets: starts.into_iter().zip(ends).map(|(start, end)| start..end).collect(),
+            earlier_bytes: Some(0),
+            placement: KeyPlacement::Kept,
+            source_partitions: indexes.len(),
+            source_settings: settings.clone(),
+            settings,
+        };
         if !found.is_empty() && found.settings.size_limit().is_some() {
             found.earlier_bytes = largest_partition(target, &indexes);
-        }
-        if found.partitions != source_partitions {
-            found.placement = KeyPlacement::find(source, source_partitions)?;
         }
         Ok(found)
     }

@@ -1,0 +1,263 @@
+//! One pass over the dead letters: decides for each whether its record is sent, and sends it.
+
+use super::origin::{DEAD_LETTER, Fingerprint, Identity, Origin, REDRIVEN};
+use super::originals::{Original, Originals};
+use super::skipped::{Reason, Skipped};
+use super::trust::{Trust, Unconfirmed, Verifier};
+use super::{Summary, TopicSummary, check_topic, load_offsets, store_offset, to_message, write};
+use crate::client::admin::groups::delete_groups;
+use crate::client::connection::{Kafka, TopicPartition};
+use crate::client::records::commits::{Committed, Offsets};
+use crate::client::records::consumer::reader::{Reader, log_offsets};
+use crate::client::records::producer::message::Message;
+use crate::failure::Failure;
+use kq::collections::CollectSet;
+use kq::record::Codec;
+use kq::types::TopicId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+/// Maximum number of lost records that a summary names per topic.
+const LOST_NAMED_MAX: usize = 10;
+
+struct DeadLetter {
+    /// Its own offset.
+    offset: i64,
+    /// An earlier run has passed it.
+    is_revisited: bool,
+    origin: Origin,
+    /// Its copy of the key and the value.
+    copy: Message<'static>,
+    identity: Identity,
+}
+
+/// The partition that gets the records of some dead letters.
+struct Target {
+    partition: TopicPartition,
+    topic_id: TopicId,
+    log: Range<i64>,
+}
+
+impl DeadLetter {
+    fn has_copy(&self) -> bool {
+        self.copy.key.is_some() || self.copy.value.is_some()
+    }
+
+    /// Compares the dead letter with the record that is at its offset. Returns that record if it is the original, and why the
+    /// cluster does not confirm the dead letter.
+    fn compare<'a>(&self, target: &Target, found: Option<&'a Original>) -> (Option<&'a Original>, Option<Unconfirmed>) {
+        if !self.has_copy() {
+            return match found.map(|found| self.identity.matches(target.topic_id, found.timestamp)) {
+                None | Some(Some(false)) => (None, None),
+                Some(Some(true)) => (found, None),
+                Some(None) => (found, Some(Unconfirmed::RecordMayDiffer)),
+            };
+        }
+        let original =
+            found.filter(|found| found.message.key == self.copy.key && found.message.value == self.copy.value);
+        let has_existed =
+            target.partition == self.origin.partition && (0..target.log.end).contains(&self.origin.offset);
+        let differs = original.is_none() && (found.is_some() || !has_existed);
+        (original, differs.then_some(Unconfirmed::CopyDiffers))
+    }
+}
+
+pub(super) struct Run<'a> {
+    group: &'a str,
+    trust: &'a Trust,
+    is_dry_run: bool,
+    reader: Reader,
+    originals: Originals,
+    verifier: Verifier<'a>,
+    skipped: Skipped<'a>,
+    pending_group: String,
+    pending: Offsets,
+    /// The records that this run or an interrupted one has sent, by topic.
+    sent: BTreeMap<String, BTreeSet<Fingerprint>>,
+    summaries: BTreeMap<String, TopicSummary>,
+}
+
+impl<'a> Run<'a> {
+    pub fn begin(kafka: &mut Kafka, group: &'a str, trust: &'a Trust, is_dry_run: bool) -> Result<Run<'a>, Failure> {
+        let pending_group = format!("kq-redrive-pending.{group}");
+        let mut run = Run {
+            group,
+            trust,
+            is_dry_run,
+            reader: Reader::new(kafka)?,
+            originals: Originals::new(kafka)?,
+            verifier: Verifier::new(group, trust),
+            skipped: Skipped::load(kafka, group, trust.allowed_reasons(), is_dry_run)?,
+            pending: load_offsets(kafka, &pending_group)?,
+            pending_group,
+            sent: BTreeMap::new(),
+            summaries: BTreeMap::new(),
+        };
+        run.find_sent_records(kafka)?;
+        Ok(run)
+    }
+
+    pub fn first_skipped(&self, partition: &TopicPartition) -> Option<i64> {
+        self.skipped.first(partition)
+    }
+
+    pub fn finish(self, kafka: &mut Kafka) -> Result<Summary, Failure> {
+        self.skipped.finish(kafka)?;
+        if !self.is_dry_run && !self.pending.is_empty() {
+            kafka.reset_deadline();
+            delete_groups(kafka, std::slice::from_ref(&self.pending_group))?.into_values().try_for_each(|done| done)?;
+        }
+        Ok(Summary { topics: self.summaries, skipped: self.verifier.skipped })
+    }
+
+    fn find_sent_records(&mut self, kafka: &mut Kafka) -> Result<(), Failure> {
+        for (partition, from) in &self.pending {
+            kafka.reset_deadline();
+            kafka.require_topics(&[&partition.0])?;
+            let log = log_offsets(kafka, partition)?;
+            let group = self.group;
+            let sent = self.sent.entry(partition.0.clone()).or_default();
+            self.reader.read(kafka, partition, from.offset.max(log.start)..log.end, &mut |record| {
+                let origin = Origin::parse(record, REDRIVEN, group).filter(|origin| origin.partition.0 == partition.0);
+                sent.extend(origin.map(|origin| origin.fingerprint(record.key, record.value)));
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Sends the records of the group's dead letters in this range of the dead-letter topic. Earlier runs have passed those
+    /// below `first_new`.
+    pub fn send_round(
+        &mut self,
+        kafka: &mut Kafka,
+        partition: &TopicPartition,
+        offsets: Range<i64>,
+        first_new: i64,
+    ) -> Result<(), Failure> {
+        let group = self.group;
+        let mut by_source = BTreeMap::<TopicPartition, Vec<DeadLetter>>::new();
+        self.reader.read(kafka, partition, offsets, &mut |record| {
+            if let Some(origin) = Origin::parse(record, DEAD_LETTER, group) {
+                by_source.entry(origin.partition.clone()).or_default().push(DeadLetter {
+                    offset: record.offset,
+                    is_revisited: record.offset < first_new,
+                    origin,
+                    copy: Message { headers: Vec::new(), ..to_message(record) },
+                    identity: Identity::of(record),
+                });
+            }
+        })?;
+        for (source, letters) in by_source {
+            self.send(kafka, partition, &source, letters)?;
+        }
+        Ok(())
+    }
+
+    /// `from` is the partition of the dead-letter topic.
+    fn send(
+        &mut self,
+        kafka: &mut Kafka,
+        from: &TopicPartition,
+        source: &TopicPartition,
+        letters: Vec<DeadLetter>,
+    ) -> Result<(), Failure> {
+        let topic = &source.0;
+        let is_read = self.verifier.reads_topic(kafka, topic)?;
+        if !is_read && !self.verifier.is_named(topic) {
+            for letter in letters.iter().filter(|letter| !letter.is_revisited) {
+                self.verifier.refuse(&letter.origin, Unconfirmed::TopicNotRead)?;
+                self.skipped.keep(kafka, Reason::Unconfirmed(topic.clone()), from, letter.offset)?;
+            }
+            return Ok(());
+        }
+        if !self.summaries.contains_key(topic) {
+            self.summaries.insert(topic.clone(), check_topic(kafka, topic, self.trust)?);
+        }
+        // A topic that was recreated may have fewer partitions.
+        let partitions = i32::try_from(kafka.topic(topic)?.partitions.len()).unwrap_or(i32::MAX);
+        let partition = (topic.clone(), source.1 % partitions.max(1));
+        let target = Target { topic_id: kafka.topic(topic)?.id, log: log_offsets(kafka, &partition)?, partition };
+        let offsets = letters.iter().map(|letter| letter.origin.offset);
+        let wanted = offsets.filter(|offset| target.partition == *source && target.log.contains(offset)).collect_set();
+        let originals = self.originals.read(kafka, &target.partition, &wanted)?;
+
+        let mut messages = Vec::new();
+        for letter in &letters {
+            let (original, doubt) = letter.compare(&target, originals.get(&letter.origin.offset));
+            let doubt = doubt.or((!is_read).then_some(Unconfirmed::TopicNotRead));
+            messages.extend(self.decide(kafka, from, &target, letter, original, doubt)?);
+        }
+        if self.is_dry_run || messages.is_empty() {
+            return Ok(());
+        }
+        if !self.pending.contains_key(&target.partition) {
+            store_offset(kafka, &self.pending_group, &target.partition, target.log.end)?;
+            self.pending.insert(target.partition.clone(), Committed::at(target.log.end));
+        }
+        write(kafka, &target.partition, &messages, Codec::None).map_err(|failure| {
+            failure.hint("remove the cause and run the redrive again; it repeats none of the records that it has sent")
+        })
+    }
+
+    /// Counts a dead letter, and returns the record to send for it.
+    fn decide(
+        &mut self,
+        kafka: &mut Kafka,
+        from: &TopicPartition,
+        target: &Target,
+        letter: &DeadLetter,
+        original: Option<&Original>,
+        doubt: Option<Unconfirmed>,
+    ) -> Result<Option<Message<'static>>, Failure> {
+        let origin = &letter.origin;
+        let topic = &target.partition.0;
+        let summary = self.summaries.entry(topic.clone()).or_default();
+        // The original is preferred for its headers.
+        let message = original.map(|original| &original.message).or(letter.has_copy().then_some(&letter.copy));
+        let key = message.and_then(|message| message.key.as_deref());
+        let fingerprint = origin.fingerprint(key, message.and_then(|message| message.value.as_deref()));
+        let sent = self.sent.entry(topic.clone()).or_default();
+        let mut is_sent = sent.contains(&fingerprint);
+
+        let mut reasons = Vec::from_iter(doubt.map(|_| Reason::Unconfirmed(topic.clone())));
+        reasons.extend(original.filter(|original| original.is_aborted).map(|_| Reason::Aborted));
+        if let Some(key) = key.filter(|_| summary.is_compacted) {
+            let keys = self.originals.keys(kafka, &target.partition, target.log.clone(), self.group)?;
+            is_sent |= keys.redriven.contains(&fingerprint);
+            // In a topic that was recreated, every value is newer.
+            let offset = if doubt.is_some() && original.is_none() { -1 } else { origin.offset };
+            reasons.extend(keys.is_superseded(key, offset, &target.log).then_some(Reason::Superseded));
+        }
+        if letter.is_revisited && (is_sent || !self.skipped.is_waiting(&reasons, from, letter.offset)) {
+            return Ok(None);
+        }
+        if is_sent {
+            summary.duplicates += 1;
+            return Ok(None);
+        }
+
+        if let Some(reason) = reasons.into_iter().find(|reason| !self.skipped.allows(reason)) {
+            match (&reason, doubt) {
+                (Reason::Unconfirmed(_), Some(doubt)) if !letter.is_revisited => self.verifier.refuse(origin, doubt)?,
+                (Reason::Unconfirmed(_), _) => {}
+                (Reason::Aborted, _) => summary.aborted += 1,
+                (Reason::Superseded, _) => summary.superseded += 1,
+            }
+            self.skipped.keep(kafka, reason, from, letter.offset)?;
+            return Ok(None);
+        }
+        let Some(mut message) = message.cloned() else {
+            summary.lost += 1;
+            if summary.first_lost.len() < LOST_NAMED_MAX {
+                summary.first_lost.push((origin.partition.1, origin.offset));
+            }
+            return Ok(None);
+        };
+        sent.insert(fingerprint);
+        summary.sent += 1;
+        summary.without_headers += u64::from(original.is_none());
+        summary.unidentified += u64::from(!letter.has_copy() && letter.identity.is_unknown());
+        origin.mark(&mut message, self.group);
+        Ok(Some(message))
+    }
+}

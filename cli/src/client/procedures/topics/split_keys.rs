@@ -1,0 +1,30 @@
+//! What more partitions do to a compacted topic. A key then hashes to another partition, so its old value is never replaced
+//! or deleted, and a reader of the whole topic may see that value last.
+
+use crate::client::admin::configs::ResourceKind;
+use crate::client::admin::share::group::Configs;
+use crate::client::connection::Kafka;
+use crate::client::records::offsets::{LATEST, list_offsets, select_partitions};
+use crate::failure::Failure;
+use crate::loss::{Loss, LossKind};
+
+/// The loss from adding partitions to these topics, which must be in the cached metadata.
+pub fn loss_of_more_partitions(kafka: &mut Kafka, topics: &[String]) -> Option<Loss> {
+    let describe = |topic: &String| match has_keys_to_split(kafka, topic) {
+        Ok(false) => None,
+        Ok(true) => Some(format!("{topic} is compacted, and has records")),
+        Err(failure) => Some(format!("{topic} may be compacted: {failure}")),
+    };
+    let summary = "with more partitions, a key's new values go to another partition and never replace its old value";
+    Loss::of(LossKind::SplitKeys, summary, topics.iter().filter_map(describe).collect())
+}
+
+fn has_keys_to_split(kafka: &mut Kafka, topic: &str) -> Result<bool, Failure> {
+    kafka.reset_deadline();
+    if !Configs::read(kafka, ResourceKind::Topic, topic)?.is_compacted() {
+        return Ok(false);
+    }
+    let partitions = select_partitions(kafka, topic, &[])?;
+    let ends = list_offsets(kafka, &partitions, LATEST)?;
+    Ok(!partitions.iter().all(|partition| matches!(ends.get(partition), Some(Ok((0, _))))))
+}

@@ -1,0 +1,56 @@
+//! Keeps the cluster's ID beside a host's configuration. kqd then forms no new cluster if it boots without its disks.
+
+use super::prepare::replace_private;
+use super::stored::{has_partitions, identity, log_dirs};
+use super::{Deployment, http};
+use crate::failure::Failure;
+use crate::fleet::agent::{AgentRequest, Link};
+use serde::{Deserialize, Serialize};
+use std::path::Path;
+
+/// Request: record the ID of the cluster that the host's data belongs to, unless the host has recorded one.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct KeepClusterId(pub Deployment);
+
+impl AgentRequest for KeepClusterId {
+    const NAME: &'static str = "keep-cluster-id";
+    type Response = ();
+
+    fn handle(self, _: &mut Link) -> Result<(), Failure> {
+        let deployment = self.0;
+        if deployment.cluster_id_file().exists() {
+            return Ok(());
+        }
+        formed_cluster(&deployment).map_or(Ok(()), |id| write(&deployment, &id))
+    }
+}
+
+/// Request: record this ID in place of any other.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ReplaceClusterId(pub Deployment, pub String);
+
+impl AgentRequest for ReplaceClusterId {
+    const NAME: &'static str = "replace-cluster-id";
+    type Response = ();
+
+    fn handle(self, _: &mut Link) -> Result<(), Failure> {
+        write(&self.0, &self.1)
+    }
+}
+
+/// The voters of a new quorum store a placeholder first. It is also the ID of a cluster that was formed before 0.3.0.
+fn formed_cluster(deployment: &Deployment) -> Option<String> {
+    let placeholder = http::settings(deployment).ok()?.cluster.new_cluster_id().map(|id| id.to_text());
+    log_dirs(deployment).iter().map(Path::new).find_map(|dir| {
+        let id = identity(dir)?.cluster_id;
+        let is_formed =
+            has_partitions(dir) || (kqd::internal::has_metadata_log(dir) && Some(&id) != placeholder.as_ref());
+        is_formed.then_some(id)
+    })
+}
+
+fn write(deployment: &Deployment, id: &str) -> Result<(), Failure> {
+    let path = deployment.cluster_id_file();
+    replace_private(deployment, &path, &format!("{id}\n"))
+        .map_err(|error| Failure::new("FILE", format!("cannot write {}", path.display())).because(error))
+}

@@ -1,0 +1,80 @@
+//! What a new cluster is closed to, and the losses that its commands refuse.
+
+use crate::Story;
+use crate::cluster::pids;
+use crate::faults::on;
+use crate::net::address;
+use crate::rolling::{eventually, on_terminal};
+use crate::secure::init;
+use crate::stage::Stage;
+use std::net::TcpStream;
+
+pub const STORIES: &[Story] = &[("defaults_secured", 3, secured), ("defaults_insecure", 3, insecure)];
+
+fn secured(stage: &mut Stage) {
+    init(stage, &[]);
+    for line in [
+        "dist",
+        "cluster start",
+        "topic create -C prod orders -p 1",
+        "produce -C prod orders --value old --timestamp -2d",
+    ] {
+        stage.run(line).exits_with(0);
+    }
+    keeps_its_files_private(stage);
+    asks_before_a_shorter_retention(stage);
+    forms_no_cluster_without_its_disks(stage);
+}
+
+fn keeps_its_files_private(stage: &Stage) {
+    on(stage, "kq1", "test $(ps -o user= -C kqd) = kq && test -z \"$(find /var/lib/kq /var/log/kq -perm /o=rwx)\"");
+    on(stage, "kq1", "chmod 755 /var/lib/kq");
+    stage.run("cluster check -N kq1 --category disk").prints("/var/lib/kq");
+    stage.run("cluster check -N kq1 --category disk --fix");
+    on(stage, "kq1", "test $(stat -c %a /var/lib/kq) = 750");
+}
+
+fn asks_before_a_shorter_retention(stage: &Stage) {
+    let original = stage.read("cluster.toml");
+    stage.edit("cluster.toml", "[server]\n", "[server]\n\"log.retention.hours\" = 24\n");
+    for command in ["dist", "cluster apply", "cluster deploy"] {
+        stage.run(command).exits_with(3).prints("orders").prints("--allow-data-loss");
+    }
+    on_terminal(stage, "cluster apply", "n\n").prints("1 record");
+    assert!(!stage.machines[0].read("/opt/kq/config/server.properties").contains("log.retention.hours"));
+    stage.write("cluster.toml", &original);
+}
+
+fn forms_no_cluster_without_its_disks(stage: &Stage) {
+    stage.run("cluster stop").exits_with(0).prints("all are committed");
+    for machine in &stage.machines {
+        let unmount = "mv /var/lib/kq /var/lib/disk && install -d -o kq -m 750 /var/lib/kq";
+        let boot = "setsid -f setpriv --reuid kq --regid kq --clear-groups /opt/kq/current/bin/kqd --config \
+            /opt/kq/config/server.properties >/kqd.out 2>&1 </dev/null";
+        on(stage, &machine.name, &format!("{unmount} && {boot}"));
+    }
+    for machine in &stage.machines {
+        eventually("kqd refuses to form a cluster", || machine.read("/kqd.out").contains("`kq cluster destroy`"));
+        assert!(TcpStream::connect((address(machine.id), 9092)).is_err());
+        machine.signal("bin/kqd --config", rustix::process::Signal::KILL);
+        on(stage, &machine.name, "rmdir /var/lib/kq && mv /var/lib/disk /var/lib/kq");
+    }
+    stage.run("cluster start").exits_with(0);
+    assert_eq!(stage.run("consume -C prod orders --from-beginning -e").exits_with(0).stdout, "old\n");
+}
+
+fn insecure(stage: &mut Stage) {
+    init(stage, &["--insecure"]);
+    let original = stage.read("cluster.toml");
+    // Debian's installer gives a host's own name a loopback address.
+    on(stage, "kq2", "echo 127.0.1.1 second >>/etc/hosts");
+    for (wrong, why) in [("192.0.2.1", "kq2 has no such address"), ("second", "loopback address")] {
+        stage.write("cluster.toml", &original.replace(&address(2), wrong));
+        stage.run("cluster deploy --start").exits_with(3).prints(why).prints("`address`");
+        assert_eq!(pids(stage), [0, 0, 0]);
+    }
+    stage.write("cluster.toml", &original);
+    stage.run("cluster deploy --start").exits_with(0);
+    stage.run(&format!("topic list -b {}:9092", address(2))).exits_with(0);
+    on(stage, "kq2", "! bash -c ': </dev/tcp/127.0.0.1/9092' && ! bash -c ': </dev/tcp/127.0.0.1/9093'");
+}
