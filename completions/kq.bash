@@ -6560,7 +6560,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__mirror__subcmd__failback)
-            opts="-y -b -C -X -o -v -q -h --catch-up --from --from-config --standby --standby-config --rebuilt --replace --force --replace-settings --split-keys --allow-unchecked --schemas-topic --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-y -b -C -X -o -v -q -h --catch-up --from --from-config --standby --standby-config --rebuilt --replace --force --replace-settings --split-keys --allow-data-loss --allow-unchecked --schemas-topic --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -7026,7 +7026,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__mirror__subcmd__switch)
-            opts="-y -b -C -X -o -v -q -h --from --from-config --standby --standby-config --rebuilt --replace --force --replace-settings --split-keys --allow-unchecked --schemas-topic --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-y -b -C -X -o -v -q -h --from --from-config --standby --standby-config --rebuilt --replace --force --replace-settings --split-keys --allow-data-loss --allow-unchecked --schemas-topic --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -7104,7 +7104,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__mirror__subcmd__update)
-            opts="-c -b -C -X -o -v -q -h --from --from-config --topics --exclude-topics --groups --exclude-groups --acls --users --max-rate --config --unset --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-c -b -C -X -o -v -q -h --from --from-config --topics --exclude-topics --groups --exclude-groups --acls --users --max-rate --config --unset --dry-run --allow-data-loss --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

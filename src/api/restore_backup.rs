@@ -13,7 +13,7 @@ use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::Str;
 
-pub use crate::broker::backup::DELETED_SINCE;
+pub use crate::broker::backup::{DELETED_SINCE, EXPIRED};
 
 pub enum RestoreBackup {}
 

@@ -17,6 +17,7 @@ fn a_change_of_retention_is_refused_only_if_records_would_go() {
          config set topic kept retention.ms=90d -q
          config set topic kept retention.ms=1d
          topic alter kept --set retention.ms=1d -q
+         topic alter kept --set retention.ms=1d --partitions 2 -q
          config unset topic kept retention.ms
          config set topic kept retention.bytes=1
          config set topic kept cleanup.policy=compact
@@ -50,6 +51,11 @@ fn a_change_of_retention_is_refused_only_if_records_would_go() {
             !   cause: kept: up to 3 of its 4 records, because retention.ms falls to 86400000
             !   hint:  add --allow-data-loss if that is intended
             exit 3
+            $ kq topic alter kept --set retention.ms=1d --partitions 2 -q
+            TOPIC  RESULT
+            kept   INVALID_PARTITIONS
+            ! error: topic kept: Topic already has 2 partition(s).
+            exit 1
             $ kq config unset topic kept retention.ms
             ! error: the change deletes up to 3 existing record(s); nothing was changed
             !   cause: kept: up to 3 of its 4 records, because retention.ms falls to 604800000

@@ -155,6 +155,19 @@ def test_groups(browser, playground):
     assert MARKUP not in browser.confirm("group-delete", MARKUP).text("tbody")
 
 
+def test_a_change_that_loses_records_or_splits_keys_is_confirmed_twice(browser, playground):
+    playground.kq("topic", "create", "prices", "-p", "1", "-c", "cleanup.policy=compact", "--wait")
+    playground.produce("prices", [{"key": "k", "value": "1"}])
+    browser.open("topic", name="prices").submit("topic-grow", confirm="prices", partitions="2")
+    assert "prices is compacted" in browser.text("#loss")
+    assert "2 partitions" in browser.submit("topic-grow", confirm="prices").text("[role=status]")
+
+    browser.open("topic-settings", name="prices", edit="cleanup.policy").submit("topic-configure", confirm="prices", value="delete")
+    assert "up to 1 existing record" in browser.text("#loss")
+    assert "Changed cleanup.policy" in browser.submit("topic-configure", confirm="prices").text("[role=status]")
+    playground.kq("topic", "delete", "prices", "-y")
+
+
 def test_clients_and_guard_rails(browser, playground):
     playground.kq("topic", "create", "vault", "-p", "1", "-c", "retention.ms=1h", "--wait")
     writer = playground.produce("vault", [{"value": "a", "timestamp": int(time.time() - 3300) * 1000}], {"client.id": MARKUP})

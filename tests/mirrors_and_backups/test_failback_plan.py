@@ -330,6 +330,18 @@ def test_a_rebuilt_primary_gets_what_its_restore_has_aborted(start, store):
     assert_follows(primary, standby, "orders")
 
 
+def test_records_that_only_the_copy_has_go_only_after_a_question(start):
+    primary, standby = start("primary"), start("standby")
+    mirrored(primary, standby, "orders", "-c", "follow.log.start=false")
+    run(standby, "config", "set", "topic", "orders", "retention.ms=30d")
+    run(primary, "topic", "trim", "orders", "--to", "end", "-y")
+    follow = ["mirror", "update", MIRROR, "-c", "follow.log.start=true"]
+    until("the mirror knows of the trim", lambda: "up to 1 record" in run(standby, *follow, "--dry-run")["stderr"])
+    for command in follow, ["config", "unset", "topic", "orders", "retention.ms"]:
+        assert "--allow-data-loss" in run(standby, *command, code=3)["stderr"]
+    assert texts(standby, "orders") == ["common"]
+
+
 def test_only_a_trim_that_all_groups_have_passed_is_skipped(start):
     primary, standby = start("primary"), start("standby")
     names = ["passed-repartition", "unread-repartition"]

@@ -66,7 +66,7 @@ def test_bucket_is_continued(cluster, expected, tmp_path):
     # The bucket now has objects of both builds in the same partitions.
     cluster.stop()
     with empty_cluster(expected, tmp_path, "single") as restored:
-        restored.kq("restore --all -y")
+        restored.kq("restore --all -y --allow-data-loss")
         # The new topic of this name may not have reached the metadata backup yet.
         bucket.check_logs(restored, logs(state) | {"deleted": []})
 
@@ -83,7 +83,7 @@ def test_old_objects_are_deleted_when_due(cluster, expected):
     assert all(due)
     kept = bucket.segments(cluster.bucket).difference(*due)
     cluster.kq("config set cluster remote.log.delete.grace.ms=0")
-    cluster.kq("config set topic orders retention.bytes=0")
+    cluster.kq("config set topic orders retention.bytes=0 --allow-data-loss")
     eventually("only the other topics have segments", lambda: bucket.segments(cluster.bucket) == kept)
     bucket.check_logs(cluster, logs(expected["state"]) | {"orders": []})
 
@@ -92,7 +92,7 @@ def test_bucket_is_restored_into_an_empty_cluster(expected, tmp_path):
     state = expected["state"]
     live = {row["topic"]: row["type"] for row in expected["backup"] if not row["deleted"]}
     with empty_cluster(expected, tmp_path, "raft") as cluster:
-        methods = {row["topic"]: row["method"] for row in cluster.kq("restore --all -y")["topics"]}
+        methods = {row["topic"]: row["method"] for row in cluster.kq("restore --all -y --allow-data-loss")["topics"]}
         assert methods == {name: "in-place" if kind == "tiered" else "copy" for name, kind in live.items()}
         cluster.client.wait_in_sync()
         bucket.check_logs(cluster, logs(state) | expected["mirror"]["logs"])

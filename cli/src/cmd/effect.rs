@@ -30,6 +30,9 @@ const HARMLESS: [&str; 24] = [
     "bench produce",
 ];
 
+/// The flags with which a member changes the settings of its share group.
+const GROUP_FLAGS: [&str; 4] = ["delay", "ordering", "retry_backoff", "retry_backoff_max"];
+
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Effect {
     /// The command prints a plan of changes.
@@ -59,7 +62,8 @@ impl Effect {
             "restore" => !has("list"),
             _ => only_plans,
         };
-        let is_harmless = HARMLESS.iter().any(|end| path == *end || words.last() == Some(end));
+        let sets_group = GROUP_FLAGS.iter().any(|flag| arguments.try_contains_id(flag).unwrap_or(false));
+        let is_harmless = !sets_group && HARMLESS.iter().any(|end| path == *end || words.last() == Some(end));
         Effect { prints_plan, alters: !(is_harmless || only_plans || has("status") || has("list")) }
     }
 }

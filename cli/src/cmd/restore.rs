@@ -10,7 +10,6 @@ use crate::failure::Failure;
 use crate::loss::{Consent, LossKind};
 use crate::output::{Column, OutputSchema, Ui, section};
 use crate::time::{format_time, now_ms, parse_time};
-use kq::api::restore_backup::DELETED_SINCE;
 use serde_json::json;
 
 /// Restore topics, or a whole cluster, from the remote store
@@ -59,7 +58,7 @@ pub struct Args {
     /// Give up the unfinished restores. What they have restored stays
     #[arg(long, conflicts_with_all = ["until", "new_name", "copy", "from", "latest"])]
     abandon: bool,
-    /// Restore although the topics will lack records that they had at that time, or have parts of transactions
+    /// Restore although the topics will lack records, lose them to retention at once, or have parts of transactions
     #[arg(long, conflicts_with_all = ["list", "abandon"])]
     allow_data_loss: bool,
     #[command(flatten)]
@@ -194,7 +193,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     describe_plan(ui, &plan, cluster, &options);
     let warnings = check_plan(ui, &mut kafka, &plan, &options, args)?;
     let consent = Consent::new(args.change.dry_run).with(LossKind::Records, args.allow_data_loss);
-    ui.accept(preflight::loss(&plan, &backups, &options), &consent)?;
+    ui.accept(preflight::loss(&plan, &backups, &options, cluster.is_some()), &consent)?;
     if args.change.dry_run || (cluster.is_none() && plan.iter().all(|outcome| outcome.failure.is_some())) {
         return finish(ui, plan, Vec::new());
     }
@@ -351,7 +350,7 @@ fn describe_plan(ui: &Ui, plan: &[Outcome], cluster: Option<&Backup>, options: &
         let partitions = topic.partitions;
         let method = method(outcome);
         ui.note(format!("restore topic {name} ({method}): {partitions} partition(s), {records}"));
-        let warnings = outcome.warnings.iter().filter(|warning| !warning.ends_with(DELETED_SINCE));
+        let warnings = outcome.warnings.iter().filter(|warning| !preflight::is_loss(warning, cluster.is_some()));
         warnings.for_each(|warning| ui.warn(format!("topic {name}: {warning}")));
         if outcome.offsets() == 0 {
             ui.warn(format!("topic {name} will be empty: the bucket has no records for it"));

@@ -346,7 +346,7 @@ impl Pusher<'_> {
         let state = match response.outcome {
             Outcome::Refused | Outcome::Invalid if !self.group.may_give_up() => {
                 return format!(
-                    "{record} is held, because the group has no dead-letter topic and --drop-failed is not given: {why}"
+                    "{record} is held, because kq knows of no dead-letter topic, and --drop-failed is not given: {why}"
                 );
             }
             Outcome::Refused => format!("{record} is kept until the receiver accepts another record: {why}"),

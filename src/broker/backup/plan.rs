@@ -139,8 +139,8 @@ pub(super) fn warnings(topic: &TopicBackup, partitions: &[PartitionPlan], cuts: 
         .map(|(part, cut)| (part.offsets.end - cut.end.max(part.offsets.start)).max(0))
         .sum();
     let expiry = match topic.is_tiered {
-        true => "offset(s) are beyond its retention, which removes them after the grace period",
-        false => "offset(s) are beyond its retention, which removes them soon; their objects stay for the grace period",
+        true => format!("{EXPIRED}, which removes them after the grace period"),
+        false => format!("{EXPIRED}, which removes them soon; their objects stay for the grace period"),
     };
     let counts = [
         (gaps.count() as i64, "more gaps, which `kq backup verify` lists"),
@@ -157,7 +157,7 @@ pub(super) fn warnings(topic: &TopicBackup, partitions: &[PartitionPlan], cuts: 
             later,
             "offset(s) are newer than the restore point; transactions among them are aborted, unless you add --latest",
         ),
-        (partitions.iter().map(|part| part.expired).sum(), expiry),
+        (partitions.iter().map(|part| part.expired).sum(), expiry.as_str()),
     ];
     all.extend(counts.into_iter().filter(|(count, _)| *count > 0).map(|(count, text)| format!("{count} {text}")));
     if config(topic, declared!(Topic, "remote.backup.enable")).eq_ignore_ascii_case("false") {
@@ -169,6 +169,9 @@ pub(super) fn warnings(topic: &TopicBackup, partitions: &[PartitionPlan], cuts: 
 /// Follows the count in the warning that a restore to an earlier time lacks records. kq asks before such a restore.
 pub const DELETED_SINCE: &str =
     "offset(s) that it had then were deleted since, so groups that had not read them skip them";
+
+/// Follows the count in the warning that restored records expire at once.
+pub const EXPIRED: &str = "offset(s) are beyond its retention";
 
 /// Warns of the records that the topic had at an earlier point, and that were deleted since.
 pub(super) fn deleted_since(

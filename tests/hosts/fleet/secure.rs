@@ -190,7 +190,7 @@ fn migrate(stage: &Stage) {
         stage.kq(&["cluster", "init", "--secure-existing"]).exits_with(0);
         apply(&[]);
         stage.edit("cluster.toml", "\"add-listeners\"", "\"secured\"");
-        stage.kq(&["cluster", "apply", "-q"]).exits_with(3).prints("apply stage = \"move-nodes\"");
+        stage.run("cluster apply -q --cut-off-plaintext").exits_with(3).prints("apply stage = \"move-nodes\"");
         stage.edit("cluster.toml", "\"secured\"", "\"move-nodes\"");
         apply(&[]);
     });

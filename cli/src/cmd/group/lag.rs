@@ -169,10 +169,13 @@ fn once(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
     let warnings: Vec<String> = group_offsets.iter().flat_map(retention_warnings).collect();
     let times = || group_offsets.iter().map(|offsets| sum(offsets).time);
     let is_estimate = times().any(|time| time.is_some_and(|time| time.is_estimate));
-    let lacks_age = times().any(|time| time.is_none_or(|time| time.age_ms.is_none()));
+    let lacks_age =
+        group_offsets.iter().map(sum).any(|sum| !sum.is_unknown && sum.time.is_none_or(|time| time.age_ms.is_none()));
     // A group that was asked for by name is expected to read something, even while it has no members.
-    let is_blank =
-        |offsets: &&GroupOffsets| sum(offsets).is_unknown || (!args.groups.is_empty() && offsets.has_unknown_topics());
+    let is_blank = |offsets: &&GroupOffsets| {
+        (sum(offsets).is_unknown && !offsets.described.is_inactive())
+            || (!args.groups.is_empty() && offsets.has_unknown_topics())
+    };
     let blank = group_offsets.iter().find(is_blank).map(|offsets| offsets.described.group.clone());
     let unknown = first_unknown_lag(kafka, &group_offsets);
     let notice = uncommitted_notice(group_offsets.iter().flat_map(|offsets| &offsets.partitions));

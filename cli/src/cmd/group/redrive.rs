@@ -84,6 +84,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if !has_letters {
         ui.note(format!("{} has no new dead letters of group {}", redrive.dead_letter_topic, args.group));
     }
+    if !has_letters && !redrive.first_skipped(&mut kafka)?.is_empty() {
+        ui.note("earlier runs have skipped some, which wait for --include-aborted or --allow-data-loss");
+    }
     if !args.change.dry_run {
         if has_letters {
             let records: u64 = summaries.values().map(|summary| summary.sent).sum();
@@ -102,7 +105,7 @@ fn warn(ui: &Ui, topic: &str, summary: &TopicSummary) {
     }
     if summary.aborted > 0 {
         let count = summary.aborted;
-        ui.warn(format!("{count} record(s) of {topic} are skipped, because their transactions were aborted; --include-aborted sends them"));
+        ui.warn(format!("{count} record(s) of {topic} are skipped, because they belong, or may belong, to aborted transactions; --include-aborted sends them"));
     }
     if summary.superseded > 0 {
         ui.warn(format!(

@@ -2,7 +2,7 @@
 
 use super::cutover::{Overrides, copied_names, show_differences};
 use super::settings::{SourceArgs, source_client};
-use crate::args::{ChangeArgs, CommonArgs, UncheckedArgs};
+use crate::args::{ChangeArgs, CommonArgs, DataLossArgs, UncheckedArgs};
 use crate::client::admin::mirror::state::{Mirror, MirrorState};
 use crate::client::admin::mirror::{NO_MIRRORS, find_mirror, list_mirrors};
 use crate::client::connection::{Kafka, host_port};
@@ -14,7 +14,7 @@ use crate::client::procedures::mirror::source::{at_source, connect, inline_secur
 use crate::client::procedures::mirror::truncation::{check_consumers, losses};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::loss::{Consent, LossKind};
+use crate::loss::LossKind;
 use crate::output::{Column, OutputSchema, Ui};
 use crate::shell::quoted;
 use kq::collections::CollectSet;
@@ -87,6 +87,8 @@ pub struct PairArgs {
     /// Go on without asking if a compacted topic gets more partitions, which splits the values of its keys
     #[arg(long)]
     split_keys: bool,
+    #[command(flatten)]
+    loss: DataLossArgs,
     #[command(flatten)]
     unchecked: UncheckedArgs,
     /// The topic of the schema registry
@@ -161,7 +163,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
             let overrides = Overrides { is_forced: args.force || is_fenced, unchecked: args.unchecked };
             overrides.apply(ui, check_consumers(truncated, side))?;
         }
-        let consent = Consent::new(args.change.dry_run)
+        let consent = args
+            .loss
+            .consent(args.change.dry_run)
             .with(LossKind::Settings, args.replace_settings)
             .with(LossKind::SplitKeys, args.split_keys);
         ui.accept(losses(&plan, other), &consent)?;
@@ -299,8 +303,12 @@ fn command_line(args: &PairArgs, goal: Side, standby: &Kafka) -> String {
     let replaced = args.replace.iter().map(|topic| ("--replace", Some(topic.clone())));
     let flags =
         flags.into_iter().chain(replaced).filter_map(|(flag, value)| Some(format!(" {flag} {}", quoted(&value?))));
-    let switches =
-        [("--force", args.force), ("--replace-settings", args.replace_settings), ("--split-keys", args.split_keys)];
+    let switches = [
+        ("--force", args.force),
+        ("--replace-settings", args.replace_settings),
+        ("--split-keys", args.split_keys),
+        ("--allow-data-loss", args.loss.allow_data_loss),
+    ];
     let switches = switches.into_iter().filter(|(_, is_given)| *is_given).map(|(flag, _)| format!(" {flag}"));
     format!("kq mirror {verb} {}{}", quoted(&args.name), flags.chain(switches).collect::<String>())
 }

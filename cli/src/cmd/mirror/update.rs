@@ -3,9 +3,10 @@
 use super::create::check_reachable_source;
 use super::list::MIRRORS;
 use super::settings::{SettingArgs, source_client};
-use crate::args::CommonArgs;
+use crate::args::{CommonArgs, DataLossArgs};
 use crate::client::admin::configs::ValidateOnly;
 use crate::client::admin::mirror::{Change, alter_mirror, find_mirror};
+use crate::client::procedures::mirror::log_starts::loss_of_update;
 use crate::client::procedures::mirror::source::inline_security;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
@@ -39,6 +40,8 @@ pub struct Args {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
+    loss: DataLossArgs,
+    #[command(flatten)]
     pub common: CommonArgs,
 }
 
@@ -65,6 +68,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         }
         kafka.reset_deadline();
     }
+    let mirror = find_mirror(&mut kafka, &args.name)?;
+    let settings = change.settings.iter().map(|(name, value)| (name, value));
+    ui.accept(loss_of_update(&mut kafka, &mirror, settings), &args.loss.consent(args.dry_run))?;
+    kafka.reset_deadline();
     let validate_only = if args.dry_run { ValidateOnly::Yes } else { ValidateOnly::No };
     alter_mirror(&mut kafka, &args.name, MirrorAction::Update, &change, validate_only)?;
     if args.dry_run {

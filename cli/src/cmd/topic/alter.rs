@@ -21,6 +21,7 @@ use crate::units::format_size;
 use kq::collections::CollectMap;
 use kq::config::guard_rails::RETENTION;
 use serde_json::json;
+use std::collections::BTreeMap;
 
 /// The flags that cannot accompany a new replication factor, because that command must be safe to repeat.
 const OTHER_CHANGES: [&str; 6] = ["set", "unset", "append", "subtract", "partitions", "add_partitions"];
@@ -128,7 +129,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let rows: Vec<Row> = args.names.iter().map(|name| Row { topic: name.clone(), result: result.into() }).collect();
         return ui.rows(COLUMNS, &rows);
     }
-    accept_losses(ui, &mut kafka, args, &changes)?;
+    let refused = accept_losses(ui, &mut kafka, args, &changes)?;
     if args.partitions.or(args.add_partitions).is_some() {
         let warnings: Vec<String> = args.names.iter().flat_map(|name| ordering_warnings(&mut kafka, name)).collect();
         warnings.iter().for_each(|warning| ui.warn(warning));
@@ -140,7 +141,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut rows = Vec::new();
     let mut failures = Vec::new();
     for name in &args.names {
-        let result = alter(&mut kafka, name, &changes, args.partitions, args.add_partitions, args.dry_run);
+        let result = match refused.get(name).cloned() {
+            Some(failure) => Err(failure),
+            None => alter(&mut kafka, name, &changes, args.partitions, args.add_partitions, args.dry_run),
+        };
         let word = match &result {
             Ok(()) if args.dry_run => "valid".to_string(),
             Ok(()) => "altered".to_string(),
@@ -164,23 +168,33 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     Failure::of_many(failures, args.names.len())
 }
 
-/// Asks about the topics for which the broker would accept the change.
-fn accept_losses(ui: &Ui, kafka: &mut Kafka, args: &Args, changes: &[Alteration]) -> Result<(), Failure> {
+/// Asks about the topics for which the broker would accept the whole change. Returns why it refuses the others, which must stay
+/// as they are.
+fn accept_losses(
+    ui: &Ui,
+    kafka: &mut Kafka,
+    args: &Args,
+    changes: &[Alteration],
+) -> Result<BTreeMap<String, Failure>, Failure> {
     let adds_partitions = args.partitions.or(args.add_partitions).is_some();
     if !adds_partitions && !changes.iter().any(|(_, name, _)| RETENTION.contains(&name.as_str())) {
-        return Ok(());
+        return Ok(BTreeMap::new());
     }
-    let mut valid = args.names.clone();
-    valid.retain(|name| alter(kafka, name, changes, args.partitions, args.add_partitions, true).is_ok());
+    let validate = |name: &String| {
+        Some((name.clone(), alter(kafka, name, changes, args.partitions, args.add_partitions, true).err()?))
+    };
+    let refused: BTreeMap<String, Failure> = args.names.iter().filter_map(validate).collect();
+    let valid: Vec<String> = args.names.iter().filter(|name| !refused.contains_key(*name)).cloned().collect();
     let topics: Vec<Entity> = valid.iter().cloned().map(Entity::Topic).collect();
+
     let mut losses = Vec::from_iter(loss_of_change(kafka, &topics, changes));
     losses.extend(topics.iter().filter_map(|topic| loss_of_waits(kafka, topic, changes)));
     if adds_partitions {
-        losses.extend(loss_of_more_partitions(kafka, &valid));
+        losses.extend(loss_of_more_partitions(kafka, &valid, changes));
     }
     ui.accept(losses, &args.loss.consent(args.dry_run).with(LossKind::SplitKeys, args.split_keys))?;
     kafka.reset_deadline();
-    Ok(())
+    Ok(refused)
 }
 
 fn min_isr_warning(kafka: &mut Kafka, name: &str) -> Option<String> {

@@ -88,7 +88,7 @@ impl Plan {
 
         let growing = self.changes.iter().filter(|change| matches!(change.step, Step::AddPartitions(_)));
         let growing: Vec<String> = growing.map(|change| change.name.clone()).collect();
-        let losses = [Loss::of(LossKind::Records, summary, details), loss_of_more_partitions(kafka, &growing)];
+        let losses = [Loss::of(LossKind::Records, summary, details), loss_of_more_partitions(kafka, &growing, &[])];
         // Topics that keep fewer records are in the first loss already.
         let of_groups = self.changes.iter().filter_map(|change| match &change.step {
             Step::AlterConfig(group @ Entity::Group(_), changes) => loss_of_waits(kafka, group, changes),

@@ -8,6 +8,7 @@ use crate::client::connection::Kafka;
 use crate::client::procedures::retention::loss_of_change;
 use crate::client::procedures::usage::usage_before_deletion;
 use crate::failure::Failure;
+use crate::loss::Loss;
 use crate::time::format_age;
 use crate::web::request::Request;
 use crate::web::route::Reply;
@@ -54,16 +55,24 @@ pub fn change(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     };
     let topic = Entity::Topic(name.to_owned());
     let changes = [(change, setting.to_owned(), value)];
-    if request.get("allow-data-loss").is_none()
+    if !accepts_loss(request)
         && let Some(loss) = loss_of_change(kafka, std::slice::from_ref(&topic), &changes)
             .or_else(|| loss_of_waits(kafka, &topic, &changes))
     {
         alter_configs(kafka, &topic, &changes, ValidateOnly::Yes)?;
-        let value = request.get("value");
-        let reset = request.get("reset");
-        return Ok(Reply::page("topic_loss.html", context! { name, setting, value, reset, loss }));
+        return Ok(ask_about(request, name, &loss, "topic-configure", &["setting", "value", "reset"]));
     }
     kafka.reset_deadline();
     alter_configs(kafka, &topic, &changes, ValidateOnly::No)?;
     Ok(Reply::redirect("topic-settings", &[("name", name)], &notice))
+}
+
+pub(super) fn accepts_loss(request: &Request) -> bool {
+    request.get("accept-loss").is_some()
+}
+
+/// The page that shows a loss, and submits these fields of the request to `action` again.
+pub(super) fn ask_about(request: &Request, name: &str, loss: &Loss, action: &str, fields: &[&str]) -> Reply {
+    let fields: Vec<(&str, &str)> = fields.iter().filter_map(|field| Some((*field, request.get(field)?))).collect();
+    Reply::page("topic_loss.html", context! { name, loss, action, fields })
 }

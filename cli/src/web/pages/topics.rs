@@ -1,5 +1,6 @@
 //! The list of topics, a topic's partitions, and the creation and deletion of topics.
 
+use super::topic_settings::{accepts_loss, ask_about};
 use super::{DETAILS_TIMEOUT, SORTING_TIMEOUT, matches_search};
 use crate::client::admin::guard_rails::broker_values;
 use crate::client::admin::moves::{moves_if_under_replicated, under_replicated};
@@ -8,6 +9,7 @@ use crate::client::admin::remote_logs::{RemoteLog, describe_remote_logs};
 use crate::client::admin::topics::create::{self, NewTopics};
 use crate::client::admin::topics::{alter, delete, describe};
 use crate::client::connection::{Kafka, TopicPartition};
+use crate::client::procedures::topics::split_keys::loss_of_more_partitions;
 use crate::failure::Failure;
 use crate::web::paging::{is_sorted_by, paginate, sort};
 use crate::web::request::Request;
@@ -260,6 +262,13 @@ pub fn add_partitions(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fai
     let name = request.require("name")?;
     let count = request.number::<i32>("partitions")?.ok_or_else(|| Failure::usage("partitions is required"))?;
     request.confirm(name)?;
+    kafka.refresh(&[name])?;
+    alter::alter(kafka, name, &[], Some(count), None, true)?;
+    if !accepts_loss(request)
+        && let Some(loss) = loss_of_more_partitions(kafka, &[name.to_owned()], &[])
+    {
+        return Ok(ask_about(request, name, &loss, "topic-grow", &["partitions"]));
+    }
     alter::alter(kafka, name, &[], Some(count), None, false)?;
     Ok(Reply::redirect("topic", &[("name", name)], &format!("The topic now has {count} partitions.")))
 }

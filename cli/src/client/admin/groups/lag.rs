@@ -18,7 +18,7 @@ pub struct LagSummary {
     pub partitions: usize,
     pub uncommitted: usize,
     pub lag: i64,
-    /// The group has consumers, but nothing shows what they read.
+    /// Nothing shows what the group's consumers read.
     pub is_unknown: bool,
     pub max_lag: i64,
     /// The largest of the partitions. `None` if one of them is unknown.
@@ -56,7 +56,7 @@ pub fn sum(offsets: &GroupOffsets) -> LagSummary {
     let described = &offsets.described;
     let mut summary = LagSummary { members: described.members.len(), ..LagSummary::new(described, None) };
     offsets.partitions.iter().filter(|line| line.partition.is_some()).for_each(|line| summary.add(line));
-    if summary.members > 0 && described.protocol_type == PROTOCOL_TYPE && offsets.has_unknown_topics() {
+    if described.protocol_type == PROTOCOL_TYPE && offsets.has_unknown_topics() {
         summary.is_unknown = true;
         summary.time = None;
     }

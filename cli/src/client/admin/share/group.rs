@@ -87,7 +87,7 @@ impl ShareGroup {
         self.kafka.reset_deadline();
         self.find_dead_letter_problem().unwrap_or_else(|failure| {
             let effect =
-                if self.drops_failed { "" } else { "; failed records stay in the queue unless you pass --drop-failed" };
+                if self.drops_failed { "" } else { "; failed records stay in the queue until this login has DESCRIBE_CONFIGS on the group, or you pass --drop-failed" };
             Some(format!("cannot check whether group {} has a usable dead-letter topic: {failure}{effect}", self.name))
         })
     }

@@ -129,7 +129,14 @@ fn create_dead_letter_topic(kafka: &mut Kafka, group: &str, source: &str) -> Res
         // Another member may have just created it.
         Some(failure) if failure.is(ErrorCode::TopicAlreadyExists) => {
             let found = Configs::read(kafka, ResourceKind::Topic, &name)?;
-            if found.is_true(DEAD_LETTERS_ENABLE) && !found.is_compacted() { Ok(name) } else { Err(failure) }
+            let is_unlimited = |name: &str| found.get(name) == Some("-1");
+            let keeps_all = is_unlimited(kq::declared!(Topic, "retention.ms"))
+                && is_unlimited(kq::declared!(Topic, "retention.bytes"));
+            if found.is_true(DEAD_LETTERS_ENABLE) && !found.is_compacted() && keeps_all {
+                Ok(name)
+            } else {
+                Err(failure)
+            }
         }
         Some(failure) => Err(failure),
     }

@@ -4,6 +4,7 @@ pub mod cutover;
 pub mod differences;
 pub mod failback;
 pub mod guarantees;
+pub mod log_starts;
 pub mod plan;
 pub mod readers;
 pub mod size_limits;

@@ -44,5 +44,11 @@ pub fn losses(plan: &Plan, followed: &mut Kafka) -> Vec<Loss> {
 
     let growing = plan.divergences.iter().filter(|found| found.active.is_none()).map(|found| found.topic.clone());
     let growing = Vec::from_iter(growing.collect::<BTreeSet<String>>());
-    [settings, loss_of_more_partitions(followed, &growing)].into_iter().flatten().collect()
+    let compacts = |it: &&ReplacedSetting| {
+        it.name == kq::declared!(Topic, "cleanup.policy") && !it.old.contains("compact") && it.new.contains("compact")
+    };
+    let compacted = plan.replaced_settings.iter().filter(compacts).map(line).collect();
+    let records =
+        Loss::of(LossKind::Records, format!("the {here} would keep only the last record of each key"), compacted);
+    [settings, records, loss_of_more_partitions(followed, &growing, &[])].into_iter().flatten().collect()
 }

@@ -30,9 +30,9 @@ pub(super) struct Keys {
 }
 
 impl Keys {
-    /// Whether the key has got another value since this offset. A key that is gone has been deleted.
-    pub fn is_superseded(&self, key: &[u8], offset: i64, log: &Range<i64>) -> bool {
-        self.last_offsets.get(&hash(key)).map_or(log.contains(&offset), |last| *last > offset)
+    /// Whether the key has got another value since this offset. A key that is gone may have been deleted.
+    pub fn is_superseded(&self, key: &[u8], offset: i64) -> bool {
+        self.last_offsets.get(&hash(key)).is_none_or(|last| *last > offset)
     }
 }
 

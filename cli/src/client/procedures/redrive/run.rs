@@ -5,7 +5,9 @@ use super::originals::{Original, Originals};
 use super::skipped::{Reason, Skipped};
 use super::trust::{Trust, Unconfirmed, Verifier};
 use super::{Summary, TopicSummary, check_topic, load_offsets, store_offset, to_message, write};
+use crate::client::admin::configs::ResourceKind;
 use crate::client::admin::groups::delete_groups;
+use crate::client::admin::share::group::Configs;
 use crate::client::connection::{Kafka, TopicPartition};
 use crate::client::records::commits::{Committed, Offsets};
 use crate::client::records::consumer::reader::{Reader, log_offsets};
@@ -66,6 +68,8 @@ pub(super) struct Run<'a> {
     group: &'a str,
     trust: &'a Trust,
     is_dry_run: bool,
+    /// The group receives the records of aborted transactions.
+    reads_aborted: bool,
     reader: Reader,
     originals: Originals,
     verifier: Verifier<'a>,
@@ -80,10 +84,12 @@ pub(super) struct Run<'a> {
 impl<'a> Run<'a> {
     pub fn begin(kafka: &mut Kafka, group: &'a str, trust: &'a Trust, is_dry_run: bool) -> Result<Run<'a>, Failure> {
         let pending_group = format!("kq-redrive-pending.{group}");
+        let configs = Configs::read(kafka, ResourceKind::Group, group)?;
         let mut run = Run {
             group,
             trust,
             is_dry_run,
+            reads_aborted: configs.get(kq::declared!(Group, "share.isolation.level")) != Some("read_committed"),
             reader: Reader::new(kafka)?,
             originals: Originals::new(kafka)?,
             verifier: Verifier::new(group, trust),
@@ -220,13 +226,16 @@ impl<'a> Run<'a> {
         let mut is_sent = sent.contains(&fingerprint);
 
         let mut reasons = Vec::from_iter(doubt.map(|_| Reason::Unconfirmed(topic.clone())));
-        reasons.extend(original.filter(|original| original.is_aborted).map(|_| Reason::Aborted));
+        // Only the original shows how its transaction ended.
+        if original.map_or(letter.has_copy() && self.reads_aborted, |original| original.is_aborted) {
+            reasons.push(Reason::Aborted);
+        }
         if let Some(key) = key.filter(|_| summary.is_compacted) {
             let keys = self.originals.keys(kafka, &target.partition, target.log.clone(), self.group)?;
             is_sent |= keys.redriven.contains(&fingerprint);
             // In a topic that was recreated, every value is newer.
             let offset = if doubt.is_some() && original.is_none() { -1 } else { origin.offset };
-            reasons.extend(keys.is_superseded(key, offset, &target.log).then_some(Reason::Superseded));
+            reasons.extend(keys.is_superseded(key, offset).then_some(Reason::Superseded));
         }
         if letter.is_revisited && (is_sent || !self.skipped.is_waiting(&reasons, from, letter.offset)) {
             return Ok(None);

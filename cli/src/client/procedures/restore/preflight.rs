@@ -11,7 +11,7 @@ use crate::failure::Failure;
 use crate::loss::{Loss, LossKind};
 use crate::safety::UNCHECKED;
 use crate::time::format_time;
-use kq::api::restore_backup::DELETED_SINCE;
+use kq::api::restore_backup::{DELETED_SINCE, EXPIRED};
 use kq::error::ErrorCode;
 use std::time::Duration;
 
@@ -45,12 +45,18 @@ pub fn check(kafka: &mut Kafka, plan: &[Outcome], options: &Options) -> Findings
     findings
 }
 
+/// Whether one of the broker's warnings needs a decision. In a whole cluster, the records that have aged during the outage
+/// would have expired anyway.
+pub fn is_loss(warning: &str, is_whole_cluster: bool) -> bool {
+    warning.ends_with(DELETED_SINCE) || (warning.contains(EXPIRED) && !is_whole_cluster)
+}
+
 /// What the topics that `plan` creates will lack, compared with a state that they once had.
-pub fn loss(plan: &[Outcome], backups: &[&Backup], options: &Options) -> Option<Loss> {
+pub fn loss(plan: &[Outcome], backups: &[&Backup], options: &Options, is_whole_cluster: bool) -> Option<Loss> {
     let mut details = Vec::new();
     let created = || plan.iter().filter(|outcome| outcome.is_new());
     for Outcome { name, topic, warnings, .. } in created() {
-        let deleted = warnings.iter().filter(|warning| warning.ends_with(DELETED_SINCE));
+        let deleted = warnings.iter().filter(|warning| is_loss(warning, is_whole_cluster));
         details.extend(deleted.map(|warning| format!("topic {name}: {warning}")));
         if topic.is_compacted && options.until.is_some() {
             details.push(format!("topic {name} is compacted: values that were compacted away since then are missing"));

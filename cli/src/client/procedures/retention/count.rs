@@ -171,8 +171,8 @@ impl Lookup {
                 Exposed::BeyondBytes(_) if is_tiered => return Err("its size in the remote store is not known".into()),
                 Exposed::BeyondBytes(limit) => {
                     let bytes = log.bytes.ok_or("its size cannot be read, which needs DESCRIBE on the cluster")?;
-                    let excess = bytes.saturating_sub(limit).max(0);
-                    (records as f64 * excess as f64 / bytes.max(1) as f64).ceil() as i64
+                    // The oldest records may be far smaller than the others.
+                    if bytes > limit { records } else { 0 }
                 }
             };
         }

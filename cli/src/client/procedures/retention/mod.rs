@@ -73,7 +73,7 @@ pub fn unknown_loss(failure: &Failure) -> Option<Loss> {
 fn of_topics(kafka: &mut Kafka, topics: &[Entity], changes: &[Alteration]) -> Result<Vec<Transition>, Failure> {
     kafka.reset_deadline();
     let described = describe_configs(kafka, topics, Documented::No)?;
-    let mirrored = mirrored_topics(kafka, changes);
+    let mirrored = mirrored_topics(kafka);
     // A login that may change a topic need not see the brokers' settings.
     let is_unset = changes.iter().any(|(change, ..)| *change == Change::Unset);
     let brokers = if is_unset { brokers_defaults(kafka).unwrap_or_default() } else { Vec::new() };
@@ -85,9 +85,17 @@ fn of_topics(kafka: &mut Kafka, topics: &[Entity], changes: &[Alteration]) -> Re
         let mut before = values(&settings);
         let mut kept = before.clone();
         apply(&mut kept, changes);
-        // A copy is exempt from its source's size limit until that limit is set on the copy itself.
         if mirrored.contains(topic) {
-            before.remove(RETENTION_BYTES);
+            if changes.iter().any(|(change, name, _)| *change == Change::Unset && RETENTION.contains(&name.as_str())) {
+                return Err(Failure::new(
+                    "UNKNOWN_DEFAULT",
+                    format!("{topic} is mirrored, so it takes its source's value"),
+                ));
+            }
+            // A copy is exempt from its source's size limit until that limit is set on the copy itself.
+            if changes.iter().any(|(_, name, _)| name == RETENTION_BYTES) {
+                before.remove(RETENTION_BYTES);
+            }
         }
         let mut afters: Vec<Policy> = brokers.iter().map(|(_, defaults)| Policy::of(&kept, defaults)).collect();
         if afters.is_empty() {
@@ -99,11 +107,8 @@ fn of_topics(kafka: &mut Kafka, topics: &[Entity], changes: &[Alteration]) -> Re
     Ok(transitions)
 }
 
-/// The topics that a mirror copies, if the changes set a size limit.
-fn mirrored_topics(kafka: &mut Kafka, changes: &[Alteration]) -> Vec<String> {
-    if !changes.iter().any(|(change, name, _)| *change == Change::Set && name == RETENTION_BYTES) {
-        return Vec::new();
-    }
+/// The topics that a mirror copies.
+fn mirrored_topics(kafka: &mut Kafka) -> Vec<String> {
     let topics = list_mirrors(kafka).unwrap_or_default().into_iter().flat_map(|mirror| mirror.topics);
     topics.filter(|topic| topic.state != TopicState::Stopped).map(|topic| topic.name).collect()
 }

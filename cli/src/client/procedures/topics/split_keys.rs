@@ -1,16 +1,22 @@
 //! What more partitions do to a compacted topic. A key then hashes to another partition, so its old value is never replaced
 //! or deleted, and a reader of the whole topic may see that value last.
 
-use crate::client::admin::configs::ResourceKind;
+use crate::client::admin::configs::{Alteration, Change, ResourceKind};
 use crate::client::admin::share::group::Configs;
 use crate::client::connection::Kafka;
 use crate::client::records::offsets::{LATEST, list_offsets, select_partitions};
 use crate::failure::Failure;
 use crate::loss::{Loss, LossKind};
 
-/// The loss from adding partitions to these topics, which must be in the cached metadata.
-pub fn loss_of_more_partitions(kafka: &mut Kafka, topics: &[String]) -> Option<Loss> {
-    let describe = |topic: &String| match has_keys_to_split(kafka, topic) {
+/// The loss from adding partitions to these topics, which must be in the cached metadata. `changes` are made to their
+/// settings at the same time.
+pub fn loss_of_more_partitions(kafka: &mut Kafka, topics: &[String], changes: &[Alteration]) -> Option<Loss> {
+    let becomes_compacted = changes.iter().any(|(change, name, value)| {
+        let adds_compaction =
+            *change != Change::Subtract && value.as_ref().is_some_and(|policy| policy.contains("compact"));
+        name == kq::declared!(Topic, "cleanup.policy") && adds_compaction
+    });
+    let describe = |topic: &String| match has_keys_to_split(kafka, topic, becomes_compacted) {
         Ok(false) => None,
         Ok(true) => Some(format!("{topic} is compacted, and has records")),
         Err(failure) => Some(format!("{topic} may be compacted: {failure}")),
@@ -19,9 +25,9 @@ pub fn loss_of_more_partitions(kafka: &mut Kafka, topics: &[String]) -> Option<L
     Loss::of(LossKind::SplitKeys, summary, topics.iter().filter_map(describe).collect())
 }
 
-fn has_keys_to_split(kafka: &mut Kafka, topic: &str) -> Result<bool, Failure> {
+fn has_keys_to_split(kafka: &mut Kafka, topic: &str, becomes_compacted: bool) -> Result<bool, Failure> {
     kafka.reset_deadline();
-    if !Configs::read(kafka, ResourceKind::Topic, topic)?.is_compacted() {
+    if !becomes_compacted && !Configs::read(kafka, ResourceKind::Topic, topic)?.is_compacted() {
         return Ok(false);
     }
     let partitions = select_partitions(kafka, topic, &[])?;
