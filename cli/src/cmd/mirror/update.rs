@@ -69,8 +69,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         kafka.reset_deadline();
     }
     let mirror = find_mirror(&mut kafka, &args.name)?;
-    let settings = change.settings.iter().map(|(name, value)| (name, value));
-    ui.accept(loss_of_update(&mut kafka, &mirror, settings), &args.loss.consent(args.dry_run))?;
+    ui.accept(loss_of_update(&mut kafka, &mirror, change.settings.iter()), &args.loss.consent(args.dry_run))?;
     kafka.reset_deadline();
     let validate_only = if args.dry_run { ValidateOnly::Yes } else { ValidateOnly::No };
     alter_mirror(&mut kafka, &args.name, MirrorAction::Update, &change, validate_only)?;
