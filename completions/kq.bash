@@ -3338,7 +3338,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__restart)
-            opts="-y -N -R -x -c -C -o -v -q -h --rolling --by-rack --force --yes --allow-unchecked --pre-hook --post-hook --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --rolling --by-rack --force --yes --allow-unchecked --pre-hook --post-hook --wait --allow-data-loss --cut-off-plaintext --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3436,7 +3436,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__rollback)
-            opts="-y -N -R -x -c -C -o -v -q -h --canary --by-rack --skip-probe --offline --allow-unchecked --pre-hook --post-hook --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --canary --by-rack --skip-probe --offline --allow-unchecked --pre-hook --post-hook --yes --wait --allow-data-loss --cut-off-plaintext --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4292,7 +4292,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__upgrade)
-            opts="-y -N -R -x -c -C -o -v -q -h --canary --by-rack --skip-probe --offline --allow-unchecked --pre-hook --post-hook --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --canary --by-rack --skip-probe --offline --allow-unchecked --pre-hook --post-hook --yes --wait --allow-data-loss --cut-off-plaintext --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

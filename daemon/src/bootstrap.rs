@@ -96,7 +96,7 @@ pub fn discover_cluster_id(
     }
 }
 
-/// Whether one of the other controllers says that it belongs to this cluster.
+/// Whether one of the other controllers belongs to this cluster, and knows its active controller.
 ///
 /// # Errors
 /// This node's credentials cannot be read.
@@ -104,7 +104,7 @@ pub fn find_running_cluster(settings: &BrokerSettings, cluster_id: Uuid) -> Resu
     let connector = Connector::for_node(settings, &settings.security.controller)?;
     let others = other_controllers(&settings.cluster);
     let mut found = others.iter().filter_map(|(host, port)| query_node(&connector, host, *port, CONTROLLERS).ok());
-    Ok(found.any(|found| found.id == cluster_id))
+    Ok(found.any(|found| found.id == cluster_id && found.controller >= 0))
 }
 
 /// Whether a broker of the cluster responds at this address.

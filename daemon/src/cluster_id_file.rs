@@ -10,13 +10,13 @@ use crate::format::named_id;
 use kq::config::BrokerSettings;
 use kq::log::checkpoint::META_PROPERTIES;
 use kq::types::Uuid;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Without the setting, a file of this name beside the configuration file is used if it exists. `kq cluster` writes it.
+/// Without the setting, a file of this name beside the configuration file is used if it exists. `kq cluster` creates it, empty.
 pub const CLUSTER_ID_FILE: &str = "cluster.id";
 const SETTING: &str = kq::declared!(Broker, "cluster.id.file");
 /// How long a node with empty log directories waits for its cluster or its disks.
@@ -48,6 +48,7 @@ impl ClusterIdFile {
             ));
         }
         let id = match kq_connect::input::read_config(&path) {
+            Ok(text) if text.trim().is_empty() => None,
             Ok(text) => Some(named_id(text.trim()).map_err(|why| format!("{}: {why}", path.display()))?),
             Err(error) if error.kind() == ErrorKind::NotFound && path.with_file_name("").is_dir() => None,
             Err(error) => return Err(format!("cannot read {}: {error} (hint: check {SETTING})", path.display())),
@@ -118,11 +119,10 @@ impl ClusterIdFile {
     }
 
     fn write(&self, cluster_id: &str) -> io::Result<()> {
-        let partial = self.path.with_added_extension("tmp");
-        let mut file = File::create(&partial)?;
-        writeln!(file, "{cluster_id}")?;
+        // A service may be allowed to write this file, but not its directory. One sector is written whole or not at all.
+        let mut file = File::create(&self.path)?;
+        file.write_all(format!("{cluster_id}\n").as_bytes())?;
         file.sync_all()?;
-        fs::rename(partial, &self.path)?;
         File::open(self.path.with_file_name(""))?.sync_all()
     }
 
@@ -147,6 +147,11 @@ impl ClusterIdFile {
 
     fn how_to_clear(&self) -> String {
         let path = self.path.display();
-        format!("to give that cluster up, clear the ID with `kq cluster destroy`, or on this node with `rm {path}`")
+        let by_kq = if self.path.ends_with(Path::new("config").join(CLUSTER_ID_FILE)) {
+            "`kq cluster destroy`, or on this node with "
+        } else {
+            ""
+        };
+        format!("to give that cluster up, clear the ID with {by_kq}`rm {path}`")
     }
 }

@@ -151,7 +151,9 @@ pub fn explain(error: &Error) -> String {
     let hint = match error {
         Error::AuthFailed if kerberos::has_zookeeper_login() => "ZooKeeper refused the Kerberos ticket; see its log",
         Error::AuthFailed => "check the user name and password in the Client section of the JAAS file",
-        Error::NoAuth => "the znodes have ACLs; all nodes need the same SASL user or the same certificate subject",
+        Error::NoAuth => {
+            "the znodes have ACLs; all nodes need the same zookeeper.digest.login, SASL user or certificate subject"
+        }
         Error::InvalidAcl => "zookeeper.set.acl needs SASL credentials, or a certificate that ZooKeeper asks for",
         Error::Unimplemented => return format!("{ZOOKEEPER_TOO_OLD} (hint: {ZOOKEEPER_UPGRADE_HINT})"),
         _ => return error.to_string(),

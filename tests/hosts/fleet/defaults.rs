@@ -11,6 +11,10 @@ use std::net::TcpStream;
 
 pub const STORIES: &[Story] = &[("defaults_secured", 3, secured), ("defaults_insecure", 3, insecure)];
 
+/// Starts kqd as the host's boot would, without kq.
+const BOOT: &str = "setsid -f setpriv --reuid kq --regid kq --clear-groups /opt/kq/current/bin/kqd --config \
+    /opt/kq/config/server.properties >/kqd.out 2>&1 </dev/null";
+
 fn secured(stage: &mut Stage) {
     init(stage, &[]);
     for line in [
@@ -42,16 +46,21 @@ fn asks_before_a_shorter_retention(stage: &Stage) {
     }
     on_terminal(stage, "cluster apply", "n\n").prints("1 record");
     assert!(!stage.machines[0].read("/opt/kq/config/server.properties").contains("log.retention.hours"));
+
+    // A file that is written but not in effect is checked again.
+    stage.run("dist --allow-data-loss").exits_with(0);
+    for command in ["cluster apply", "cluster restart --rolling"] {
+        stage.run(command).exits_with(3).prints("--allow-data-loss");
+    }
     stage.write("cluster.toml", &original);
+    stage.run("dist").exits_with(0);
 }
 
 fn forms_no_cluster_without_its_disks(stage: &Stage) {
     stage.run("cluster stop").exits_with(0).prints("all are committed");
     for machine in &stage.machines {
         let unmount = "mv /var/lib/kq /var/lib/disk && install -d -o kq -m 750 /var/lib/kq";
-        let boot = "setsid -f setpriv --reuid kq --regid kq --clear-groups /opt/kq/current/bin/kqd --config \
-            /opt/kq/config/server.properties >/kqd.out 2>&1 </dev/null";
-        on(stage, &machine.name, &format!("{unmount} && {boot}"));
+        on(stage, &machine.name, &format!("{unmount} && {BOOT}"));
     }
     for machine in &stage.machines {
         eventually("kqd refuses to form a cluster", || machine.read("/kqd.out").contains("`kq cluster destroy`"));
@@ -74,7 +83,22 @@ fn insecure(stage: &mut Stage) {
         assert_eq!(pids(stage), [0, 0, 0]);
     }
     stage.write("cluster.toml", &original);
-    stage.run("cluster deploy --start").exits_with(0);
-    stage.run(&format!("topic list -b {}:9092", address(2))).exits_with(0);
+    stage.run("dist").exits_with(0);
+
+    // Hosts that first start at their boot record the cluster's ID too.
+    stage.machines.iter().for_each(|machine| on(stage, &machine.name, BOOT));
+    stage.run("cluster health --topology cluster.toml --exit-when-healthy --timeout 60s").exits_with(0);
+    for machine in &stage.machines {
+        eventually("the ID is recorded", || !machine.read("/opt/kq/config/cluster.id").is_empty());
+    }
+
+    let client = format!("-b {}:9092", address(2));
+    stage.run(&format!("topic create orders --wait {client}")).exits_with(0);
     on(stage, "kq2", "! bash -c ': </dev/tcp/127.0.0.1/9092' && ! bash -c ': </dev/tcp/127.0.0.1/9093'");
+
+    stage.run("cluster init --secure-existing").exits_with(0);
+    stage.run("cluster apply").exits_with(0);
+    stage.run(&format!("produce orders --value a {client}")).exits_with(0);
+    stage.edit("cluster.toml", "\"add-listeners\"", "\"secured\"");
+    stage.run("cluster apply").exits_with(3).prints("which uses orders").prints("--cut-off-plaintext");
 }

@@ -180,24 +180,25 @@ fn migrate(stage: &Stage) {
     stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
     stage.kq(&["topic", "create", "-C", "prod", "orders", "-p", "6"]).exits_with(0);
     let plaintext = (1..=3).map(|id| format!("{}:9092", address(id))).collect::<Vec<_>>().join(",");
-    let apply = |flags: &[&str]| {
+    let apply = || {
         let before = pids(stage);
-        stage.kq(&[&["cluster", "apply"], flags].concat()).exits_with(0);
+        stage.run("cluster apply").exits_with(0);
         assert!(pids(stage).iter().zip(before).all(|(new, old)| *new != old && *new != 0));
         stage.kq(&["cluster", "health", "-C", "prod", "--exit-when-healthy", "--timeout", "30s"]).exits_with(0);
     };
     under_load(stage, &["-b", &plaintext], || {
         stage.kq(&["cluster", "init", "--secure-existing"]).exits_with(0);
-        apply(&[]);
+        apply();
         stage.edit("cluster.toml", "\"add-listeners\"", "\"secured\"");
+        stage.run("cluster apply").exits_with(3).prints("which uses orders").prints("--cut-off-plaintext");
         stage.run("cluster apply -q --cut-off-plaintext").exits_with(3).prints("apply stage = \"move-nodes\"");
         stage.edit("cluster.toml", "\"secured\"", "\"move-nodes\"");
-        apply(&[]);
+        apply();
     });
     under_load(stage, &["-C", "prod"], || {
         stage.edit("cluster.toml", "\"move-nodes\"", "\"secured\"");
-        stage.run("cluster apply").exits_with(3).prints("which uses orders").prints("--cut-off-plaintext");
-        apply(&["--cut-off-plaintext"]);
+        // The producer has moved to the secure listener.
+        apply();
         stage.kq(&["cluster", "scale-out", "kq4", "--address", &address(4)]).exits_with(0);
         stage.kq(&["cluster", "scale-in", "kq4", "-y"]).exits_with(0);
     });

@@ -52,7 +52,7 @@ pub fn start_old(stage: &Stage) -> Server {
 
 /// Writes a cluster.toml for cluster `prod` on the first three machines, with these flags of `kq cluster init`.
 pub fn topology(stage: &Stage, ensemble: &Ensemble, flags: &[&str]) {
-    crate::secure::init(stage, &[&["--zookeeper", &ensemble.connect()], flags].concat());
+    crate::secure::init(stage, &[&["--zookeeper", &format!("{}/prod", ensemble.connect())], flags].concat());
 }
 
 fn launch(stage: &Stage, machine: i32, dir: &Path, settings: &[String]) -> Server {

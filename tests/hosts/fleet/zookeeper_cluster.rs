@@ -32,9 +32,16 @@ fn lifecycle(stage: &mut Stage) {
     keeps_the_znodes_of_another_cluster(stage);
     assert!(znode_count(&ensemble) > empty + 1);
 
-    std::fs::remove_file(stage.home.join("cluster.toml")).expect("the topology");
-    zookeeper::topology(stage, &ensemble, &[]);
-    stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
+    // The second secured cluster has another login for the same chroot.
+    for is_last in [false, true] {
+        std::fs::remove_file(stage.home.join("cluster.toml")).expect("the topology");
+        zookeeper::topology(stage, &ensemble, &[]);
+        stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
+        if !is_last {
+            stage.kq(&DESTROY).exits_with(0);
+            std::fs::remove_dir_all(stage.home.join("prod-secrets")).expect("the secrets");
+        }
+    }
     drop(ensemble);
     without_the_ensemble(stage);
     names_the_minimum_version(stage);

@@ -6,7 +6,7 @@ use kq::config::security::ZooKeeperSecurity;
 use kq::meta::zookeeper::{CLUSTER_ID, cluster_id_of};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
-use zookeeper_client::{Client, Error};
+use zookeeper_client::{Acls, Client, Error};
 
 /// A znode that Apache Kafka creates and kqd never does.
 const KAFKA_MARKER: &str = "/brokers/topics";
@@ -67,8 +67,21 @@ pub fn delete_cluster(
     let ensemble = parse_connect(connect)?;
     let chroot = ensemble.chroot.as_str();
     with_session(&ensemble, security, timeout, "delete the cluster's znodes from", async |client: &Client| {
-        delete_owned(client, chroot, cluster_id).await
+        let deletion = delete_owned(client, chroot, cluster_id).await?;
+        if matches!(deletion, Deletion::Deleted) && !chroot.is_empty() {
+            release_chroot(client, chroot).await?;
+        }
+        Ok(deletion)
     })
+}
+
+/// Opens a chroot that belongs to the cluster's digest login. That login goes with the cluster, so no later one could use it.
+async fn release_chroot(client: &Client, chroot: &str) -> Result<(), Error> {
+    let (acls, _) = client.get_acl(chroot).await?;
+    if matches!(acls.as_slice(), [only] if only.scheme() == "digest") {
+        client.set_acl(chroot, &Acls::anyone_all(), None).await?;
+    }
+    Ok(())
 }
 
 async fn delete_owned(client: &Client, chroot: &str, cluster_id: &str) -> Result<Deletion, Error> {

@@ -2,7 +2,7 @@
 
 use super::fleet::{FleetArgs, WaitArgs};
 use super::stop::{describe_nodes, should_ask};
-use crate::args::UncheckedArgs;
+use crate::args::{DeployLossArgs, UncheckedArgs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;
@@ -46,6 +46,8 @@ pub struct Args {
     hooks: Hooks,
     #[command(flatten)]
     wait: WaitArgs,
+    #[command(flatten)]
+    loss: DeployLossArgs,
     #[command(flatten)]
     pub fleet: FleetArgs,
 }
@@ -91,7 +93,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if is_rolling {
         plan = plan.one(nodes[0].id, ElectLeaders { within });
     }
-    args.fleet.execute(ui, ctx, &plan)
+    args.fleet.deploy(ui, ctx, &plan, args.loss)
 }
 
 /// Sorts nodes for a rolling restart. Nodes that are down go first, because the others may not stop until they are

@@ -1,7 +1,7 @@
 //! `kq cluster upgrade` and `kq cluster rollback`: switch the release, one host at a time.
 
 use super::fleet::{FleetArgs, WaitArgs};
-use crate::args::UncheckedArgs;
+use crate::args::{DeployLossArgs, UncheckedArgs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::downgrade::{check_installed_release, check_local_release};
@@ -82,6 +82,8 @@ pub struct RollArgs {
     yes: bool,
     #[command(flatten)]
     wait: WaitArgs,
+    #[command(flatten)]
+    loss: DeployLossArgs,
     #[command(flatten)]
     pub fleet: FleetArgs,
 }
@@ -169,7 +171,7 @@ impl RollArgs {
         plan: &Plan,
         version: &Version,
     ) -> Result<(), Failure> {
-        self.fleet.execute(ui, ctx, plan)?;
+        self.fleet.deploy(ui, ctx, plan, self.loss)?;
         let named = topology.version.as_deref().filter(|named| *named != version.as_str() && !self.fleet.dry_run);
         if let Some(named) = named {
             ui.warn(format!(

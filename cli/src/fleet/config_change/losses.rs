@@ -3,38 +3,70 @@
 use crate::client::procedures::retention::{FileChange, file_keeps_fewer, unknown_loss};
 use crate::failure::Failure;
 use crate::fleet::agent::losses::{CountRetentionLoss, ListPlaintextClients};
-use crate::fleet::agent::service::{Config, InspectData};
+use crate::fleet::agent::service::{ConfigStatus, InspectConfig, InspectData};
 use crate::fleet::plan::{HostContext, Hosts};
 use crate::fleet::topology::{BrokerAccess, Role, SecurityStage, Topology};
 use crate::loss::{Loss, LossKind};
 use kq::config::guard_rails::is_retention_default;
 use kq::config::{Entry, parse_properties};
 
-/// The losses from writing the configuration of the nodes with the IDs in `deploying`.
+/// The losses from writing the configuration of the nodes with the IDs in `deploying`, and from restarting those in
+/// `restarting`. Both compare with what a running kqd has in effect, because an earlier run may have written the file.
 ///
 /// # Errors
 /// A host does not respond.
-pub fn losses(topology: &Topology, hosts: &Hosts<'_>, deploying: &[i32]) -> Result<Vec<Loss>, Failure> {
-    if deploying.is_empty() {
+pub fn losses(
+    topology: &Topology,
+    hosts: &Hosts<'_>,
+    deploying: &[i32],
+    restarting: &[i32],
+) -> Result<Vec<Loss>, Failure> {
+    if deploying.is_empty() && restarting.is_empty() {
         return Ok(Vec::new());
     }
-    let configs = hosts.each(|host| Ok((host.node.id, host.agent.call(&Config(host.deployment.clone()))?)));
+    let configs = hosts.each(|host| {
+        let ConfigStatus { file, in_effect, .. } = host.agent.call(&InspectConfig(host.deployment.clone()))?;
+        Ok(HostConfig {
+            node: host.node.id,
+            is_running: in_effect.is_some(),
+            in_effect: in_effect.and_then(|it| it.text).or(file.clone()),
+            file,
+        })
+    });
     let configs = configs.into_iter().collect::<Result<Vec<_>, _>>()?;
     // A new node takes over partitions from the others, so its file is compared with one of theirs.
-    let first = configs.iter().enumerate().find_map(|(index, (_, config))| Some((index, config.as_ref()?)));
+    let first = configs.iter().enumerate().find_map(|(index, config)| Some((index, config.in_effect.as_ref()?)));
     let Some((deployed, of_any)) = first else { return Ok(Vec::new()) };
 
     let mut files = Vec::new();
     let mut closes_plaintext = false;
-    for node in topology.nodes.iter().filter(|node| deploying.contains(&node.id) && node.is(Role::Broker)) {
-        let own = configs.iter().find(|(id, _)| *id == node.id).and_then(|(_, config)| config.as_ref());
-        let before = retention_settings(parse_properties(own.unwrap_or(of_any)).unwrap_or_default());
-        files.push(FileChange { broker: node.id, before, after: retention_settings(topology.entries(node)) });
-        let was_open = own.is_some_and(|config| SecurityStage::of(config) < SecurityStage::Secured);
-        closes_plaintext |= was_open && node.security_stage() == SecurityStage::Secured;
+    let mut closes_registry = false;
+    for node in topology.nodes.iter().filter(|node| node.is(Role::Broker)) {
+        let own = configs.iter().find(|config| config.node == node.id);
+        let before = own.and_then(|config| config.in_effect.as_ref());
+        let after = match own.and_then(|config| config.file.clone()) {
+            _ if deploying.contains(&node.id) => topology.server_properties(node),
+            Some(file) if restarting.contains(&node.id) => file,
+            _ => continue,
+        };
+        files.push(FileChange {
+            broker: node.id,
+            before: retention_settings(before.unwrap_or(of_any)),
+            after: retention_settings(&after),
+        });
+        let Some(before) = before else { continue };
+        let stage = SecurityStage::of(&after);
+        // A later check refuses to take a running node there in one step.
+        let skips_stages =
+            own.is_some_and(|config| config.is_running) && SecurityStage::of(before) == SecurityStage::Plaintext;
+        closes_plaintext |=
+            !skips_stages && SecurityStage::of(before) < SecurityStage::Secured && stage == SecurityStage::Secured;
+        closes_registry |= has_registry(before)
+            && SecurityStage::of(before) == SecurityStage::Plaintext
+            && stage > SecurityStage::Plaintext;
     }
     files.retain(file_keeps_fewer);
-    if (files.is_empty() && !closes_plaintext) || !has_been_used(hosts)? {
+    if (files.is_empty() && !closes_plaintext && !closes_registry) || !has_been_used(hosts)? {
         return Ok(Vec::new());
     }
 
@@ -48,11 +80,30 @@ pub fn losses(topology: &Topology, hosts: &Hosts<'_>, deploying: &[i32]) -> Resu
     if closes_plaintext {
         losses.extend(plaintext_clients(&mut host, access));
     }
+    if closes_registry {
+        let details = vec!["each serializer needs an https:// URL, the CA and a login".to_owned()];
+        losses.extend(Loss::of(LossKind::PlaintextClients, "the schema registry stops serving plain HTTP", details));
+    }
     Ok(losses)
 }
 
-fn retention_settings(entries: Vec<Entry>) -> Vec<(String, String)> {
-    entries.into_iter().filter(|entry| is_retention_default(&entry.key)).map(|entry| (entry.key, entry.value)).collect()
+struct HostConfig {
+    node: i32,
+    is_running: bool,
+    file: Option<String>,
+    /// What kqd runs with, or else the file.
+    in_effect: Option<String>,
+}
+
+fn retention_settings(config: &str) -> Vec<(String, String)> {
+    let entries = parse_properties(config).unwrap_or_default().into_iter();
+    entries.filter(|entry| is_retention_default(&entry.key)).map(|entry| (entry.key, entry.value)).collect()
+}
+
+fn has_registry(config: &str) -> bool {
+    let is_on =
+        |entry: &Entry| entry.key == kq::declared!(Broker, "schema.registry.listener") && !entry.value.is_empty();
+    parse_properties(config).unwrap_or_default().iter().any(is_on)
 }
 
 /// Whether a host has partitions, or kqd runs and may have clients.

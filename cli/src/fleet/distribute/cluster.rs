@@ -89,7 +89,7 @@ impl<'a> ClusterFiles<'a> {
             }
             let edits = Edits::of(self.topology);
             edits.check_run(reporter, hosts, &node_ids(nodes))?;
-            reporter.accept(losses(self.topology, hosts, &node_ids(nodes))?, &run.consent)?;
+            reporter.accept(losses(self.topology, hosts, &node_ids(nodes), &[])?, &run.consent)?;
             let mut publisher = Publisher::begin(self.topology, hosts, run)?;
             let deliver = |host: &mut HostContext<'_>| {
                 let began = Instant::now();

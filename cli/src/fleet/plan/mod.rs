@@ -66,6 +66,10 @@ pub trait Step: Send + Sync {
         false
     }
 
+    fn stops_kqd(&self) -> bool {
+        false
+    }
+
     /// Performs the step and returns a short description of the result.
     ///
     /// # Errors
@@ -175,8 +179,18 @@ impl Plan {
         if self.recovers || self.cluster.zookeeper().is_some() {
             return Vec::new();
         }
-        let starting = self.steps.iter().filter(|planned| planned.step.starts_kqd());
-        starting.flat_map(|planned| &planned.on).map(|at| self.nodes[*at].id).collect()
+        self.nodes_with(|step| step.starts_kqd())
+    }
+
+    /// The IDs of the nodes whose kqd the plan stops and starts again.
+    fn restarted_nodes(&self) -> Vec<i32> {
+        let started = self.nodes_with(|step| step.starts_kqd());
+        self.nodes_with(|step| step.stops_kqd()).into_iter().filter(|id| started.contains(id)).collect()
+    }
+
+    fn nodes_with(&self, is_wanted: impl Fn(&dyn Step) -> bool) -> Vec<i32> {
+        let wanted = self.steps.iter().filter(|planned| is_wanted(planned.step.as_ref()));
+        wanted.flat_map(|planned| &planned.on).map(|at| self.nodes[*at].id).collect()
     }
 
     /// The IDs of the nodes whose configuration the plan writes.

@@ -116,7 +116,7 @@ impl Record {
         result.map_err(|mut failure| {
             // A resumed run would lack the flag too.
             if crate::loss::Loss::is_refusal(&failure) {
-                return failure;
+                return failure.and_hint("`kq resume` takes no flags, so repeat the command itself");
             }
             let resume = format!("`kq resume {}`", self.journal.id);
             let hint =

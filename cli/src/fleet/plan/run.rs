@@ -119,7 +119,8 @@ impl Run<'_> {
         })?;
         tracing::debug!("connected in {:?}", connecting.elapsed());
         Edits::of(&plan.cluster).check_run(reporter, &hosts, &plan.deployed_nodes())?;
-        reporter.accept(losses(&plan.cluster, &hosts, &plan.deployed_nodes())?, &order.consent)?;
+        reporter
+            .accept(losses(&plan.cluster, &hosts, &plan.deployed_nodes(), &plan.restarted_nodes())?, &order.consent)?;
         if plan.checks_peers {
             check_before_start(reporter, &plan.cluster, &hosts, order)?;
         }

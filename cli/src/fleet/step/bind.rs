@@ -15,13 +15,15 @@ pub fn check_bind(host: &mut HostContext<'_>) -> Result<(), Failure> {
     let address = &node.address;
     let own = host.agent.call(&FindOwnAddresses(address.clone()))?;
     let set_address = format!("set `address` for node {} in {}", node.id, host.cluster.path.display());
+    let is_loopback_by_name = address == "localhost" || address.parse::<std::net::IpAddr>().is_ok();
+    let is_meant_for_itself = host.cluster.nodes.len() == 1 && (node.host == "local" || is_loopback_by_name);
     let (problem, fix) = match own.as_slice() {
         [] => (
             format!("{} has no such address", node.host),
             format!("{set_address} to an address of the host; behind NAT, put the public one in `advertised`"),
         ),
-        [first, ..] if host.cluster.nodes.len() > 1 && own.iter().all(|ip| ip.is_loopback()) => (
-            format!("that is the loopback address {first} there, which the other hosts cannot reach"),
+        [first, ..] if !is_meant_for_itself && own.iter().all(|ip| ip.is_loopback()) => (
+            format!("that is the loopback address {first} there, which other hosts cannot reach"),
             format!("correct the line for {address} in /etc/hosts on {}, or {set_address}", node.host),
         ),
         _ => return Ok(()),

@@ -232,6 +232,10 @@ impl Step for Restart {
         !self.probes && self.position.is_none()
     }
 
+    fn stops_kqd(&self) -> bool {
+        true
+    }
+
     fn starts_kqd(&self) -> bool {
         true
     }

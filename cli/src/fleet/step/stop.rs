@@ -22,6 +22,10 @@ impl Step for Stop {
         "Stop kqd".to_owned()
     }
 
+    fn stops_kqd(&self) -> bool {
+        true
+    }
+
     fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
         let state = site.state()?;
         let release = state.running.as_ref().and_then(|running| running.release.as_ref());

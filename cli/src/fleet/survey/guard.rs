@@ -11,7 +11,8 @@ use kq::log::checkpoint::META_PROPERTIES;
 use std::collections::BTreeSet;
 
 /// The hint for hosts that have lost the metadata or disagree about it.
-pub const RECOVER_HINT: &str = "`kq cluster recover` restores the cluster from the hosts that have its data; to give \
+pub const RECOVER_HINT: &str = "if a data disk is not mounted, mount it; otherwise `kq cluster recover` restores the cluster \
+     from the hosts that have its data; to give \
      up all data and start over, run `kq cluster destroy`";
 
 /// Checks that the nodes with the IDs in `starting` may start, and records the cluster's ID. Returns true if they form

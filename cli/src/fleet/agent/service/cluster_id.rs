@@ -8,7 +8,8 @@ use crate::fleet::agent::{AgentRequest, Link};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
-/// Request: record the ID of the cluster that the host's data belongs to, unless the host has recorded one.
+/// Request: record the ID of the cluster that the host's data belongs to, unless the host has recorded one. A host
+/// without data gets an empty file, which kqd fills even if it first starts at a boot.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct KeepClusterId(pub Deployment);
 
@@ -18,10 +19,15 @@ impl AgentRequest for KeepClusterId {
 
     fn handle(self, _: &mut Link) -> Result<(), Failure> {
         let deployment = self.0;
-        if deployment.cluster_id_file().exists() {
+        let recorded = std::fs::read_to_string(deployment.cluster_id_file()).ok();
+        if recorded.as_ref().is_some_and(|id| !id.trim().is_empty()) || !deployment.config().exists() {
             return Ok(());
         }
-        formed_cluster(&deployment).map_or(Ok(()), |id| write(&deployment, &id))
+        match formed_cluster(&deployment) {
+            Some(id) => write(&deployment, &format!("{id}\n")),
+            None if recorded.is_none() => write(&deployment, ""),
+            None => Ok(()),
+        }
     }
 }
 
@@ -34,7 +40,7 @@ impl AgentRequest for ReplaceClusterId {
     type Response = ();
 
     fn handle(self, _: &mut Link) -> Result<(), Failure> {
-        write(&self.0, &self.1)
+        write(&self.0, &format!("{}\n", self.1))
     }
 }
 
@@ -49,8 +55,8 @@ fn formed_cluster(deployment: &Deployment) -> Option<String> {
     })
 }
 
-fn write(deployment: &Deployment, id: &str) -> Result<(), Failure> {
+fn write(deployment: &Deployment, text: &str) -> Result<(), Failure> {
     let path = deployment.cluster_id_file();
-    replace_private(deployment, &path, &format!("{id}\n"))
+    replace_private(deployment, &path, text)
         .map_err(|error| Failure::new("FILE", format!("cannot write {}", path.display())).because(error))
 }

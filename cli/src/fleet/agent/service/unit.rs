@@ -39,7 +39,10 @@ fn text(deployment: &Deployment, version: u32) -> String {
     let (first, others) = dirs.split_at(dirs.len().min(1));
     let required: Vec<String> = first.iter().chain([&deployment.log_dir]).map(|path| quote_path(path)).collect();
     let optional = others.iter().map(|dir| quote_path(Path::new(&format!("-{}", dir.display()))));
-    let written: Vec<String> = required.iter().cloned().chain(optional).collect();
+    let mut written: Vec<String> = required.iter().cloned().chain(optional).collect();
+    if version >= STRICT_VERSION_MIN {
+        written.push(quote_path(Path::new(&format!("-{}", deployment.cluster_id_file().display()))));
+    }
     let above = others.iter().flat_map(|dir| dir.ancestors()).filter(|path| path.parent().is_some());
     let mounts: BTreeSet<String> = above.map(|path| format!(" {}", mount_unit(path))).collect_set();
     let in_home = deployment
@@ -334,7 +337,10 @@ mod tests {
         }
         let unit = text(&deployment, APPEND_VERSION_MIN);
         for line in [
-            r#"ReadWritePaths=/var/lib/kq /var/log/kq "-/data 2/100%%""#,
+            &format!(
+                r#"ReadWritePaths=/var/lib/kq /var/log/kq "-/data 2/100%%" "-{}""#,
+                deployment.cluster_id_file().display()
+            ),
             "RequiresMountsFor=/var/lib/kq /var/log/kq",
             r"After=network-online.target data\x202-100\x25.mount data\x202.mount",
         ] {
