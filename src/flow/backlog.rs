@@ -3,7 +3,8 @@
 use super::Tuning;
 use crate::types::{Millis, Offset};
 
-/// The bytes of one log that wait for an offset to pass them.
+/// The pending bytes of one log, with the offset range that they occupy. They are released in proportion as the high
+/// watermark or the synced offset advances through that range, so no list of batches is needed.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     bytes: u64,
@@ -26,7 +27,7 @@ impl Ledger {
         self.bytes += bytes;
     }
 
-    /// Removes and returns the bytes below `offset`. The records count as equally large.
+    /// Removes and returns the bytes below `offset`, assuming that all records have the same size.
     #[inline]
     pub fn release(&mut self, offset: Offset) -> u64 {
         if offset >= self.end {
@@ -42,11 +43,13 @@ impl Ledger {
     }
 }
 
-/// The unsynced bytes of a directory's replicated logs. Commits may go on without them, so no window bounds them.
+/// The unsynced bytes of a directory's replicated logs. Commits may proceed without the local sync, so the congestion
+/// window does not bound them, and they have their own limits on size and age.
 #[derive(Debug, Default)]
 pub(crate) struct Backlog {
     bytes: u64,
-    /// The oldest bytes that are left, and since when they have waited at least.
+    /// The rest of the bytes that were pending at `since`. Once they are synced, timing restarts with the bytes pending
+    /// then, so the age is a lower bound.
     oldest_bytes: u64,
     since: Millis,
     /// The longest wait that has ended recently, and when.
@@ -74,7 +77,7 @@ impl Backlog {
         self.bytes >= tuning.backlog_bytes_max
     }
 
-    /// Whether it has reached a limit, and has not been worked off since.
+    /// Whether the backlog has reached its size or age limit, and has not drained since (hysteresis).
     pub fn is_at_limit(&self) -> bool {
         self.is_at_limit
     }

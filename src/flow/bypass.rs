@@ -1,8 +1,8 @@
-//! Decides whether rounds bypass the write-ahead log, and sync their segments instead.
+//! Decides whether rounds of group commit bypass the write-ahead log, and sync their segments instead.
 //!
-//! The write-ahead log saves writes, but stores each byte twice. So large appends bypass it once they queue up, and
-//! copying them takes a real part of the flusher's time, or nearly all of it if they are single batches. They return
-//! to it if their syncs take longer than the copies did, or if their rate falls.
+//! The write-ahead log saves I/O operations, but stores each byte twice. So large appends bypass it once they queue up
+//! and copying them to it takes a significant share of the flusher's time, or nearly all of it if they are single
+//! batches. They return to it if their syncs take longer than the copies did, or if throughput falls.
 
 use super::BypassTuning;
 
@@ -13,20 +13,22 @@ pub(crate) struct Load {
     pub bytes: u64,
 }
 
+/// The flusher's statistics for one measurement period.
 #[derive(Clone, Copy, Debug, Default)]
 struct Period {
     length_us: u64,
     load: Load,
     rounds: u64,
-    /// The time of all rounds, and the part of it that smaller rounds would not have taken.
+    /// The total duration of the rounds.
     busy_us: u64,
+    /// The part of `busy_us` beyond each round's fixed sync latency, which is the time spent transferring bytes.
     transfer_us: u64,
     /// The write-ahead log has filled a new file, which made its rounds slower than they will be.
     has_grown: bool,
 }
 
 impl Period {
-    /// What one of this period's times would have been for the bytes of `other`.
+    /// Scales a duration of this period to the bytes of `other`.
     fn scaled(&self, us: u64, other: &Period) -> u64 {
         us.saturating_mul(other.load.bytes) / self.load.bytes.max(1)
     }
@@ -35,6 +37,7 @@ impl Period {
         self.busy_us / self.rounds.max(1)
     }
 
+    /// Whether the average append is larger than one default batch, which shows that producers' batches queue up.
     fn has_queues(&self, tuning: &BypassTuning) -> bool {
         self.load.bytes >= self.load.appends * tuning.queued_bytes_min
     }
@@ -47,22 +50,27 @@ impl Period {
             && (self.has_queues(tuning) || is_saturated)
     }
 
-    /// The cost of a period with the write-ahead log, including the later writes of the segments.
+    /// The estimated disk time of a period with the write-ahead log, including the later writes of the segments.
     fn copying_us(&self) -> u64 {
         (2 * self.busy_us).min(self.length_us)
     }
 }
 
+/// A switch with hysteresis. A bypass begins after several costly periods in a row, whose median becomes the baseline.
+/// A cumulative sum (CUSUM) of the time lost against that baseline ends a bypass that is slower, and a fixed back-off
+/// follows. A bypass also ends when the load no longer needs it.
 #[derive(Debug, Default)]
 pub(crate) struct Bypass {
-    /// The costly periods since the last other one.
+    /// The current run of consecutive costly periods.
     costly: Vec<Period>,
     /// During a bypass, the median of the periods that began it.
     baseline: Option<Period>,
+    /// The cumulative time that bypassing has lost against the baseline. Gains reduce it, down to zero.
     loss_us: u64,
     paused_until_us: u64,
     is_bulk: bool,
-    /// The latency of a sync, whatever its size. A period without appends forgets it, because the disk may change.
+    /// The fixed latency of a sync, estimated as the shortest round. A period without appends resets it, because the
+    /// disk's speed may change.
     fastest_round_us: Option<u64>,
     period_start_us: u64,
     period: Period,
@@ -83,7 +91,7 @@ impl Bypass {
         self.baseline.map(|baseline| baseline.round_us())
     }
 
-    /// Whether appends arrive faster than the paced background jobs can sync them.
+    /// Whether appends arrive faster than the rate-limited background jobs can sync their segments.
     pub fn is_bulk(&self) -> bool {
         self.is_bulk
     }
@@ -151,7 +159,7 @@ impl Bypass {
         let rate_percent_min = if baseline.has_queues(tuning) { tuning.rate_percent_min } else { 100 };
         let by_rate = add_loss(period.length_us, baseline.length_us * 100 / rate_percent_min);
         let loss_us = by_syncs.max(by_rate);
-        // A stall of the disk would have held up the copies too, so its length does not count.
+        // A disk stall would have delayed the write-ahead log too, so each period adds at most `period_us` to the loss.
         self.loss_us = loss_us.min(self.loss_us + tuning.period_us);
         if self.loss_us > 2 * tuning.period_us {
             self.paused_until_us = self.period_start_us + tuning.pause_us;

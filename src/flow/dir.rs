@@ -1,16 +1,20 @@
-//! [`DirFlow`]: decides who may append to one log directory.
+//! [`DirFlow`]: admission control for the appends to one log directory.
 
 use super::{Backlog, CongestionWindow, Tuning, Turns};
 use crate::types::{ConnId, Millis};
 
+/// The flow control state of one log directory. While its congestion window or its backlog is full, produce requests
+/// wait in its fair queue.
 #[derive(Debug, Default)]
 pub(crate) struct DirFlow {
-    /// Since the start of the process.
+    /// The bytes appended since the process started.
     pub appended_bytes: u64,
     pub backlog: Backlog,
     pub turns: Turns,
     window: CongestionWindow,
+    /// When the connections' allowances for skipping the queue were last reset.
     renewed_at: Millis,
+    /// Until this time, clients are assumed to wait for the directory's syncs.
     depended_on_until: Millis,
 }
 
@@ -25,7 +29,7 @@ impl DirFlow {
         now < self.depended_on_until
     }
 
-    /// Returns whether the window is full now.
+    /// Adds appended bytes to the window. Returns whether it is full now.
     #[inline]
     pub fn add(&mut self, now: Millis, bytes: u64, tuning: &Tuning) -> bool {
         self.window.add(now, bytes, tuning);
@@ -33,10 +37,10 @@ impl DirFlow {
     }
 
     pub fn complete(&mut self, now: Millis, bytes: u64, tuning: &Tuning) {
-        // If no client waits, long rounds are better, because they need fewer writes.
+        // If no client waits for syncs, allow a longer queue: larger rounds of group commit need fewer writes.
         let queue_ms = if self.is_depended_on(now) { tuning.queue_ms } else { tuning.lasting_ms };
         let has_drained = self.window.complete(now, bytes, queue_ms, tuning);
-        // Many light clients must not outrun the device together.
+        // Reset the allowances only after progress, so that many light clients together cannot outrun the device.
         if has_drained && now - self.renewed_at >= tuning.queue_ms {
             self.turns.renew_allowances();
             self.renewed_at = now;

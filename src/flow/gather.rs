@@ -1,4 +1,4 @@
-//! Lets rounds grow while they [bypass](super::Bypass) the write-ahead log.
+//! Lets rounds of group commit grow while they [bypass](super::Bypass) the write-ahead log.
 //!
 //! Such a round costs nearly the same number of writes whatever its size, and an append during it costs another commit
 //! of the file system's journal. So syncs wait until the producers have sent all that they keep in flight.
@@ -7,7 +7,10 @@ use super::tuning::GatherTuning;
 use crate::types::{LogId, Millis};
 use std::collections::BTreeSet;
 
-/// The syncs of one directory that wait for a larger round.
+/// The syncs of one directory that linger for a larger round, as a producer's batch does with `linger.ms`.
+///
+/// A decaying maximum estimates the bytes that producers keep in flight. The round starts when nearly that much is
+/// appended, when it is large enough anyway, when the producers go quiet, or after a maximum wait.
 #[derive(Debug, Default)]
 pub(crate) struct Gathering {
     is_on: bool,
@@ -16,7 +19,7 @@ pub(crate) struct Gathering {
     logs: BTreeSet<LogId>,
     /// The flush jobs that have not ended.
     jobs: u64,
-    /// The bytes that the producers recently had in flight.
+    /// The decaying maximum of the bytes that the producers had in flight.
     window: Option<u64>,
     /// The bytes of the running round, and those appended since.
     released: u64,
@@ -46,7 +49,8 @@ impl Gathering {
         } else if self.released > 0 {
             let in_flight = std::mem::take(&mut self.released) + self.appended;
             self.window = Some(in_flight.max(self.window.map_or(0, nearly)));
-            // Only now can the producers send more. Other rounds, such as the metadata log's, must not prolong the wait.
+            // Producers can send more only now, so the wait starts here. Other rounds, such as the metadata log's, must
+            // not prolong it.
             self.began_at = now;
             self.appended_at = now;
         }
@@ -54,7 +58,7 @@ impl Gathering {
         self.copy_round_us = copy_round_us.unwrap_or(0);
     }
 
-    /// Returns false if the sync is not to wait.
+    /// Holds a sync back for the next round. Returns false if gathering is off, and the caller must start the sync.
     pub fn hold(&mut self, now: Millis, log: LogId, generation: u32) -> bool {
         if self.is_on {
             if self.syncs.is_empty() {
@@ -87,7 +91,7 @@ impl Gathering {
     }
 }
 
-/// The size of batches varies, and a window that has shrunk must be forgotten.
+/// 15/16 of `bytes`. This is both the tolerance for batches of varying size and the decay of the in-flight estimate.
 fn nearly(bytes: u64) -> u64 {
     bytes / 16 * 15
 }
@@ -99,7 +103,7 @@ mod tests {
     const TUNING: &GatherTuning = &crate::flow::Tuning::DEFAULT.gather;
     const LOG: LogId = LogId(1);
 
-    /// A gathering at time 100 that has seen one round of five requests.
+    /// The state at time 100, after one round of 5,000 bytes.
     fn after_a_round() -> Gathering {
         let mut gathering = Gathering::default();
         assert!(!gathering.hold(0, LOG, 0));

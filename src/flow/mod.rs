@@ -1,12 +1,14 @@
-//! Flow control for a log directory. This module is internal to kq's own crates, and is no interface.
+//! Flow control: delays heavy producers so that light clients and replication keep a low latency.
 //!
-//! A directory may hold as many uncommitted bytes as it has recently committed in [`Tuning::queue_ms`]. A commit needs the
-//! local disk, the links and the followers, so that one measurement finds whichever is the bottleneck. Requests beyond this
-//! window take turns, and light clients pass. A replica that no commit waits for is not in the measurement, and gets its
-//! share through a pace.
+//! Each log directory has a congestion window. It may hold as many uncommitted bytes as it has recently committed in
+//! [`Tuning::queue_ms`]. A commit needs the local disk, the network and the followers, so this one measurement finds
+//! whichever is the bottleneck. Produce requests beyond the window wait in a fair queue, which clients that send little
+//! may skip. The window does not see a replica that no commit waits for, so a rate limiter (`Pace`) throttles producers
+//! when such a replica falls behind.
 //!
-//! Within the window, the flusher makes its rounds cheap. It bypasses the write-ahead log and gathers syncs under a heavy
-//! load, and spaces out its rounds under a light one. docs/flow-control.md describes each loop.
+//! Three more rules tune group commit, in which one *round* of the flusher syncs all pending appends. Under heavy load,
+//! rounds skip the write-ahead log (`Bypass`) and linger for more appends (`Gathering`). Under light load, they keep a
+//! minimum interval (`Spacing`). docs/flow-control.md describes each rule.
 
 mod backlog;
 mod bypass;

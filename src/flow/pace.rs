@@ -1,63 +1,78 @@
-//! [`Pace`]: makes heavy producers give way to a broker that is behind with the records that have left the window.
+//! [`Pace`]: throttles heavy producers so that a lagging broker can keep up.
 //!
-//! A broker that falls half a second behind gets a credit, which appends use up and its syncs return. Producers wait while it
-//! is used up. If that lasts, they get half of their rate, and during a catch-up half of the broker's. A broker that does not gain even
-//! then holds back only the partitions whose commits wait for it, and one that makes no progress holds back none.
+//! The congestion window covers only uncommitted records. It does not protect a replica that commits do not wait for:
+//! one outside the ISR, or the one whose sync `all-but-one` skips. So a leader keeps a pace for each broker, including
+//! itself, and picks one of these modes at every replication scan:
+//!
+//! - Credit-based flow control, once the broker lags by `slow_ms`. It may lag by a fixed credit, which appends spend
+//!   and its syncs return. Producers wait while the credit is exhausted.
+//! - A token bucket, if the credit stays exhausted or the broker is catching up to join an ISR. Producers get half of
+//!   their unthrottled rate (a third during a catch-up), or half of the broker's rate if that is more.
+//! - A token bucket at half of the broker's rate, if the broker is too slow to gain even then. It applies only to the
+//!   partitions whose overdue commits wait for this broker.
+//! - No throttling, if the broker keeps up or makes no progress at all.
 
 use super::rate::Rate;
 use super::{Tuning, Turns};
 use crate::types::{ConnId, Millis};
 
-/// What a scan has found of one broker, in the partitions that this one leads.
+/// One broker's replication progress since the last scan, summed over the partitions that the local broker leads.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Replicated {
-    /// The bytes that have left the window since the last scan, and those that the broker has synced.
+    /// The bytes that have left the congestion window since the last scan.
     pub released: u64,
+    /// The bytes that the broker has synced since the last scan.
     pub stored: u64,
-    /// The bytes that it has yet to sync.
+    /// The bytes that the broker has yet to sync.
     pub lag: u64,
     /// The broker lacks records that had left the window at the last scan.
     pub is_late: bool,
-    /// The broker is late in a partition whose ISR it has to join, so it has no credit.
+    /// The broker is late in a partition whose ISR it has yet to join. A credit would not let it close that gap.
     pub is_catching_up: bool,
 }
 
 impl Replicated {
-    /// The lag of a broker that is not late is in the window, which limits it already.
+    /// The lag that counts against the credit. Unless the broker is late, the window already limits its lag.
     fn counted_lag(&self) -> u64 {
         if self.is_late { self.lag } else { 0 }
     }
 }
 
-/// The partitions whose producers give way.
+/// The partitions whose producers a pace throttles.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Scope {
     #[default]
     None,
+    /// Those whose commits are overdue and wait for this broker.
     Overdue,
+    /// All that are replicated to this broker, unless that replica is kept behind on purpose.
     All,
 }
 
+/// The producer throttle for one lagging broker: a token bucket whose refill rate follows moving averages of the
+/// producers' rate and the broker's. In credit mode the rate is zero, and each scan sets the tokens to the unused
+/// credit.
 #[derive(Debug, Default)]
 pub(crate) struct Pace {
     pub turns: Turns,
-    /// The producers' own rate. It does not fall while they give way.
+    /// The estimated rate of the producers if they were not throttled. Throttling does not lower it.
     offered: Rate,
-    /// When the first and the last of them waited, unless none has for a period.
+    /// The times of the first and the latest wait of a producer. `None` after a period without waits.
     waits: Option<(Millis, Millis)>,
-    /// The rate is measured from one progress to the next, because a sync may span several scans.
+    /// The broker's sync rate. It is sampled only when the broker progresses, because a sync may span several scans.
     stored: Rate,
     progressed_at: Millis,
-    /// Without progress by this time, the broker is too slow to be waited for.
+    /// Throttling stops if the broker has not progressed by this time.
     progress_due_at: Millis,
-    /// Since when the broker has had a credit, and since when that has been used up.
+    /// Since when the broker's lag has been limited by a credit.
     credit_since: Option<Millis>,
+    /// Since when the broker's lag has exceeded the credit, or the broker has been catching up.
     overdrawn_since: Option<Millis>,
     scope: Scope,
     updated_at: Millis,
-    /// What producers may append in a period, beyond the credit.
+    /// The bucket's refill rate in bytes per period. Zero in credit mode and without throttling.
     limit: u64,
-    /// What they may append now, times the length of a period.
+    /// The bytes that producers may append now, scaled by `period_ms` to keep refills exact. Negative for a debt.
     tokens: i64,
     refilled_at: Millis,
 }
@@ -73,14 +88,15 @@ impl Pace {
         let credit = granted.bytes_in(tuning.credit_ms, tuning).max(tuning.floor_bytes);
         self.update_credit(now, found, credit, tuning);
 
-        // While its rounds grow, a disk writes much more than its syncs report. So its rate counts only after a while. Under
-        // the credit, the rate is uneven, so only one that is clearly too low counts.
+        // While its rounds of group commit grow, a disk writes much more than its completed syncs show, so the broker's
+        // rate counts only after a period. In credit mode that rate is noisy, so it must be clearly too low.
         let age_ms = |since: Option<Millis>| since.map_or(0, |since| now - since);
         let overdrawn_ms = age_ms(self.overdrawn_since);
         let is_held_too_low =
             self.stored.bytes < self.offered.bytes / 3 && age_ms(self.credit_since) >= tuning.period_ms;
         let does_credit_suffice = overdrawn_ms < tuning.period_ms && !is_held_too_low;
-        // Once the broker is back, producers cannot be faster than it. Half of a higher rate would leave it too little to catch up.
+        // After the broker rejoins, it bounds the producers' rate anyway. If they are faster now, half of their rate
+        // would leave it too little headroom to catch up, so they get a third.
         let lowest_rate = self.offered.bytes / if found.is_catching_up { 3 } else { 2 };
         let may_gain = overdrawn_ms < tuning.lasting_ms || self.stored.bytes > lowest_rate;
         let is_waited_for = self.credit_since.is_some() && now <= self.progress_due_at;
@@ -102,7 +118,7 @@ impl Pace {
         self.turns.renew_allowances();
     }
 
-    /// A credit begins when the broker is behind, and ends when producers no longer reach it.
+    /// Starts credit mode when the broker falls behind, and ends it when producers no longer exhaust the credit.
     fn update_credit(&mut self, now: Millis, found: Replicated, credit: u64, tuning: &Tuning) {
         let lag_max = self.stored.bytes_in(tuning.slow_ms, tuning).max(tuning.floor_bytes);
         if found.is_catching_up || found.counted_lag() > lag_max {
@@ -110,7 +126,8 @@ impl Pace {
         }
         let Some(credit_since) = self.credit_since else { return };
         if found.is_catching_up && now > self.progress_due_at {
-            // The broker may be down. Whether it gains shows only once it runs, and producers give way.
+            // The broker may be down. Restart the clock: whether it gains shows only once it runs and producers are
+            // throttled.
             self.overdrawn_since = Some(now);
             return;
         }
@@ -124,8 +141,10 @@ impl Pace {
         }
     }
 
-    /// A catch-up may last for hours, and a heavy producer may begin at any time in it. So producers run freely for a period
-    /// when they first wait, and again once a minute. Each time costs the broker a few seconds of its gain.
+    /// Whether throttling is suspended to measure the producers' unthrottled rate, like bandwidth probing in BBR.
+    ///
+    /// A catch-up may last for hours, and a heavy producer may start at any time. So a probe of one period runs when
+    /// producers first wait, and again once a minute. Each probe costs the broker a few seconds of its gain.
     fn is_probing(&self, now: Millis, tuning: &Tuning) -> bool {
         self.waits.is_some_and(|(first_at, _)| (now - first_at) % tuning.memory_ms < tuning.period_ms)
     }
@@ -156,8 +175,8 @@ impl Pace {
             return;
         }
 
-        // Other leaders give way too. A producer that waits for them seems slower here, so the rate must not fall. One that
-        // does not gets their share in the later probes, so only half of it counts.
+        // Other leaders throttle too. A producer that waits for them seems slower here, so the estimate must not fall.
+        // One that does not wait for them takes their share during later probes, so only half of that sample counts.
         let is_giving_way = self.scope == Scope::All || self.is_probing(now, tuning);
         let is_later_probe = self.waits.is_some_and(|(first_at, _)| now - first_at >= tuning.memory_ms);
         self.offered.add(
@@ -178,8 +197,8 @@ impl Pace {
 
         self.stored.add(found.stored, now - self.progressed_at, tuning.period_ms, tuning);
         self.progressed_at = now;
-        // The broker's next sync covers its lag at most, which it must store at half of the producers' rate. A broker that
-        // has a credit is known to have long rounds.
+        // The broker's next sync covers at most its lag, which it must store at half of the producers' rate or faster.
+        // A broker in credit mode is known to have long syncs, and gets more time.
         let lag_ms = found.lag.saturating_mul(tuning.period_ms as u64) / self.offered.bytes.max(1);
         let round_ms = if self.credit_since.is_some() { tuning.lasting_ms / 2 } else { tuning.slow_ms };
         let needed_ms = round_ms + 2 * lag_ms.min(tuning.lasting_ms as u64) as Millis;
@@ -213,13 +232,14 @@ impl Pace {
         Some(token)
     }
 
-    /// When the next request may have its turn, unless that depends on the next scan.
+    /// When the bucket has tokens for the next request. `None` in credit mode, where only a scan adds tokens.
     pub fn free_at(&self) -> Option<Millis> {
         let debt_ms = (-self.tokens).max(0).checked_div(self.limit as Millis)?;
         Some(self.refilled_at + 1 + debt_ms)
     }
 
-    /// Light clients leave no debt for longer than a period.
+    /// Spends tokens. Light clients skip the queue and overdraw the bucket, so the debt is capped at one period's
+    /// refill, or at this request's size if that is more.
     fn charge(&mut self, bytes: u64, tuning: &Tuning) {
         let debt_max = self.limit.max(bytes) as i64 * tuning.period_ms;
         self.tokens = (self.tokens - bytes as i64 * tuning.period_ms).max(-debt_max.max(-self.tokens));
@@ -244,8 +264,8 @@ mod tests {
     const MB: u64 = 1_000_000;
     const SCANS: u64 = 400;
 
-    /// Runs producers against a broker with this rate and lag. They offer 1 MB a second, and 30 from `heavy_scan` on. Returns
-    /// their rate since then, and the largest lag in the second half of the run, both in MB.
+    /// Runs producers against a broker with this rate and lag. They offer 1 MB/s, and 30 MB/s from `heavy_scan` on.
+    /// Returns their rate since then, and the largest lag in the second half of the run, both in MB.
     fn run(broker_rate: u64, mut lag: u64, heavy_scan: u64) -> (u64, u64) {
         let in_scan = |rate: u64| rate * TUNING.queue_ms as u64 / 1_000;
         let offered = Rate { bytes: if heavy_scan == 0 { 30 * MB } else { MB } };
@@ -287,7 +307,7 @@ mod tests {
 
     #[test]
     fn nobody_gives_way_if_that_is_needless_or_in_vain() {
-        // Of a job that begins during the catch-up, only half of the rate counts.
+        // Only half of the rate counts for a producer that starts during the catch-up.
         for (broker_rate, heavy_scan) in [(0, 0), (3, 0), (8, 0), (70, 0), (0, 50), (4, 50), (70, 50)] {
             let (rate, _) = run(broker_rate, 10_000 * MB, heavy_scan);
             assert!(rate >= 26, "{rate} MB/s beside a broker at {broker_rate} MB/s, from scan {heavy_scan}");

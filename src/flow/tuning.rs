@@ -2,46 +2,57 @@
 
 use crate::types::Millis;
 
+/// The constants of flow control. No setting changes them. They form a value so that the simulator can scale them down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tuning {
-    /// The time for which bulk traffic may delay live traffic. It spans a round of a throttled volume, which grants its writes
-    /// in slices of up to 100 ms, and a fetch. Replication is looked at this often.
+    /// The target queueing delay: how long bulk traffic may delay latency-sensitive traffic. It covers one sync on a
+    /// throttled volume, which grants its writes in slices of up to 100 ms, plus a fetch. Also the interval between
+    /// replication scans.
     pub queue_ms: Millis,
-    /// The smallest window, which is the guaranteed share of bulk traffic. The slowest sound volume takes 100 ms for it.
+    /// The smallest window, and thus the guaranteed share of bulk traffic. The slowest healthy volume writes it in 100
+    /// ms.
     pub floor_bytes: u64,
     /// The largest window. A device may slow down at any time, as a cloud volume does when it has used up its credits.
     pub window_bytes_max: u64,
-    /// What a client may append in each `queue_ms` without waiting: three batches of the default `batch.size`.
+    /// The bytes that a connection may append per `queue_ms` without queueing: three batches of the default
+    /// `batch.size`.
     pub light_bytes: u64,
-    /// The time over which a rate is measured, which spans several windows. A window that is empty for so long starts again.
+    /// The period over which rates are averaged, which spans several windows. A window that is idle for this long
+    /// restarts at `floor_bytes`.
     pub period_ms: Millis,
-    /// For how long a sign of live traffic or of a full link counts. Periodic jobs run about this often.
+    /// How long an observation stays valid, such as a client that waits for syncs, a late follower or a window's
+    /// minimum delay. Periodic jobs run about this often.
     pub memory_ms: Millis,
-    /// A commit that waits longer is overdue, and a replica is behind. No window explains that, because it is over three
-    /// times `queue_ms`.
+    /// A commit that waits longer than this is overdue, and a replica that lags by more is behind. It is over three
+    /// times `queue_ms`, so queueing in the window cannot explain such a delay.
     pub slow_ms: Millis,
-    /// A broker that is behind may lack what it syncs in this time. With a large batch more, that takes it about `slow_ms`.
+    /// A lagging broker's credit: it may lag by the bytes that it syncs in this time. With one more large batch,
+    /// syncing them takes about `slow_ms`.
     pub credit_ms: Millis,
-    /// A fault that lasts this long is reported or acted on. It spans a heartbeat, so two reports must agree. A follower
-    /// that stores nothing for so long is not waited for.
+    /// A fault that lasts this long is reported or acted on. It spans a heartbeat interval, so two reports must agree.
+    /// Producers are not throttled for a follower that syncs nothing for this long.
     pub lasting_ms: Millis,
-    /// The bytes per second that any sound disk or link moves, so no lower load explains a wait.
+    /// The bytes per second that any healthy disk or link sustains. A lower load never explains a long wait.
     pub idle_rate: u64,
-    /// The unsynced bytes that a directory may hold while commits go on without it. Linux blocks writers at about a fifth of
-    /// the memory, and a slow volume syncs this much in 10 s.
+    /// The unsynced bytes that a directory may hold while commits proceed without its syncs. Linux blocks writers at
+    /// about a fifth of the memory, and a slow volume syncs this much in 10 s.
     pub backlog_bytes_max: u64,
-    /// A log in page-cache mode is synced once it has this much. That is just too much for the write-ahead log.
+    /// A log in page-cache mode is synced once it has this many new bytes, if other clients wait for the directory's
+    /// syncs. The size is just above what the write-ahead log accepts.
     pub page_cache_sync_bytes: u64,
-    /// The number of commit waits whose median counts. It takes more than half of them to make one.
+    /// The number of recent commit waits from which the median is taken. There is no median until more than half of
+    /// them are measured.
     pub wait_samples: usize,
     /// A slow broker takes this many times as long as a peer.
     pub slow_factor: Millis,
-    /// The highest load on a disk that is like a peer's. Replicas store the same bytes, so this allows only for reports from
-    /// different times, and a broker that catches up counts as busy.
+    /// The highest disk throughput, in percent of a peer's, at which two brokers' loads count as comparable. Replicas
+    /// store the same bytes, so the margin only allows for reports from different times. A broker that is catching up
+    /// exceeds it, and counts as busy instead of slow.
     pub like_load_percent: u64,
-    /// A consumer that lags by this much reads old records. While it takes turns, its responses are no larger.
+    /// A consumer that lags by more than this reads old records. While replication is late, such consumers take turns,
+    /// and this caps their responses unless twice their limit per partition is more.
     pub old_read_bytes: u64,
-    /// One in this many consumers of old records has a turn, which is their guaranteed share.
+    /// While consumers of old records take turns, one in this many may have a response in flight.
     pub consumers_per_turn: usize,
     /// A turn ends after this time, because its consumer may not be reading.
     pub turn_ms: Millis,
@@ -50,60 +61,66 @@ pub struct Tuning {
     pub spacing: SpacingTuning,
 }
 
-/// When a round is sparse, and how long the next one waits.
+/// Constants of `Spacing`: which rounds of group commit count as sparse, and how long the next one is delayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SpacingTuning {
     /// The time from the start of a sparse round to the start of the next.
     pub interval_us: u64,
-    /// A sparse round syncs at most this many logs, while at least that many are being written.
+    /// A round is sparse if it syncs at most `synced_logs_max` logs while at least `written_logs_min` have appends in
+    /// the write-ahead log.
     pub synced_logs_max: usize,
     pub written_logs_min: usize,
-    /// For this many rounds after a job had to wait, a pause is likely to let the next round serve more.
+    /// Spacing applies for this many rounds after a flush job had to queue behind a round. Such concurrency suggests
+    /// that a pause lets the next round serve more jobs.
     pub overlap_rounds: u32,
 }
 
-/// How long syncs wait for a larger round.
+/// Constants of `Gathering`: how long syncs linger for a larger round of group commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GatherTuning {
     /// The longest wait, which leaves most of `queue_ms` to the round.
     pub wait_ms_max: Millis,
     /// Producers that send nothing for this long have no more in flight.
     pub quiet_ms: Millis,
-    /// The wait is also no longer than this many rounds took with the write-ahead log. The gathered rounds are no measure,
-    /// because waiting makes them longer.
+    /// The wait is also capped at this multiple of a round's duration with the write-ahead log. Gathered rounds cannot
+    /// serve as the reference, because waiting makes them longer.
     pub wait_rounds_max: u64,
-    /// A round of this size gains too little from more.
+    /// A round starts once this many bytes are pending, because a larger one gains little.
     pub round_bytes_max: u64,
-    /// The same for each of its logs. The producers can then send the next round while this one is synced.
+    /// The same limit per log in the round. It lets producers send the next round's data while this one is synced.
     pub log_bytes_max: u64,
 }
 
-/// When rounds sync their segments instead of writing the write-ahead log.
+/// Constants of `Bypass`: when rounds of group commit sync their segments instead of writing the write-ahead log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BypassTuning {
-    /// A period spans several slices of a throttled volume. A bypass may lose two against the write-ahead log, so that one
-    /// slow round does not end it.
+    /// The length of a measurement period, which spans several slices of a throttled volume. A bypass may fall two
+    /// periods behind the write-ahead log's estimated time, so that one slow round does not end it.
     pub period_us: u64,
     /// A bypass begins after this many costly periods in a row. A stall of the disk causes two at most.
     pub begin_periods: usize,
-    /// A bypass begins when copying takes this part of the time, and ends when it would take less than the second.
+    /// Hysteresis: a period is costly if copying to the write-ahead log takes `begin_percent` of it, and a bypass ends
+    /// when copying would take less than `end_percent`.
     pub begin_percent: u64,
     pub end_percent: u64,
-    /// Below this part of the earlier rate, either the bypass slows the producers down, or they no longer need it.
+    /// The throughput that a bypass must keep, in percent of that before it. Below that, either the bypass slows the
+    /// producers down, or they no longer need it.
     pub rate_percent_min: u64,
-    /// After a loss, the write-ahead log is used for this long. The disk or the load may be another one by then.
+    /// The back-off after a bypass has proved slower. The disk or the load may have changed by the end of it.
     pub pause_us: u64,
     /// The average size of appends from which a bypass may be faster: half a batch of the default `batch.size`.
     pub append_bytes_min: u64,
-    /// Below this size, an append is a single such batch. Its own sync takes about four writes, which pays only if the copies
-    /// limit the rate: they keep the flusher busy for this part of the time, in more periods than a
-    /// checkpoint's burst of syncs lasts.
+    /// Below this average size, appends are single batches of the default `batch.size`. Syncing one in its segment
+    /// takes about four writes, which pays only if the write-ahead log limits throughput: the flusher is busy for
+    /// `saturated_percent` of the time, in `saturated_periods` periods in a row. That outlasts a checkpoint's burst of
+    /// syncs.
     pub queued_bytes_min: u64,
     pub saturated_percent: u64,
     pub saturated_periods: usize,
-    /// The average size of rounds from which a bypass may be faster. In smaller ones, appends hardly wait for each other.
+    /// The smallest average round for which a bypass may be faster. In smaller ones, appends hardly wait for each
+    /// other.
     pub round_bytes_min: u64,
-    /// The bytes per second that the paced syncs of segments are sure to keep up with.
+    /// The bytes per second that the rate-limited background syncs of segments are sure to keep up with.
     pub bulk_rate: u64,
 }
 
@@ -151,7 +168,7 @@ impl Tuning {
         spacing: SpacingTuning { interval_us: 800, synced_logs_max: 4, written_logs_min: 32, overlap_rounds: 32 },
     };
 
-    /// The shipped rules for a simulation, with all times and all sizes divided.
+    /// The defaults scaled down for a simulation, with times and sizes divided.
     pub fn scaled(time_divisor: u64, size_divisor: u64) -> Tuning {
         let full = Tuning::DEFAULT;
         let time = |ms: Millis| (ms / time_divisor as Millis).max(1);
@@ -191,12 +208,13 @@ impl Tuning {
         }
     }
 
-    /// For how long a wait stays in the reports, and after which one that goes on is a matter of health.
+    /// How long a measured commit wait stays in health reports. A wait that lasts longer is a health problem.
     pub fn wait_span_ms(&self) -> Millis {
         2 * self.lasting_ms
     }
 
-    /// The time over which loads are compared. It covers the waits that a report has, and the time for which they must last.
+    /// The time over which brokers' disk loads are compared. It covers the age of the waits in a report, plus the time
+    /// for which they must persist.
     pub fn load_span_ms(&self) -> Millis {
         2 * self.wait_span_ms()
     }

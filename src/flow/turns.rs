@@ -1,17 +1,20 @@
-//! [`Turns`]: the requests that wait for a window or a pace, in the order of fair queueing.
-//!
-//! While others wait, each connection may still append a little. So only the clients that cause the queue wait in it.
+//! [`Turns`]: the queue of produce requests that wait for a congestion window or a pace.
 
 use crate::types::{ConnId, LogId};
 use std::collections::BTreeMap;
 
+/// Fair queueing by bytes: requests are served in the order of their virtual finish times.
+///
+/// Each connection also has a small allowance with which it skips the queue, like a sparse flow in FQ-CoDel. So only
+/// the clients that cause the queue wait in it.
 #[derive(Debug, Default)]
 pub(crate) struct Turns {
-    /// What each connection has asked to append out of turn, since the allowances were renewed.
+    /// The bytes that each connection has asked to append ahead of the queue since the allowances were reset.
     excess_bytes: BTreeMap<ConnId, u64>,
-    /// The requests by their tokens, in the order in which they would end if all connections got bytes at the same rate.
+    /// The requests by virtual finish time and purgatory token. That is the order in which they would finish if all
+    /// connections were served at the same byte rate.
     waiting: BTreeMap<(u64, u64), Request>,
-    /// The bytes that a connection which always waits would have got that way.
+    /// The virtual time: the bytes that a connection which is always queued would have been served.
     fair_bytes: u64,
 }
 
@@ -26,7 +29,8 @@ impl Turns {
         self.waiting.is_empty()
     }
 
-    /// Whether a request may go out of turn. Each connection may use `light_bytes`, and no more than its part of `total_bytes`.
+    /// Charges a request to its connection's allowance, and returns whether it may skip the queue. The allowance is
+    /// `light_bytes`, or an equal share of `total_bytes` if that is less.
     pub fn may_pass(&mut self, conn: ConnId, bytes: u64, light_bytes: u64, total_bytes: u64) -> bool {
         let share = total_bytes / (self.excess_bytes.len() as u64 + 1);
         let excess = self.excess_bytes.entry(conn).or_default();

@@ -1,17 +1,24 @@
-//! [`CongestionWindow`]: limits the bytes that are queued for a disk or a follower to what it completes in a short time.
+//! [`CongestionWindow`]: limits the bytes queued for a disk or a follower to what it completes in a short time.
 
 use super::Tuning;
 use crate::types::Millis;
 
+/// A delay-based congestion window, modelled as in TCP BBR: the limit is the measured delivery rate times a target
+/// delay.
+///
+/// Each measurement times how long the bytes queued at one moment take to complete. The target is `queue_ms`, or twice
+/// the minimum delay if that is longer, up to twice `queue_ms`. As in slow start, the limit at most doubles per
+/// measurement, and only if half of it was in use. It restarts at the floor after an idle period, and every `memory_ms`
+/// to measure the minimum delay again.
 #[derive(Debug, Default)]
 pub(crate) struct CongestionWindow {
     queued_bytes: u64,
-    /// The floor applies if it is higher.
+    /// The measured limit. `Tuning::floor_bytes` applies if it is higher.
     limit_bytes: u64,
     measurement: Measurement,
-    /// The shortest measurement, which is the part of the delay that no smaller window removes.
+    /// The minimum delay since the last restart: the latency that a smaller window would not remove.
     shortest_ms: Option<Millis>,
-    /// When the window last began at the floor, to find the shortest measurement.
+    /// When the window last restarted at the floor.
     restarted_at: Millis,
 }
 
@@ -50,7 +57,7 @@ impl CongestionWindow {
         }
     }
 
-    /// Takes completed bytes out of the window, which aims at a delay of `queue_ms`. Returns whether that ends a measurement.
+    /// Removes completed bytes from the window, whose target delay is `queue_ms`. Returns whether a measurement ended.
     pub fn complete(&mut self, now: Millis, bytes: u64, queue_ms: Millis, tuning: &Tuning) -> bool {
         let was_in_use = self.queued_bytes.max(self.measurement.bytes) >= self.limit_bytes(tuning) / 2;
         self.queued_bytes -= bytes;
@@ -69,7 +76,8 @@ impl CongestionWindow {
         let allowed_ms = queue_ms.max(2 * shortest_ms.min(queue_ms));
         let sustained = self.measurement.completed_bytes * allowed_ms as u64 / elapsed_ms as u64;
 
-        // A small write may have had a burst's speed, and a quick one may not have used the device fully.
+        // Bound the change. A small write may have run at a device's burst rate, which overestimates it, and a write
+        // that met the target may not have saturated the device, which underestimates it.
         let limit = self.limit_bytes(tuning);
         let highest = if was_in_use { (2 * limit).min(tuning.window_bytes_max) } else { limit };
         let lowest = if elapsed_ms > allowed_ms { 0 } else { limit / 4 * 3 };

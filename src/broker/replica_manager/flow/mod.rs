@@ -1,7 +1,7 @@
-//! Applies [flow control](crate::flow) to the local replicas. This file counts each log's bytes, and [`watch`] looks at
-//! their replication.
+//! Applies [flow control](crate::flow) to the local replicas. This file counts each log's pending bytes and admits
+//! queued produce requests, and [`watch`] scans the progress of replication.
 //!
-//! A topic that acknowledges from the page cache is synced only while clients depend on the directory's syncs.
+//! A topic that acknowledges from the page cache is synced only while other clients wait for the directory's syncs.
 
 mod problems;
 mod waits;
@@ -16,6 +16,9 @@ use crate::flow::{Backlog, DirFlow, Ledger, Pace, Scope};
 use crate::replica::{Durability, Leader, ReplicaView};
 use crate::types::{ConnId, LogId, Millis, NodeId, Offset, Uuid};
 
+/// The broker's flow control state: a congestion window for each log directory, and a pace for each broker that
+/// replicates its partitions. Appends fill the windows, commits and syncs drain them, and `tick` resumes the produce
+/// requests that fit again.
 #[derive(Debug, Default)]
 pub(crate) struct Flow {
     /// By the index of the log directory.
@@ -31,34 +34,36 @@ pub(crate) struct Flow {
     has_role_changes: bool,
 }
 
-/// What a producer's request may have to wait for.
+/// A limit at which a produce request may have to queue: a lagging broker's pace, or a log directory's window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Gate {
     Pace(NodeId),
     Window(usize),
 }
 
-/// One log's part in its directory's flow.
+/// One log's share of the bytes that its directory's flow control counts.
 #[derive(Debug, Default)]
 pub(super) struct LogFlow {
     /// The directory that has counted the bytes below.
     dir: usize,
-    /// In the window: what a leader with followers has not committed, and what no commit waits to be synced.
+    /// Bytes in the window until they are committed. Used by a leader that has followers.
     uncommitted: Ledger,
+    /// Bytes in the window until they are synced. Used without followers, and in page-cache mode.
     unsynced: Ledger,
-    /// In the directory's [`Backlog`].
+    /// Bytes in the directory's [`Backlog`].
     backlog: Ledger,
     /// In page-cache mode: the offset up to which a sync is due, and what has been appended since.
     sync_until: Offset,
     uncounted_bytes: u64,
     /// The bytes and the records of the last append.
     last_append: (u64, u64),
-    /// A consumer has read the log since then. In disk mode, it sees only what is synced.
+    /// A consumer has read the log since the last append. In disk mode it sees only synced records, so it waits for the
+    /// directory's syncs.
     pub has_consumers: bool,
     watched: Option<Box<watch::WatchedLog>>,
 }
 
-/// Who has caused an append.
+/// The source of an append, which decides whether its bytes count against the window.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum AppendOrigin {
     /// A producer that waits for no sync, of a partition with a single replica.
@@ -66,7 +71,7 @@ pub(super) enum AppendOrigin {
     Producer,
     /// A coordinator never waits for the window.
     Coordinator,
-    /// The leader of a local follower, which has a window of its own.
+    /// Replication from the partition's leader, whose own window limits these bytes.
     Leader,
 }
 
@@ -140,7 +145,7 @@ impl Flow {
             }
         }
 
-        // A request may append nothing, and then no commit follows.
+        // An admitted request may append nothing, and then no commit triggers the next admission. So set a timer.
         let paced_at = self.paces.values().filter(|pace| !pace.turns.is_empty()).filter_map(Pace::free_at).min();
         self.admit_at = if has_admitted { Some(state.now + 1) } else { paced_at };
         self.is_congested = self.dirs.iter().any(|dir| dir.is_congested(tuning))
@@ -148,8 +153,9 @@ impl Flow {
     }
 }
 
-/// The offset below which a leader's records have left the window. While commits are overdue or impossible, they wait only
-/// for the local disk, so that a follower in trouble holds up neither `acks=1` nor the other partitions.
+/// The offset below which a leader's records have left the window, normally the high watermark. While commits are
+/// overdue or the partition is under min ISR, the local sync suffices, so that a failing follower blocks neither
+/// `acks=1` nor other partitions.
 #[inline]
 fn released_end(leader: &Leader, is_overdue: bool) -> Offset {
     if is_overdue || leader.is_under_min_isr() {
@@ -175,7 +181,7 @@ impl HostedReplica {
         }
     }
 
-    /// Whether this leader's commits take longer than any window explains.
+    /// Whether this leader's commits take longer than `Tuning::slow_ms`, which queueing in the window cannot explain.
     pub(crate) fn has_overdue_commits(&self) -> bool {
         self.flow.watched.as_ref().is_some_and(|watched| watched.is_overdue)
     }
@@ -195,7 +201,8 @@ impl Flow {
         }
     }
 
-    /// Continues the waiting requests for partitions that this broker no longer leads, so that their clients learn of it.
+    /// Resumes the queued requests for partitions that this broker no longer leads, so that their clients get the error
+    /// at once.
     #[cold]
     fn admit_misdirected_requests(&mut self, cx: &mut Cx<'_, '_>, replicas: &HostedReplicas) {
         let has_moved = |log: LogId| replicas.get(log).is_none_or(|it| it.leader().is_err());
@@ -295,7 +302,7 @@ impl Flow {
         }
     }
 
-    /// Takes everything of a log that is closed or removed out of the counts.
+    /// Releases all pending bytes of a log that is closed or removed.
     pub(super) fn close(&mut self, state: &NodeState, hosted: &mut HostedReplica) {
         self.count_synced(state, hosted, Offset::MAX);
         if let bytes @ 1.. = hosted.flow.uncommitted.release(Offset::MAX) {
@@ -332,7 +339,7 @@ impl ReplicaManager {
     }
 }
 
-/// The size of records that are like those of a sample, which has this many bytes and records.
+/// Estimates the size of `records` records from the average size in a sample of `bytes` and `count` records.
 fn bytes_of(records: Offset, (bytes, count): (u64, u64)) -> u64 {
     bytes.saturating_mul(records.max(0) as u64) / count.max(1)
 }

@@ -1,4 +1,4 @@
-//! What health says about commits that wait, and about a directory that is behind with its syncs.
+//! Health problems for stalled commits, and for a log directory that is behind with its syncs.
 
 use super::Flow;
 use crate::broker::context::NodeState;
@@ -48,7 +48,7 @@ fn stalled_writes(state: &NodeState, hosted: &HostedReplica) -> Option<Problem> 
     Some(Problem { node: state.node, kind: "writes_stalled", is_warning: false, cause, hint })
 }
 
-/// The warning that several members have received overdue records, but have not synced them.
+/// The warning that several ISR members have received overdue records, but have not synced them.
 fn delayed_writes(state: &NodeState, hosted: &HostedReplica) -> Option<Problem> {
     let (offset, _) = hosted.flow.watched.as_ref()?.mark?;
     let leader = hosted.leader().ok()?;

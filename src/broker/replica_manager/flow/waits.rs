@@ -4,15 +4,18 @@ use crate::flow::Tuning;
 use crate::types::{LogId, Millis, Offset};
 use std::collections::VecDeque;
 
+/// A sliding window of recent commit waits for one broker. Its median filters out single slow syncs. Only one offset is
+/// timed at once, as in TCP's classic RTT sampling, so the cost does not grow with the number of partitions.
 #[derive(Debug, Default)]
 pub(super) struct CommitWaits {
     pub timed: Option<Timed>,
-    /// The broker's partitions had new records at this scan.
+    /// The broker's partitions had new records in the current scan.
     pub has_traffic: bool,
     recent_ms: VecDeque<Millis>,
     measured_at: Millis,
 }
 
+/// The measurement in progress: a commit waits for the broker to sync `log` up to `offset`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Timed {
     pub log: LogId,
@@ -33,7 +36,8 @@ impl CommitWaits {
         self.recent_ms.iter().copied().fold(self.timed.map_or(0, |timed| timed.waited_ms), Millis::max)
     }
 
-    /// `None` unless it is being timed, or has been at or after `since`.
+    /// The median of the recent waits. `None` if there are too few, or if none is in progress or has ended at or after
+    /// `since`.
     pub fn median_ms(&self, since: Millis, tuning: &Tuning) -> Option<Millis> {
         if self.timed.is_none() && self.measured_at < since {
             return None;

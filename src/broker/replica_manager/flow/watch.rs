@@ -1,7 +1,7 @@
-//! Looks at the replication of the partitions that this broker leads and that have new records, once in each queue time.
+//! Scans the replication of the recently written partitions that this broker leads, once every `Tuning::queue_ms`.
 //!
-//! One scan finds the commits that are overdue, the [pace](crate::flow::Pace) of each broker that is behind, and how long
-//! commits wait for each member. An append only has to put its log on the list.
+//! One scan finds the overdue commits, updates the [pace](crate::flow::Pace) of each lagging broker, and measures how
+//! long commits wait for each ISR member. An append only has to put its log on the list.
 
 use super::waits::{CommitWaits, Timed};
 use super::{Flow, LogFlow, bytes_of, released_end};
@@ -15,31 +15,39 @@ use crate::replica::{Leader, Reached};
 use crate::types::{LogId, Millis, NodeId, Offset};
 use std::collections::BTreeMap;
 
+/// The decay of a log's record size sample keeps at least this many records.
 const SAMPLE_RECORDS_MIN: u64 = 8;
 
+/// The state of the periodic replication scan. It lists only the logs with recent appends or pending commits, so idle
+/// partitions cost nothing.
 #[derive(Debug, Default)]
 pub(super) struct Watch {
     pub scan_at: Option<Millis>,
     pub logs: Vec<LogId>,
     waits: SmallMap<NodeId, CommitWaits>,
-    /// When commits last depended on a follower, and when they last waited for one from one scan to the next.
+    /// When a scan last found new records that a follower had to replicate.
     replicated_at: Option<Millis>,
+    /// When a commit last waited for a follower from one scan to the next.
     late_at: Option<Millis>,
     /// The directories whose backlog was at its limit at the last scan.
     lagging_dirs: Vec<usize>,
 }
 
+/// The scan's state for one leader with followers. It times the commit of one offset at once, and keeps each replica's
+/// last position to compute its progress.
 #[derive(Debug, Default)]
 pub(super) struct WatchedLog {
+    /// The timed commit, or the one before it, has waited longer than `Tuning::slow_ms`.
     pub is_overdue: bool,
+    /// The brokers whose paces throttle this log's producers.
     pub paced_by: Vec<NodeId>,
     has_new_records: bool,
     appended_at: Millis,
-    /// The log end at an earlier scan, which is not committed yet, and the time of that scan.
+    /// The commit being timed: the log end offset at an earlier scan, which is not committed yet, and that scan's time.
     pub mark: Option<(Offset, Millis)>,
-    /// The bytes and the records of recent appends.
+    /// The bytes and the records of recent appends, from which offset differences are converted to bytes.
     sample: (u64, u64),
-    /// What had left the window at the last scan, and what each replica had synced.
+    /// As of the last scan: the offset below which records had left the window, and each replica's synced offset.
     released: Offset,
     synced: SmallMap<NodeId, Offset>,
 }
@@ -52,7 +60,7 @@ impl Watch {
 }
 
 impl Flow {
-    /// Counts the last append of a leader that has followers. It began at `start`.
+    /// Puts a leader that has followers on the scan's list, and samples its last append, which began at `start`.
     pub(super) fn watch_append(&mut self, state: &NodeState, log: LogId, own: &mut LogFlow, start: Offset) {
         let watched = own.watched.get_or_insert_with(|| {
             self.watch.logs.push(log);
@@ -67,6 +75,7 @@ impl Flow {
 }
 
 impl WatchedLog {
+    /// Checks whether the timed commit is overdue. Once it completes, starts to time the current log end offset.
     fn update_mark(&mut self, now: Millis, leader: &Leader, tuning: &Tuning) {
         let is_open = |offset: Offset| leader.high_watermark() < offset && !leader.is_under_min_isr();
         let is_late = self.mark.is_some_and(|(_, since)| now - since > tuning.slow_ms);
@@ -78,7 +87,7 @@ impl WatchedLog {
         }
     }
 
-    /// Of the members that keep the mark from being committed, the one that is farthest from it.
+    /// Of the ISR members that block the timed commit, the one that is farthest behind.
     pub fn slowest_member(&self, node: NodeId, leader: &Leader) -> Option<NodeId> {
         let (offset, _) = self.mark?;
         let spared = leader.spared_member(node);
@@ -141,7 +150,7 @@ impl Flow {
         watch.scan_at = if has_backlog || !watch.logs.is_empty() { Some(now + tuning.queue_ms) } else { None };
     }
 
-    /// Notifies the controller at once when a backlog reaches its limit or is worked off.
+    /// Notifies the controller at once when a backlog reaches its limit or has drained.
     fn check_backlogs(&mut self, cx: &mut Cx<'_, '_>) {
         let mut lagging = Vec::new();
         for (index, dir) in self.dirs.iter_mut().enumerate() {
@@ -252,10 +261,11 @@ impl Flow {
         hosted.flow.watched = Some(watched);
     }
 
-    /// The time for which commits have recently waited for each broker, this one included.
+    /// How long commits have recently waited for each broker, this one included, for the health report.
     ///
-    /// One long wait does not make a broker slow, but it shows that the broker is not at ease. So the slowest one has its usual
-    /// wait, and the others have their longest, up to that.
+    /// Each broker is reported with its longest recent wait, capped at the highest median of any broker. The slowest
+    /// broker thus gets its median, so one outlier cannot make it look slow. The others get their worst case, so one
+    /// with occasional long waits does not pass as the fast peer that the controller compares it with.
     pub(crate) fn commit_waits(&self, state: &NodeState) -> BTreeMap<NodeId, Millis> {
         let since = state.now - state.tuning.wait_span_ms();
         let known =
@@ -270,13 +280,14 @@ impl Flow {
         self.watch.replicated_at.is_some_and(|at| state.now - at < state.tuning.memory_ms)
     }
 
-    /// Whether they have recently waited longer for one than a queue may take.
+    /// Whether a commit has recently waited for a follower for `Tuning::queue_ms` or longer.
     pub(crate) fn is_replication_late(&self, state: &NodeState) -> bool {
         self.watch.late_at.is_some_and(|at| state.now - at < state.tuning.memory_ms)
     }
 }
 
-/// A slow broker is timed until it keeps up. Other replicas outside the ISR may be throttled.
+/// Whether waits for a replica are measured. A broker that was demoted as slow is measured outside the ISR too, to
+/// detect its recovery. Other replicas outside the ISR are not, because they may be throttled.
 fn is_timed(state: &NodeState, replica: Reached) -> bool {
     replica.is_awaited || state.image.is_slow_broker(replica.node)
 }
@@ -286,12 +297,13 @@ fn is_waited_for(state: &NodeState, leader: &Leader, replica: Reached, offset: O
     is_needed && replica.synced < offset && offset <= leader.appended()
 }
 
-/// The replicas that producers may have to give way to.
+/// The replicas whose lag may throttle this log's producers.
 fn paced_replicas(state: &NodeState, hosted: &HostedReplica, leader: &Leader) -> impl Iterator<Item = Reached> {
     leader.positions(state.node).filter(|replica| replica.synced >= 0 && !is_held_back(state, hosted, *replica))
 }
 
-/// Whether a replica is kept behind on purpose, so that producers would give way in vain.
+/// Whether a replica is kept behind on purpose, so that throttling producers would not help it: a replication quota
+/// applies, its broker was demoted as slow, or self-healing is adding it.
 fn is_held_back(state: &NodeState, hosted: &HostedReplica, replica: Reached) -> bool {
     let name = &hosted.name;
     let is_healing = || {

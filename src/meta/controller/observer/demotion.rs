@@ -1,4 +1,4 @@
-//! Sets and removes the mark of a demoted broker, for an operator or because of a fault.
+//! Starts and ends a broker's demotion, which is manual (by an operator) or automatic (because of a fault).
 
 use super::{FaultHistory, Observer, Overview, is_lasting};
 use crate::meta::controller::context::Context;
@@ -13,19 +13,20 @@ use crate::meta::healing::{Demotion, DemotionField};
 use crate::meta::rows::TableRow;
 use crate::types::NodeId;
 
-/// Each further demotion doubles the time without a fault after which an automatic mark ends, up to this many times.
+/// Exponential back-off against flapping: each repeated demotion doubles the fault-free time that ends an automatic
+/// demotion, up to this many times.
 const DOUBLINGS_MAX: u32 = 5;
 
-/// An automatic mark that is set or removed, with the line for the log.
+/// The start or end of an automatic demotion: its metadata record and its log message.
 pub(in crate::meta::controller) struct MarkChange {
     pub record: MetadataRecord,
     pub level: Level,
     pub message: String,
 }
 
-/// The records that demote a broker for an operator, or remove its marks of both kinds.
+/// The records that demote a broker manually, or end both its manual and its automatic demotion.
 pub(in crate::meta::controller) fn operator_marks(image: &Image, id: NodeId, is_demoted: bool) -> Vec<MetadataRecord> {
-    // Written even without a change: a snapshot of an older release drops marks that other nodes still have.
+    // Written even without a change: an older release's snapshot drops demotions that other nodes still have.
     let mut records = vec![Demotion::record(id, DemotionField::Manual(is_demoted))];
     if !is_demoted {
         records.push(Demotion::record(id, DemotionField::Cause(None)));
@@ -34,7 +35,8 @@ pub(in crate::meta::controller) fn operator_marks(image: &Image, id: NodeId, is_
     records
 }
 
-/// Adds to an automatic mark that the broker is a slow follower. That ends with the mark.
+/// The record that flags an automatically demoted broker as a slow follower, or clears the flag when that demotion has
+/// ended. `None` if nothing changes.
 pub(in crate::meta::controller) fn slow_mark(image: &Image, id: NodeId, is_slow: bool) -> Option<MetadataRecord> {
     let mark = image.tables().demotions.get(&id)?;
     let wanted = mark.cause.is_some() && (mark.is_slow || is_slow) && image.all_brokers_support(SLOW_REPLICAS_FEATURE);
@@ -42,8 +44,8 @@ pub(in crate::meta::controller) fn slow_mark(image: &Image, id: NodeId, is_slow:
 }
 
 impl Observer {
-    /// One problem for each demoted broker, which is a warning unless the fault may still be there, a warning for each
-    /// other one that is slow, and a problem for the broken links that an operator must decide on.
+    /// The health problems: one for each demoted broker (only a warning unless its fault may persist), a warning for
+    /// each other slow broker, and the broken links that need an operator's decision.
     pub fn problems(&self, cx: &dyn Context) -> Vec<Problem> {
         let Overview { links, waits } = self.overview(cx);
         let marks = cx.image().tables().demotions.iter().filter(|(id, _)| cx.image().broker(**id).is_some());
@@ -67,7 +69,7 @@ impl Observer {
         broken.chain(problems).chain(slow).collect()
     }
 
-    /// Marks a broker that has a fault, and removes the mark after a period without one.
+    /// Demotes a broker that has a fault, and ends the demotion after a fault-free period.
     pub(super) fn judge_mark(
         &self,
         cx: &dyn Context,
@@ -82,7 +84,7 @@ impl Observer {
         let is_good = !is_suspected && cx.is_active_broker(id) && self.slow_probes(cx, id).is_none();
         history.good_since = is_good.then_some(history.good_since.unwrap_or(cx.now()));
         if let Some(cause) = fault {
-            // A mark is of no use without a healthy broker to take over.
+            // A demotion is of no use without a healthy broker to take over.
             if !is_marked && self.peer_reports(cx, id).any(|(peer, _)| !self.is_suspected_unreachable(peer)) {
                 history.demotions = history.demotions.saturating_add(1);
                 let message = LogMessage::new("broker demoted").field("broker", id).field("reason", &cause);

@@ -1,8 +1,9 @@
-//! [`Links`]: the broken links between brokers, and the brokers that explain them.
+//! [`Links`]: the broken network links between brokers, and the brokers to blame for them.
 //!
-//! A link is broken if either end cannot reach the other. While both ends lead partitions, a transaction or a share group
-//! that needs both makes no progress. The controller demotes a broker only if all unexplained links have it in common,
-//! which is a vertex cover of size one. Any larger cover has a rival, and the choice is the operator's.
+//! A link is broken if either end cannot reach the other. While both ends lead partitions, a transaction or a share
+//! group that needs both makes no progress. A link is *explained* if one of its ends is demoted or cut off from all
+//! peers. The controller demotes a broker only if it is an end of all unexplained links, which is a vertex cover of
+//! size one. A larger cover is ambiguous, so the operator has to choose.
 
 use crate::collections::{CollectSet, SmallMap};
 use crate::health::Problem;
@@ -11,10 +12,10 @@ use crate::meta::healing::HealthReport;
 use crate::types::NodeId;
 use std::collections::BTreeSet;
 
-/// Maximum number of links that a warning lists, and of brokers that a cause does.
+/// Maximum number of links or brokers that one message lists.
 const LISTED_MAX: usize = 8;
 
-/// The lower ID comes first.
+/// An undirected link between two brokers. The lower ID comes first.
 type Link = (NodeId, NodeId);
 
 /// The peers that have recently tried to reach a broker.
@@ -24,6 +25,7 @@ struct Attempts {
     succeeded: Vec<NodeId>,
 }
 
+/// The connectivity graph of the brokers, built from the leaders that each one reports as reachable or unreachable.
 #[derive(Debug, Default)]
 pub(super) struct Links {
     attempts: SmallMap<NodeId, Attempts>,
@@ -33,11 +35,12 @@ pub(super) struct Links {
     broken: SmallMap<NodeId, BTreeSet<NodeId>>,
     /// The links that no cut-off or demoted broker explains.
     unexplained: Vec<Link>,
-    /// The brokers that the links have in common. A single link has two.
+    /// The brokers that are an end of every broken link, not counting the links of cut-off or manually demoted brokers.
+    /// If there are none, those of every unexplained link. A single link has two.
     common: Vec<NodeId>,
     /// The brokers that lead a partition which no other replica can take over, so that a demotion leaves them leading.
     irreplaceable: BTreeSet<NodeId>,
-    /// The links that a demotion explains, but has not taken out of use.
+    /// The links that a demotion explains, but whose ends both still lead partitions.
     still_needed: Vec<Link>,
 }
 
@@ -61,7 +64,8 @@ impl Links {
         let mark = |id: NodeId| cx.image().tables().demotions.get_or_default(&id);
         let mut open = links.all();
         open.retain(|(a, b)| [*a, *b].iter().all(|id| !links.is_cut_off(*id) && !mark(*id).is_manual));
-        // An automatic demotion may have hit the wrong end, before the other links of the right one were known.
+        // Include the links of automatically demoted brokers: the wrong end may have been demoted before the other
+        // links of the faulty one were reported.
         links.common = common_ends(&open);
         if !open.is_empty() {
             links.irreplaceable = irreplaceable_leaders(cx);
@@ -105,7 +109,8 @@ impl Links {
             _ if self.unexplained.is_empty() => None,
             [only] => Some(only),
             [lower, higher] => {
-                // If only one direction fails, its target yields. It can still follow the other end, so no ISR shrinks.
+                // If only one direction fails, prefer to demote the unreachable end. It can still fetch from the other
+                // end, so no ISR shrinks.
                 let ends = if self.fails(lower, higher) { [higher, lower] } else { [lower, higher] };
                 let choices = [(ends[0], ends[1]), (ends[1], ends[0])];
                 let possible = choices.into_iter().filter(|(end, other)| self.is_reached_by_third(*other, *end));

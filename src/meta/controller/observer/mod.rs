@@ -1,5 +1,5 @@
-//! [`Observer`]: the brokers' health reports, and the faults that they show. Reports arrive with heartbeats, so no timer
-//! is needed.
+//! [`Observer`]: detects faulty brokers from their health reports. Reports arrive with heartbeats and trigger the
+//! reviews, so no timer is needed.
 
 mod demotion;
 mod links;
@@ -18,10 +18,13 @@ use demotion::MarkChange;
 use links::{Links, first_few};
 use slowness::LongWaits;
 
-/// How long a broker must stay unreachable, in heartbeat intervals. After a pause, its followers retract sooner.
+/// How long a broker must stay unreachable to be demoted, in heartbeat intervals. If it was only paused, its followers
+/// withdraw their reports sooner than that.
 const UNREACHABLE_HEARTBEATS: Millis = 2;
 
-/// What the active controller has observed of the brokers' health.
+/// The active controller's failure detector for brokers that still send heartbeats. It keeps each broker's latest
+/// report and fault history in memory. A review checks each broker for a stalled disk, unreachability, broken links and
+/// a slow disk, and proposes to start or end its automatic demotion.
 #[derive(Debug, Default)]
 pub(super) struct Observer {
     reports: SmallMap<NodeId, ReceivedReport>,
@@ -34,7 +37,7 @@ pub(super) struct Observer {
     unexplained_since: Option<Millis>,
 }
 
-/// What all reports show together. It is built once for a review, which then takes time in proportion to the reports.
+/// The cluster-wide view of all reports. It is built once per review, which keeps a review linear in their size.
 pub(super) struct Overview {
     links: Links,
     waits: LongWaits,
@@ -47,13 +50,15 @@ struct ReceivedReport {
     report: HealthReport,
 }
 
+/// Since when each kind of fault has been observed on one broker. A fault must persist before it causes a demotion.
 #[derive(Clone, Copy, Debug, Default)]
 struct FaultHistory {
     /// Since when its followers have failed to reach it while its heartbeats arrived.
     suspected_since: Option<Millis>,
-    /// Lasts until a follower reaches it again, or its mark ends.
+    /// Stays set until all followers that try reach the broker, or it has been free of faults for long enough to end a
+    /// demotion.
     is_unreachable: bool,
-    /// Since when the broken links have had it in common.
+    /// Since when this broker has been an end of all the broken links in question.
     common_since: Option<Millis>,
     slow_since: Option<Millis>,
     good_since: Option<Millis>,
@@ -75,8 +80,8 @@ impl Observer {
         Observer { first_review_at: now.saturating_add(report_interval_ms(cx)), ..Observer::default() }
     }
 
-    /// Takes a broker's report, and returns whether the brokers are due for a review. A report without sizes keeps the
-    /// previous ones.
+    /// Stores a broker's report, and returns whether a review is due. A report without replica sizes keeps the previous
+    /// ones.
     pub fn receive(&mut self, now: Millis, id: NodeId, epoch: i64, mut report: HealthReport, tuning: &Tuning) -> bool {
         let previous = self.reports.remove(&id).filter(|previous| previous.epoch == epoch);
         if previous.is_none() {
@@ -111,7 +116,8 @@ impl Observer {
         Overview { links: Links::new(cx, &reports), waits: LongWaits::new(self, cx, &reports) }
     }
 
-    /// Judges one broker. Its [`Observer::conclude`] comes before the next broker's review, which depends on it.
+    /// Checks one broker for faults. Call [`Observer::conclude`] before the next broker's review, which depends on the
+    /// result.
     pub fn review(&self, cx: &dyn Context, overview: &Overview, id: NodeId) -> Review {
         let mut history = self.histories.get(&id).copied().unwrap_or_default();
         let unreachable = self.judge_reachability(cx, &overview.links, id, &mut history);
@@ -198,7 +204,7 @@ impl Observer {
     }
 }
 
-/// Returns the cause if broken links need this broker to be demoted, or to stay so.
+/// Returns the cause if broken links require this broker to be demoted, or to stay demoted.
 fn judge_links(cx: &dyn Context, links: &Links, id: NodeId, history: &mut FaultHistory) -> Option<String> {
     history.common_since = links.is_common(id).then_some(history.common_since.unwrap_or(cx.now()));
     let is_marked = cx.image().tables().demotions.get_or_default(&id).cause.is_some();
@@ -209,7 +215,8 @@ fn judge_links(cx: &dyn Context, links: &Links, id: NodeId, history: &mut FaultH
     is_due.then(|| links.cause(id))
 }
 
-/// Whether links have been broken for so long that all of them are reported, and a broker that has stopped is fenced.
+/// Whether more than a session timeout has passed. By then all broken links are reported, and a broker that has simply
+/// stopped is fenced.
 fn is_lasting(cx: &dyn Context, since: Option<Millis>) -> bool {
     since.is_some_and(|since| cx.now().saturating_sub(since) > cx.settings().cluster.broker_session_timeout_ms)
 }

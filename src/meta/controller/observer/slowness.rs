@@ -1,8 +1,11 @@
-//! Finds a broker that commits keep waiting for. It is demoted only if its own measurements show a slow disk, while a peer
-//! stores as much with ease. Distance, load and a short CPU cause the same waits across the network, so those only warn.
+//! Finds a broker that commits keep waiting for, by outlier detection against its peers.
 //!
-//! Each leader reports how long its commits wait for each member. A broker is compared only with the members of the same
-//! reports, so brokers that share no partition are judged apart.
+//! The broker is demoted only if its own measurements show a slow disk, while a peer under a comparable load is
+//! `slow_factor` times faster. Network distance, load and CPU starvation cause the same waits as seen from a leader, so
+//! a leader's waits alone only raise a warning.
+//!
+//! Each leader reports how long its commits wait for each ISR member. These waits are compared only within one leader's
+//! report, and thus only between brokers that share partitions with that leader.
 
 use super::{FaultHistory, Observer};
 use crate::collections::SmallMap;
@@ -13,16 +16,18 @@ use crate::meta::healing::HealthReport;
 use crate::types::{Millis, NodeId};
 use std::collections::BTreeSet;
 
-/// How the leaders' commits wait for each follower.
+/// The leaders' reported commit waits, tallied by follower.
 #[derive(Default)]
 pub(super) struct LongWaits(SmallMap<NodeId, FollowerWaits>);
 
+/// How many leaders see one follower as slow.
 #[derive(Default)]
 struct FollowerWaits {
-    /// The number of leaders that have waited for it.
+    /// The number of leaders that report a wait for this follower.
     leaders: usize,
-    /// Those whose commits are overdue, and those of them that wait much less for another follower.
+    /// The number of those whose wait exceeds `Tuning::slow_ms`.
     overdue: usize,
+    /// The number of the overdue ones that wait much less for another follower.
     singled_out: usize,
 }
 
@@ -53,7 +58,8 @@ fn is_far_below(cx: &dyn Context, ms: Millis, slow_ms: Millis) -> bool {
     ms.saturating_mul(cx.tuning().slow_factor) <= slow_ms
 }
 
-/// A broker's own view of its disk. Waits count half, because flow control lets a sound disk queue `slow_ms` of work.
+/// A broker's disk latency by its own measurements. Commit and sync waits count half, because flow control lets even a
+/// healthy disk queue `slow_ms` of work.
 fn disk_ms(report: &HealthReport) -> Millis {
     probe_ms(report).max(report.own_wait_ms.unwrap_or(0).max(report.sync_wait_ms) / 2)
 }
@@ -63,7 +69,7 @@ fn has_idle_disk(cx: &dyn Context, report: &HealthReport, slow_ms: Millis) -> bo
 }
 
 impl Observer {
-    /// Returns the reason to demote a broker.
+    /// Returns the cause if a broker is to be demoted for a slow disk.
     pub(super) fn judge_speed(
         &self,
         cx: &dyn Context,
@@ -92,7 +98,8 @@ impl Observer {
             .then(|| "its synced writes took much longer than a peer's".to_owned())
     }
 
-    /// Whether a leader still waits for a demoted broker. That keeps its mark, because it has few measurements of its own.
+    /// Whether a leader still waits much longer for a broker that was demoted as slow than for another follower. That
+    /// prolongs the demotion, because a demoted broker has few measurements of its own.
     pub(super) fn is_still_waited_for(&self, cx: &dyn Context, waits: &LongWaits, id: NodeId) -> bool {
         cx.image().is_slow_broker(id) && waits.0.get(&id).is_some_and(|waits| waits.singled_out > 0)
     }
@@ -128,8 +135,8 @@ impl Observer {
         leader.follower_waits_ms.iter().filter_map(move |(id, ms)| Some((*id, disk_ms(self.report(cx, *id)?).max(*ms))))
     }
 
-    /// Whether its own commits, or those of most leaders that it follows, wait much less for another follower. A single
-    /// leader's wait may be the fault of that leader's link.
+    /// Returns the cause if the broker's own commits, or those of most leaders that it follows, wait much longer for it
+    /// than for another follower. A single leader's wait may be the fault of that leader's link.
     fn slow_member(&self, cx: &dyn Context, waits: &LongWaits, id: NodeId, own: &HealthReport) -> Option<String> {
         let own_ms = own.own_wait_ms.unwrap_or(0);
         if own_ms > cx.tuning().slow_ms && self.follower_delays(cx, own).any(|(_, ms)| is_far_below(cx, ms, own_ms)) {
@@ -139,11 +146,12 @@ impl Observer {
         is_singled_out.then(|| "it took much longer to acknowledge records than other followers".to_owned())
     }
 
-    /// Whether it waits for all of its followers, although they and its own disk are at ease. With one follower, either may be at fault.
+    /// Returns the cause if a leader waits long for all of its followers although its disk is fast, and so are their
+    /// disks and links. That points to the leader's network. With only one follower, either end may be at fault.
     fn slow_leader(&self, cx: &dyn Context, id: NodeId, own: &HealthReport) -> Option<String> {
         let followers = &own.follower_waits_ms;
         let ms = *followers.values().min().filter(|ms| followers.len() > 1 && **ms > cx.tuning().slow_ms)?;
-        // A follower that waits as long for all of its own followers has a full link too.
+        // A follower that waits as long for all of its own followers has a saturated link too.
         let has_idle_link = |report: &HealthReport| {
             let waits = report.follower_waits_ms.iter().filter(|(other, _)| **other != id);
             waits.map(|(_, wait_ms)| *wait_ms).min().is_none_or(|wait_ms| is_far_below(cx, wait_ms, ms))
@@ -154,14 +162,15 @@ impl Observer {
         is_link_slow.then(|| "its records took long to reach each of its followers".to_owned())
     }
 
-    /// Whether the disks of broker `id` have not much more to do than those of `peer`.
+    /// Whether the disk throughput of broker `id` is comparable to that of `peer`, or too low to explain any delay.
     fn has_like_load(&self, cx: &dyn Context, peer: NodeId, id: NodeId) -> bool {
         let like_rate = self.throughput.rate(peer).saturating_mul(cx.tuning().like_load_percent) / 100;
         self.throughput.rate(id) <= like_rate.max(cx.tuning().idle_rate)
     }
 }
 
-/// The brokers that share its partitions take over its load, so at least half of them must stay in service.
+/// Whether a broker may be demoted as slow. The brokers that share its partitions take over its load, so at least half
+/// of that group must stay in service.
 fn leaves_enough_peers(cx: &dyn Context, id: NodeId) -> bool {
     let is_out = |other: &&NodeId| **other != id && cx.image().is_slow_broker(**other) && cx.is_active_broker(**other);
     if !cx.image().tables().demotions.iter().any(|(other, _)| is_out(&other)) {

@@ -4,6 +4,7 @@ use crate::collections::SmallMap;
 use crate::types::{Millis, NodeId};
 use std::collections::VecDeque;
 
+/// Each broker's disk throughput, as a sliding-window average over the cumulative byte counts in its reports.
 #[derive(Debug, Default)]
 pub(super) struct Throughput {
     /// Each broker's recent totals, oldest first.
