@@ -3,8 +3,6 @@
 mod close;
 mod zookeeper;
 
-pub use crate::compat::event::{Effect, Input, PeerChannel};
-pub use crate::compat::renamed::event::*;
 pub use close::CloseKind;
 pub use zookeeper::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
 

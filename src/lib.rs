@@ -30,7 +30,6 @@
 //! A module never imports from a higher layer (`tests/tidy` checks this):
 //!
 //! ```text
-//!  8  compat                                      released shapes that the product has outgrown, as adapters
 //!  7  engine                                      the one way in
 //!  6  client  mirror                              a client without I/O; a mirror is a client of its source
 //!  5  api                                         wire <-> domain; the only layer that sees API versions
@@ -55,35 +54,26 @@ pub mod api;
 pub mod broker;
 mod change_log;
 pub mod client;
-#[doc(hidden)]
 pub mod collections;
-mod compat;
 pub mod config;
-#[doc(hidden)]
 pub mod engine;
 pub mod error;
 pub mod event;
-#[doc(hidden)]
 pub mod flow;
 pub mod group;
-#[doc(hidden)]
 pub mod health;
 pub mod log;
 pub mod log_message;
-#[doc(hidden)]
 pub mod memory;
 pub mod meta;
 pub mod metrics;
 pub mod mirror;
-#[doc(hidden)]
 pub mod pacing;
-#[doc(hidden)]
 pub mod placement;
 mod planted;
 mod random;
 pub mod record;
 pub mod remote;
-#[doc(hidden)]
 pub mod removal;
 pub mod replica;
 pub mod security;
@@ -93,9 +83,6 @@ pub mod storage;
 pub mod txn;
 pub mod types;
 pub mod wire;
-
-#[allow(deprecated, reason = "the released path")]
-pub use crate::compat::{flaw, node, parked};
 
 #[cfg(test)]
 #[path = "../tests/support/rng.rs"]

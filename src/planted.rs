@@ -91,7 +91,7 @@ flaws! {
     KeyFreedEarly,
     /// A new leader keeps the share state of records that its log has lost.
     ShareStateAheadOfLog,
-    /// The controller replaces a working leader without a handover, as it does beside a broker of release 0.5.0.
+    /// The controller replaces a working leader without a handover.
     HandoverSkipped,
     /// A follower deletes its records below the leader's log start offset, whatever has moved that.
     LeaderStartObeyed,

@@ -49,14 +49,12 @@ use std::process::ExitCode;
 /// The first argument that runs this executable as the broker daemon. Used by `kq playground`.
 const DAEMON_FLAG: &str = "--daemon";
 
-/// Runs the program `kq`. This is no interface for other crates.
-#[doc(hidden)]
+/// Runs the program `kq`.
 pub fn main() -> ExitCode {
     run(&std::env::args_os().collect::<Vec<_>>())
 }
 
-/// Runs a command line, whose first word is the program's name. This is no interface for other crates either.
-#[doc(hidden)]
+/// Runs a command line, whose first word is the program's name.
 pub fn run(words: &[OsString]) -> ExitCode {
     if let Some(code) = scripts::dispatch(words).or_else(|| cmd::run_before_parsing(words)) {
         return code;

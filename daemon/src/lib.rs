@@ -16,18 +16,17 @@
 //! A module never imports from a higher layer, and the imports within a layer form no cycle (`tests/tidy` checks this):
 //!
 //! ```text
-//!  7  compat                              released names that the product does not use
 //!  6  startup  ports  start_watch         from the settings to a running broker
 //!  5  bootstrap  recovery                 finds a running cluster; reads stored metadata and rebuilds a lost quorum
 //!  5  cluster_id_file                     keeps a node without its disks from forming a new cluster
 //!  5  event_loop                          wait, take the requests and completions, step the core, execute its effects
-//!  5  internal                            items for the CLI
 //!  4  admin  registry                     HTTP routes: health checks, probes, metrics and reloads; the schema registry
 //!  4  remote  telemetry                   clients of the object store and of the collector for clients' metrics
 //!  4  zookeeper  mirror_sources           clients of ZooKeeper and of the mirrors' sources
 //!  3  cli  environment  memory_plan       settings from the command line, files and KAFKA_* variables
 //!  2  net  disk  http                     connections and network threads; files and storage workers; the HTTP server
 //!  1  logging  metrics                    server.log; counters and their text format
+//!  0  process                             the umask, and the warning of a build without optimization
 //!  0  runtime                             clock, memory, timers, epoll, mailbox and thread pools
 //! ```
 
@@ -35,19 +34,17 @@ mod admin;
 mod bootstrap;
 mod cli;
 mod cluster_id_file;
-mod compat;
 mod disk;
 mod environment;
 mod event_loop;
 mod http;
-#[doc(hidden)]
-pub mod internal;
 pub mod logging;
 mod memory_plan;
 pub mod metrics;
 mod mirror_sources;
 mod net;
 mod ports;
+mod process;
 pub mod recovery;
 mod registry;
 pub mod remote;
@@ -57,11 +54,14 @@ mod startup;
 mod telemetry;
 mod zookeeper;
 
-#[allow(deprecated, reason = "the released path")]
-pub use compat::note;
+pub use cluster_id_file::CLUSTER_ID_FILE;
+pub use disk::metadata_dir::{LOCATION_FILE, METADATA_LOG_DIR, has_metadata_log, storage_dirs, with_metadata_dir};
+pub use disk::standalone::write_standalone_quorum;
 pub use disk::{format, refuse_foreign};
 pub use kq_connect::{input, kerberos, oauth, tls};
+pub use process::{keep_new_files_private, unoptimized_warning};
 pub use zookeeper::zookeeper_connector;
+pub use zookeeper::{ZOOKEEPER_TOO_OLD, ZOOKEEPER_UPGRADE_HINT, check_zookeeper_version};
 
 use kq::config::BrokerSettings;
 use kq_connect::random;
@@ -97,7 +97,7 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         let _ = writeln!(std::io::stdout(), "the configuration is valid");
         return ExitCode::SUCCESS;
     }
-    internal::keep_new_files_private();
+    keep_new_files_private();
     // A closed stdout is not an error.
     let print = |line: String| drop(writeln!(std::io::stdout(), "{line}"));
     let ended = if options.describe_metadata {

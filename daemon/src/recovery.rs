@@ -8,9 +8,7 @@ use crate::disk::{self, RealDisk, format};
 use crate::input::read_bytes;
 use crate::random::Random;
 use kq::config::BrokerSettings;
-use kq::meta::Image;
 use kq::meta::recovery::{MetadataSummary, RecoveringNode, StoredMetadata, rejoin_quorum};
-use kq::meta::zookeeper::recovery::MetadataCopy;
 use kq::types::{NodeId, Uuid};
 use std::fs::File;
 use std::io::Write;
@@ -27,18 +25,6 @@ const EXPORT_BYTES_MAX: u64 = 256 << 20;
 /// The metadata cannot be read.
 pub fn describe(log_dirs: &[String]) -> Result<Option<MetadataSummary>, String> {
     Ok(read(log_dirs)?.map(|stored| stored.summary().clone()))
-}
-
-/// The metadata in these log directories, whether it is a quorum's or a copy of ZooKeeper's.
-///
-/// # Errors
-/// The metadata cannot be read.
-#[doc(hidden)]
-pub fn stored_image(log_dirs: &[String], has_zookeeper: bool) -> Result<Option<Image>, String> {
-    if has_zookeeper {
-        return Ok(read_with(log_dirs, MetadataCopy::read)?.map(|copy| copy.image));
-    }
-    Ok(describe(log_dirs)?.map(|summary| summary.image))
 }
 
 /// The metadata in these log directories as one file. It holds the SCRAM credentials.

@@ -456,7 +456,7 @@ fn log_startup(settings: &BrokerSettings, config_notes: &[String], dirs: &LogDir
         if is_known { dirs.cluster_id.to_string() } else { "not formed yet".to_owned() },
         std::process::id()
     );
-    if let Some(warning) = crate::internal::unoptimized_warning() {
+    if let Some(warning) = crate::process::unoptimized_warning() {
         tracing::warn!("{warning}");
     }
     tracing::info!("{}", crate::memory_plan::describe(memory::limit(), settings));

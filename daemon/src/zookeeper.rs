@@ -6,7 +6,6 @@
 mod blocking;
 mod old_tools;
 mod order;
-mod patches;
 mod retry;
 mod security;
 mod version;

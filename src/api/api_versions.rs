@@ -3,9 +3,7 @@
 //! An unsupported version gets a v0 response with error 35 and the version ranges (KIP-511). The response header is
 //! always v0, without tagged fields. In v5 a client can name the cluster and node that it expects (KIP-1242).
 
-pub use crate::compat::messages::{ApiVersions, ApiVersionsRequest};
-
-use super::{Api, Context, OWN, Row, TABLE, init_producer_id, push_telemetry};
+use super::{Api, Context, OWN, Row, TABLE, init_producer_id, old_peers, push_telemetry};
 use crate::broker::{Broker, ReplyTo};
 use crate::error::ErrorCode;
 use crate::message;
@@ -13,13 +11,13 @@ use crate::meta::feature::{Feature, SUPPORTED};
 use crate::step::Effect;
 use crate::wire::Str;
 
-pub enum ApiVersionsV5 {}
+pub enum ApiVersions {}
 
-impl Api for ApiVersionsV5 {
+impl Api for ApiVersions {
     const KEY: i16 = 18;
     const NAME: &'static str = "ApiVersions";
     const SERVED: (i16, i16) = (0, 5);
-    type Request<'a> = v5::ApiVersionsRequest<'a>;
+    type Request<'a> = ApiVersionsRequest<'a>;
     type Response<'a> = ApiVersionsResponse<'a>;
 }
 
@@ -51,30 +49,23 @@ message! {
     }
 }
 
-/// The messages that gain fields in v5.
-pub mod v5 {
-    use super::{Str, message};
-
-    message! {
-        ApiVersionsRequest<'a>: key 18, versions 0..=5, flexible 3;
-        struct ApiVersionsRequest<'a> {
-            client_software_name: Str<'a> [3..],
-            client_software_version: Str<'a> [3..],
-            cluster_id: Option<Str<'a>> [5.., null 5..],
-            node_id: i32 [5.., default -1],
-        }
+message! {
+    ApiVersionsRequest<'a>: key 18, versions 0..=5, flexible 3;
+    struct ApiVersionsRequest<'a> {
+        client_software_name: Str<'a> [3..],
+        client_software_version: Str<'a> [3..],
+        cluster_id: Option<Str<'a>> [5.., null 5..],
+        node_id: i32 [5.., default -1],
     }
 }
 
 /// The highest key that kafka-python knows. Its `api_versions()` raises an error for any other.
 const KAFKA_PYTHON_KEY_MAX: i16 = 92;
 
-pub(super) fn handle(
-    broker: &mut Broker,
-    cx: Context<'_>,
-    request: v5::ApiVersionsRequest<'_>,
-    out: &mut Vec<Effect<'_>>,
-) {
+pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ApiVersionsRequest<'_>, out: &mut Vec<Effect<'_>>) {
+    if old_peers::shows_old_version(cx.client_id, &request.client_software_name, &request.client_software_version) {
+        return old_peers::refuse(cx.to, out);
+    }
     let is_named = [&request.client_software_name, &request.client_software_version]
         .iter()
         .all(|name| is_valid_software_name(name));
@@ -136,7 +127,7 @@ fn send_response(
             .iter()
             .chain(OWN)
             .take_while(|row| row.key <= key_max)
-            .filter(|row| is_served(row) && !push_telemetry::is_hidden(row.key, &broker.state.internal))
+            .filter(|row| is_served(row) && !push_telemetry::is_hidden(row.key, &broker.state.settings))
             .map(|row| ApiVersion {
                 api_key: row.key,
                 min_version: row.advertised_min,

@@ -1,7 +1,7 @@
 //! The first dispatch stage on a SASL listener. It conducts the login, and lets requests through only while the
 //! connection has a session. A request that is dispatched again has passed this stage before, and skips it.
 
-use super::api_versions::{ApiVersionsResponse, ApiVersionsV5};
+use super::api_versions::{ApiVersions, ApiVersionsResponse};
 use super::sasl_authenticate::{SaslAuthenticate, SaslAuthenticateResponse};
 use super::sasl_handshake::{SaslHandshake, SaslHandshakeResponse};
 use super::{Api, Frame, find};
@@ -73,9 +73,9 @@ fn check_frame(
         }
         ExpectedFrame::Request { .. } | ExpectedFrame::Expired { .. } => handshake(sessions, attempt, frame, out)?,
         ExpectedFrame::Handshake { .. } if is_handshake => handshake(sessions, attempt, frame, out)?,
-        ExpectedFrame::Handshake { allows_api_versions: true } if key == ApiVersionsV5::KEY => {
+        ExpectedFrame::Handshake { allows_api_versions: true } if key == ApiVersions::KEY => {
             // After UNSUPPORTED_VERSION the client asks again (KIP-511).
-            if is_served::<ApiVersionsV5>(version) {
+            if is_served::<ApiVersions>(version) {
                 sessions.on_api_versions(frame.conn);
             }
             return Ok(ControlFlow::Continue(()));
@@ -97,8 +97,8 @@ fn check_frame(
         }
         ExpectedFrame::Token { is_bare: true } => bare_token(sessions, attempt, frame, out),
         ExpectedFrame::Token { .. } if key == SaslAuthenticate::KEY => token(sessions, attempt, frame, out)?,
-        ExpectedFrame::Token { .. } if key == ApiVersionsV5::KEY => {
-            let (to, _) = decode::<ApiVersionsV5>(frame)?;
+        ExpectedFrame::Token { .. } if key == ApiVersions::KEY => {
+            let (to, _) = decode::<ApiVersions>(frame)?;
             let error_code = ErrorCode::IllegalSaslState.code();
             let mut delayed = Vec::new();
             to.reply(&ApiVersionsResponse { error_code, ..Default::default() }, &mut delayed);

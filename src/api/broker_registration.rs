@@ -68,6 +68,9 @@ pub(super) fn handle(
         let error_code = ErrorCode::InconsistentClusterId.code();
         return to.reply(&BrokerRegistrationResponse { error_code, ..Default::default() }, out);
     }
+    if super::old_peers::shows_old_features(&request) {
+        return super::old_peers::refuse(to, out);
+    }
     let listener = |l: Listener<'_>| (l.name.into_owned(), l.host.into_owned(), l.port);
     let feature = |f: Feature<'_>| (f.name.into_owned(), f.min_supported_version, f.max_supported_version);
     let registration = Registration {

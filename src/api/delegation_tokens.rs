@@ -8,7 +8,6 @@ use super::{Api, Context, Row, security_changes, throttle};
 use crate::broker::security::Quoted;
 use crate::broker::{Access, Broker, cx, respond};
 use crate::error::ErrorCode;
-use crate::meta::controller::broker_without_tables;
 use crate::meta::delegation_token::{DelegationToken, TokenDecision, Tokens, hmac_of};
 use crate::meta::{Controller, Refusal, Reply};
 use crate::security::principal::Principal;
@@ -40,9 +39,6 @@ pub(super) fn check_login(
     let caller = broker.security.caller(to.conn, to.slot, cx.peer).principal;
     let code = if caller.is_anonymous() || broker.security.sessions.uses_delegation_token(to.conn) {
         ErrorCode::DelegationTokenRequestNotAllowed
-    } else if broker_without_tables(&broker.state.image, broker.state.node).is_some() {
-        // A controller of that release would close the connection that all forwarded requests share.
-        ErrorCode::UnsupportedVersion
     } else {
         return Ok(ControlFlow::Continue(()));
     };
@@ -69,7 +65,7 @@ pub(super) fn submit(
     then: impl FnOnce(Outcome, &mut Vec<Effect<'_>>) + Send + 'static,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let Some(settings) = broker.state.internal.tokens.clone() else {
+    let Some(settings) = broker.state.settings.tokens.clone() else {
         return then(Err(ErrorCode::DelegationTokenAuthDisabled), out);
     };
     let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);

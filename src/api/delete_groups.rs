@@ -1,8 +1,6 @@
 //! DeleteGroups (42), v0–v3. Deletes empty groups and their offsets (KIP-229), or the state of their
 //! share-partitions (KIP-932). v3 adds an error message for each group.
 
-pub use crate::compat::messages::{DeletableGroupResult, DeleteGroups, DeleteGroupsRequest, DeleteGroupsResponse};
-
 use super::share_groups::{Deletions, delete_state};
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, Callback, cx, fan_out, respond, then};
@@ -11,60 +9,55 @@ use crate::message;
 use crate::step::Effect;
 use crate::wire::Str;
 
-pub enum DeleteGroupsV3 {}
+pub enum DeleteGroups {}
 
-impl Api for DeleteGroupsV3 {
+impl Api for DeleteGroups {
     const KEY: i16 = 42;
     const NAME: &'static str = "DeleteGroups";
     const SERVED: (i16, i16) = (0, 3);
-    type Request<'a> = v3::DeleteGroupsRequest<'a>;
-    type Response<'a> = v3::DeleteGroupsResponse<'a>;
+    type Request<'a> = DeleteGroupsRequest<'a>;
+    type Response<'a> = DeleteGroupsResponse<'a>;
 }
 
-/// The messages up to v3.
-pub mod v3 {
-    use super::{Str, message};
-
-    message! {
-        DeleteGroupsRequest<'a>: key 42, versions 0..=3, flexible 2;
-        struct DeleteGroupsRequest<'a> {
-            groups_names: Vec<Str<'a>> [0..],
-        }
+message! {
+    DeleteGroupsRequest<'a>: key 42, versions 0..=3, flexible 2;
+    struct DeleteGroupsRequest<'a> {
+        groups_names: Vec<Str<'a>> [0..],
     }
+}
 
-    message! {
-        DeleteGroupsResponse<'a>: key 42, versions 0..=3, flexible 2;
-        struct DeleteGroupsResponse<'a> {
-            throttle_time_ms: i32 [0..],
-            results: Vec<DeletableGroupResult<'a>> [0..],
-        }
-        struct DeletableGroupResult<'a> {
-            group_id: Str<'a> [0..],
-            error_code: i16 [0..],
-            error_message: Option<Str<'a>> [3.., null 3..],
-        }
+message! {
+    DeleteGroupsResponse<'a>: key 42, versions 0..=3, flexible 2;
+    struct DeleteGroupsResponse<'a> {
+        throttle_time_ms: i32 [0..],
+        results: Vec<DeletableGroupResult<'a>> [0..],
+    }
+    struct DeletableGroupResult<'a> {
+        group_id: Str<'a> [0..],
+        error_code: i16 [0..],
+        error_message: Option<Str<'a>> [3.., null 3..],
     }
 }
 
 pub(super) fn handle(
     broker: &mut Broker,
     cx: Context<'_>,
-    request: v3::DeleteGroupsRequest<'_>,
+    request: DeleteGroupsRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;
     let names: Vec<String> = request.groups_names.into_iter().map(|name| name.into_owned()).collect();
     if names.is_empty() {
-        return to.reply(&v3::DeleteGroupsResponse::default(), out);
+        return to.reply(&DeleteGroupsResponse::default(), out);
     }
     let groups = names.clone();
     let answer = move |_: &Broker, results: Vec<CoordinatorResult>, out: &mut Vec<Effect<'_>>| {
-        let results = names.into_iter().zip(&results).map(|(name, result)| v3::DeletableGroupResult {
+        let results = names.into_iter().zip(&results).map(|(name, result)| DeletableGroupResult {
             group_id: name.into(),
             error_code: code_of(result).code(),
             error_message: None,
         });
-        to.reply(&v3::DeleteGroupsResponse { results: results.collect(), ..Default::default() }, out);
+        to.reply(&DeleteGroupsResponse { results: results.collect(), ..Default::default() }, out);
     };
     for (part, group) in fan_out(groups.len(), respond(answer)).zip(groups) {
         if broker.groups.is_share_group(&broker.state.image, &group) {

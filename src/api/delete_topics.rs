@@ -175,11 +175,11 @@ fn find(broker: &Broker, name: Option<&str>, id: Uuid) -> Result<Uuid, Refusal> 
 fn check_registry(broker: &Broker, id: Uuid) -> Result<(), Refusal> {
     let settings = &broker.state.settings;
     let image = &broker.state.image;
-    let name = broker.state.internal.registry_topic.as_str();
+    let name = broker.state.settings.registry_topic.as_str();
     let policy = image.overrides(ResourceType::Topic, name).get(declared!(Topic, "cleanup.policy"));
     // A dedicated controller does not know whether the brokers serve the registry.
     let is_in_use = image.topic(name).is_some_and(|topic| topic.id == id)
-        && (broker.state.internal.serves_registry || !settings.cluster.roles.broker)
+        && (broker.state.settings.serves_registry || !settings.cluster.roles.broker)
         && policy.is_some_and(|policy| policy.trim() == "compact")
         && !image.is_mirrored(name);
     if !is_in_use {

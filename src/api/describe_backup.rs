@@ -67,7 +67,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeBack
     let status = broker.status();
     let image = &broker.state.image;
     let is_active = status.is_controller || status.controller.is_some_and(|id| image.takes_backup_reports(id));
-    let inactive = "the controller is down, has no remote store or another one, or runs an older release";
+    let inactive = "the controller is down, or has no remote store or another one";
     let response = DescribeBackupResponse {
         error_code: 0,
         is_active,

@@ -2,7 +2,6 @@
 //!
 //! A topic that the caller may not describe is left out. So are other nodes, unless they use topics as clients do.
 
-#[doc(hidden)]
 pub use crate::broker::clients::MIRROR_CLIENT_ID;
 
 use super::{Api, Context, peer};

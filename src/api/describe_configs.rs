@@ -6,7 +6,7 @@ mod v0;
 
 use super::{Api, Context, loggers, required_fields};
 use crate::broker::Broker;
-use crate::config::internal::CommitRule;
+use crate::config::CommitRule;
 use crate::config::table::KnownName;
 use crate::config::{self, Described};
 use crate::error::ErrorCode;

@@ -65,7 +65,7 @@ pub(super) fn handle(
     request: DescribeDelegationTokenRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let Some(settings) = &broker.state.internal.tokens else {
+    let Some(settings) = &broker.state.settings.tokens else {
         return cx.to.reply(&refusal(ErrorCode::DelegationTokenAuthDisabled), out);
     };
     let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);

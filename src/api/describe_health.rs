@@ -5,8 +5,7 @@ use crate::broker::Broker;
 use crate::broker::health::StandbyProblem;
 use crate::message;
 use crate::step::Effect;
-use crate::wire::header::{RequestHeader, encode_response};
-use crate::wire::{Message, Str, Writer};
+use crate::wire::Str;
 
 pub enum DescribeHealth {}
 
@@ -50,15 +49,6 @@ const TEXT_CHARS_MAX: usize = 1_000;
 pub(super) fn is_local(broker: &Broker, body: &[u8]) -> bool {
     let of_controller = body.first().is_some_and(|byte| *byte != 0);
     !(of_controller && broker.status().controller.is_some())
-}
-
-/// If `request` is of this API, the response in place of an older controller, which knows no problems.
-pub(super) fn empty_response(request: &[u8]) -> Option<Vec<u8>> {
-    let (key, version, correlation_id) = RequestHeader::peek(request).ok().filter(|it| it.0 == DescribeHealth::KEY)?;
-    let mut writer = Writer::new();
-    encode_response(&mut writer, key, correlation_id, true);
-    DescribeHealthResponse::default().write(&mut writer, version);
-    Some(writer.into_bytes())
 }
 
 impl HealthProblem<'_> {

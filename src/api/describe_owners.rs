@@ -58,7 +58,6 @@ pub(super) fn handle(
 ) {
     let image = &broker.state.image;
     let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);
-    let can_record = image.check_owners_supported().is_ok();
     let access = Access::new(&broker.state, &caller).for_request(DescribeOwners::NAME, cx.peer.listener);
     let kinds = OwnedKind::ALL.map(|kind| request.kinds.iter().any(|noun| **noun == *kind.noun()).then_some(kind));
     let is_visible = |kind: OwnedKind, name: &str| match kind {
@@ -77,5 +76,5 @@ pub(super) fn handle(
             .map(|(owner, item, value)| OwnedItem { owner: owner.into(), item: item.into(), value: value.into() })
             .collect(),
     });
-    cx.to.reply(&DescribeOwnersResponse { error_code: 0, can_record, resources: resources.collect() }, out);
+    cx.to.reply(&DescribeOwnersResponse { error_code: 0, can_record: true, resources: resources.collect() }, out);
 }

@@ -3,15 +3,12 @@
 //! The cursor in the response marks the start of the next page. Topics without DESCRIBE are removed before paging,
 //! so the cursor never names one.
 
-#[doc(hidden)]
-pub mod awaited;
-
 use super::metadata::is_internal;
 use super::{Api, Context};
 use crate::broker::{Access, Broker, LiveBroker};
 use crate::error::ErrorCode;
 use crate::message;
-use crate::meta::{TopicImage, check_topic_name};
+use crate::meta::{Image, TopicImage, check_topic_name};
 use crate::security::acl::{Operation, ResourceKind};
 use crate::step::Effect;
 use crate::types::Uuid;
@@ -50,6 +47,13 @@ message! {
         throttle_time_ms: i32 [0..],
         topics: Vec<DescribeTopicPartitionsResponseTopic<'a>> [0..],
         next_cursor: Option<ResponseCursor<'a>> [0.., null 0..],
+        kq_awaited: Vec<AwaitedBrokers> [0.., tag 27505],
+    }
+    /// The brokers that a partition without a leader waits for.
+    struct AwaitedBrokers {
+        topic_id: Uuid [0..],
+        partition_index: i32 [0..],
+        broker_ids: Vec<i32> [0..],
     }
     struct DescribeTopicPartitionsResponseTopic<'a> {
         error_code: i16 [0..],
@@ -84,8 +88,23 @@ pub(super) fn handle(
 ) {
     let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);
     let access = Access::new(&broker.state, &caller).for_request(DescribeTopicPartitions::NAME, cx.peer.listener);
-    let response = build_response(broker, &access, &request, &broker.cache().live_brokers(cx.peer.listener));
-    cx.to.reply(&awaited::add_awaited(&broker.state.image, response), out);
+    let mut response = build_response(broker, &access, &request, &broker.cache().live_brokers(cx.peer.listener));
+    response.kq_awaited = awaited_brokers(&broker.state.image, &response.topics);
+    cx.to.reply(&response, out);
+}
+
+fn awaited_brokers(image: &Image, topics: &[DescribeTopicPartitionsResponseTopic<'_>]) -> Vec<AwaitedBrokers> {
+    let mut awaited = Vec::new();
+    for topic in topics {
+        for partition in &topic.partitions {
+            let partition_index = partition.partition_index;
+            let broker_ids = image.awaited_brokers(topic.topic_id, partition_index);
+            if !broker_ids.is_empty() {
+                awaited.push(AwaitedBrokers { topic_id: topic.topic_id, partition_index, broker_ids });
+            }
+        }
+    }
+    awaited
 }
 
 fn build_response(

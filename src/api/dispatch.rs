@@ -13,7 +13,7 @@ use super::init_producer_id::{self, InitProducerId};
 use super::observe_quorum::{self, ObserveQuorumRequest};
 use super::offset_commit::OffsetCommit;
 use super::quorum_message::{self, QuorumMessageRequest};
-use super::txn_offset_commit::TxnOffsetCommitV6;
+use super::txn_offset_commit::TxnOffsetCommit;
 use super::{
     Api, Row, ServedBy, Visitor, alter_partition, api_versions, authenticate, delegation_tokens, delete_topics,
     envelope, find, handle, produce, throttle, visit,
@@ -194,16 +194,16 @@ fn admit(
     if !for_nodes && !row.is_for_clients() {
         admit_internal(broker, frame, row)?;
     }
-    if for_nodes && key == api_versions::ApiVersionsV5::KEY {
+    if for_nodes && key == api_versions::ApiVersions::KEY {
         broker.connections.mark_controller_client(frame.conn);
     }
-    if key == api_versions::ApiVersionsV5::KEY && broker.security.is_enabled() {
+    if key == api_versions::ApiVersions::KEY && broker.security.is_enabled() {
         broker.security.mark_client(frame.conn);
     }
     if row.serves(version) || init_producer_id::unstable_version(broker, key) == Some(version) {
         return Ok(Some(row));
     }
-    if key == api_versions::ApiVersionsV5::KEY {
+    if key == api_versions::ApiVersions::KEY {
         // KIP-511: return the version ranges in v0, which every client can parse.
         api_versions::refuse(broker, ReplyTo { version: 0, ..to }, listener, out);
         return Ok(None);
@@ -263,7 +263,7 @@ fn order(broker: &mut Broker, request: &Request<'_>, out: &mut Vec<Effect<'_>>) 
     // These take effect in their handler. The others of the class may have to wait, and release it themselves.
     let is_immediate = matches!(key, InitProducerId::KEY | AddPartitionsToTxn::KEY | EndTxn::KEY | OffsetCommit::KEY);
     let class = match key {
-        produce::Produce::KEY | AddOffsetsToTxn::KEY | TxnOffsetCommitV6::KEY => OrderingClass::Produce,
+        produce::Produce::KEY | AddOffsetsToTxn::KEY | TxnOffsetCommit::KEY => OrderingClass::Produce,
         _ if is_immediate => OrderingClass::Produce,
         _ if request.needs_controller && !request.is_from_node => OrderingClass::Controller,
         _ => return ControlFlow::Continue(()),

@@ -2,7 +2,7 @@
 //!
 //! v7 adds sessions (KIP-227), v11 fetching from the closest replica (KIP-392), v12 divergence detection (KIP-595), v13
 //! topic ids (KIP-516), and v16 leader endpoints (KIP-951). The first batch is returned even if it exceeds the limits
-//! (KIP-74).
+//! (KIP-74). Only brokers use the tagged fields that begin with `kq_`.
 //!
 //! A `read_committed` fetch ends at the last stable offset. That offset moves only together with the high watermark or
 //! the log start offset, so watching those two is enough to wake a delayed fetch and to update a session.
@@ -11,17 +11,17 @@ mod aborted;
 mod consumer;
 mod follower;
 mod leader_hints;
+mod log_start;
 mod old_records;
 mod plan;
 mod read_replica;
 mod remote;
 mod replica;
-pub(super) mod replication;
 mod response;
 mod session;
 
 pub use follower::completes_fetch;
-pub(super) use replication::ServedFetch;
+pub(super) use log_start::leader_start;
 
 use super::{Api, Context, required_fields};
 use crate::broker::Broker;
@@ -30,7 +30,10 @@ use crate::message;
 use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::{Records, Str};
-use replication::FetchRequest as CompleteRequest;
+
+/// The session epoch of a *sync report*: a request that only has `kq_synced`. It gets no response, ends no waiting fetch, and
+/// leaves the session's epoch as it is.
+pub(crate) const REPORT_EPOCH: i32 = -2;
 
 pub enum Fetch {}
 
@@ -65,6 +68,17 @@ message! {
         topics: Vec<FetchTopic<'a>> [0..],
         forgotten_topics_data: Vec<ForgottenTopic<'a>> [7..],
         rack_id: Str<'a> [11..],
+        // First the partitions of `topics` that are not synced up to their fetch offset, in that order. Then those that have
+        // synced more since an earlier request, whose position stays.
+        kq_synced: Vec<SyncedOffset> [12.., tag 27505],
+        // The follower's log directories whose backlog is at its limit. The controller keeps their replicas out of the ISRs.
+        kq_lagging_dirs: Vec<Uuid> [12.., tag 27506],
+    }
+    struct SyncedOffset {
+        topic_id: Uuid [12..],
+        partition_index: i32 [12..],
+        leader_epoch: i32 [12..],
+        offset: i64 [12..],
     }
     struct ReplicaState {
         replica_id: i32 [15.., default -1],
@@ -100,6 +114,25 @@ message! {
         session_id: i32 [7..],
         responses: Vec<FetchableTopicResponse<'a>> [0..],
         node_endpoints: Vec<NodeEndpoint<'a>> [16.., tag 0],
+        // In the order of `responses`. A partition is left out if its follower has nothing to delete or to keep.
+        kq_log_starts: Vec<PartitionStart<'a>> [12.., tag 27505],
+        // Set in the first response of a session, for followers of release 0.8.0.
+        kq_reads_synced: bool [12.., tag 27506],
+        // In the order of `responses`, for compacted topics: what every member of the commit set has synced.
+        kq_synced_by_all: Vec<SyncedByAll> [12.., tag 27507],
+        // Set in the first response of a session. Until then, a follower fetches only from what it has synced.
+        kq_takes_reports: bool [12.., tag 27508],
+    }
+    struct SyncedByAll {
+        topic_id: Uuid [12..],
+        partition_index: i32 [12..],
+        offset: i64 [12..],
+    }
+    struct PartitionStart<'a> {
+        topic_id: Uuid [12..],
+        partition_index: i32 [12..],
+        reason: Str<'a> [12..],
+        agreed_offset: i64 [12..],
     }
     struct FetchableTopicResponse<'a> {
         topic: Str<'a> [0..=12],
@@ -143,7 +176,7 @@ message! {
     }
 }
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: CompleteRequest<'_>, out: &mut Vec<Effect<'_>>) {
+pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: FetchRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let (node, broker_epoch) = match cx.to.version {
         ..=14 => (request.replica_id, -1),
         _ => (request.replica_state.replica_id, request.replica_state.replica_epoch),
@@ -165,5 +198,3 @@ fn bytes_of(data: &PartitionData<'_>) -> u64 {
         _ => 0,
     }
 }
-
-pub use crate::compat::renamed::api::ends_ask;

@@ -59,7 +59,7 @@ pub(super) fn handle(
             subscription_id: subscription.id,
             accepted_compression_types: CODECS.iter().map(|codec| codec.id() as i8).collect(),
             push_interval_ms: subscription.interval_ms,
-            telemetry_max_bytes: broker.state.internal.telemetry_max_bytes,
+            telemetry_max_bytes: broker.state.settings.telemetry_max_bytes,
             delta_temporality: true,
             requested_metrics: subscription.metrics.into_iter().map(Str::Owned).collect(),
             ..Default::default()

@@ -250,8 +250,6 @@ fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChan
         apply_op(resource, &mut after, inherited, name, op, value.as_deref()).map_err(|e| invalid(e.to_string()))?;
     }
     let image = broker.cache().latest_image();
-    let is_changed = |name: &&String| before.get(*name) != after.get(*name);
-    image.check_guard_rail_support(broker.state.node, after.keys().filter(is_changed))?;
     match resource {
         Resource::Topic => {
             TopicSettings::resolve(&broker.state.settings, &after).map_err(|e| invalid(e.to_string()))?;

@@ -7,9 +7,6 @@
 //! v0 returns a list of offsets in descending order. Kafka lists segment boundaries, and compares a timestamp with the
 //! segments' modification times. kq lists the exact offset, and then the log start offset.
 
-#[doc(hidden)]
-pub mod from_v0;
-
 use super::old_errors::error_for;
 use super::{Api, Context, required_fields};
 use crate::broker::{Broker, Delayed, Reader, ReplyTo, WAIT_MS_MAX, cx};
@@ -28,7 +25,7 @@ pub enum ListOffsets {}
 impl Api for ListOffsets {
     const KEY: i16 = 2;
     const NAME: &'static str = "ListOffsets";
-    const SERVED: (i16, i16) = (1, 11);
+    const SERVED: (i16, i16) = (0, 11);
     type Request<'a> = ListOffsetsRequest<'a>;
     type Response<'a> = ListOffsetsResponse<'a>;
 
@@ -37,20 +34,8 @@ impl Api for ListOffsets {
     }
 }
 
-/// The API as the broker serves it.
-#[doc(hidden)]
-pub enum ListOffsetsFromV0 {}
-
-impl Api for ListOffsetsFromV0 {
-    const KEY: i16 = ListOffsets::KEY;
-    const NAME: &'static str = ListOffsets::NAME;
-    const SERVED: (i16, i16) = (0, ListOffsets::SERVED.1);
-    type Request<'a> = from_v0::ListOffsetsRequest<'a>;
-    type Response<'a> = from_v0::ListOffsetsResponse<'a>;
-}
-
 message! {
-    ListOffsetsRequest<'a>: key 2, versions 1..=11, flexible 6;
+    ListOffsetsRequest<'a>: key 2, versions 0..=11, flexible 6;
     struct ListOffsetsRequest<'a> {
         replica_id: i32 [0..],
         isolation_level: i8 [2..],
@@ -65,11 +50,12 @@ message! {
         partition_index: i32 [0..],
         current_leader_epoch: i32 [4.., default -1],
         timestamp: i64 [0..],
+        max_num_offsets: i32 [0..=0, default 1],
     }
 }
 
 message! {
-    ListOffsetsResponse<'a>: key 2, versions 1..=11, flexible 6;
+    ListOffsetsResponse<'a>: key 2, versions 0..=11, flexible 6;
     struct ListOffsetsResponse<'a> {
         throttle_time_ms: i32 [2..],
         topics: Vec<ListOffsetsTopicResponse<'a>> [0..],
@@ -81,6 +67,7 @@ message! {
     struct ListOffsetsPartitionResponse {
         partition_index: i32 [0..],
         error_code: i16 [0..],
+        old_style_offsets: Vec<i64> [0..=0],
         timestamp: i64 [1.., default -1],
         offset: i64 [1.., default -1],
         leader_epoch: i32 [4.., default -1],
@@ -99,7 +86,7 @@ struct Lookups {
     to: ReplyTo,
     /// The time that a lookup in the remote store may take, or 0 for the broker's default.
     timeout_ms: Millis,
-    response: from_v0::ListOffsetsResponse<'static>,
+    response: ListOffsetsResponse<'static>,
     /// The remaining queries, each with its topic and partition index in the response. The last runs next.
     queries: Vec<((usize, usize), LogId, StorageQuery)>,
 }
@@ -107,12 +94,7 @@ struct Lookups {
 /// The replica id that tools use to query any replica, leader or not.
 const DEBUGGING_REPLICA: i32 = -2;
 
-pub(super) fn handle(
-    broker: &mut Broker,
-    cx: Context<'_>,
-    request: from_v0::ListOffsetsRequest<'_>,
-    out: &mut Vec<Effect<'_>>,
-) {
+pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListOffsetsRequest<'_>, out: &mut Vec<Effect<'_>>) {
     // Replicas may see uncommitted offsets.
     let reader = match request.replica_id {
         id @ (0.. | DEBUGGING_REPLICA) => Reader::Replica(id),
@@ -120,8 +102,7 @@ pub(super) fn handle(
     };
     let committed_only = request.isolation_level == 1;
     let timeout_ms = Millis::from(request.timeout_ms).clamp(0, WAIT_MS_MAX);
-    let mut lookups =
-        Lookups { to: cx.to, timeout_ms, response: from_v0::ListOffsetsResponse::default(), queries: Vec::new() };
+    let mut lookups = Lookups { to: cx.to, timeout_ms, response: ListOffsetsResponse::default(), queries: Vec::new() };
     let mut named = BTreeSet::new();
     let possible = request.topics.into_iter().filter(|topic| topic.name.len() <= TOPIC_NAME_BYTES_MAX);
     for (t, topic) in possible.enumerate() {
@@ -137,10 +118,7 @@ pub(super) fn handle(
             partitions.push(answer);
             lookups.queries.extend(query.map(|(log, query)| ((t, p), log, query)));
         }
-        lookups
-            .response
-            .topics
-            .push(from_v0::ListOffsetsTopicResponse { name: topic.name.into_owned().into(), partitions });
+        lookups.response.topics.push(ListOffsetsTopicResponse { name: topic.name.into_owned().into(), partitions });
     }
     next(broker, lookups, out);
 }
@@ -203,15 +181,15 @@ impl Delayed<QueryResult> for DelayedListOffsets {
     }
 }
 
-fn set_first_offset(partition: &mut from_v0::ListOffsetsPartitionResponse, offset: Offset) {
+fn set_first_offset(partition: &mut ListOffsetsPartitionResponse, offset: Offset) {
     if let Some(first) = partition.old_style_offsets.first_mut() {
         *first = offset;
         partition.old_style_offsets.dedup();
     }
 }
 
-fn refused(wanted: &from_v0::ListOffsetsPartition, code: ErrorCode) -> from_v0::ListOffsetsPartitionResponse {
-    from_v0::ListOffsetsPartitionResponse {
+fn refused(wanted: &ListOffsetsPartition, code: ErrorCode) -> ListOffsetsPartitionResponse {
+    ListOffsetsPartitionResponse {
         partition_index: wanted.partition_index,
         error_code: code.code(),
         ..Default::default()
@@ -224,8 +202,8 @@ fn list_partition_offset(
     reader: Reader,
     committed_only: bool,
     topic: &str,
-    wanted: &from_v0::ListOffsetsPartition,
-) -> (from_v0::ListOffsetsPartitionResponse, Option<(LogId, StorageQuery)>) {
+    wanted: &ListOffsetsPartition,
+) -> (ListOffsetsPartitionResponse, Option<(LogId, StorageQuery)>) {
     let mut answer = refused(wanted, ErrorCode::None);
     let found = broker.cache().log_of_name(topic, wanted.partition_index);
     let found =

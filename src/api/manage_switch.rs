@@ -149,7 +149,6 @@ fn step_of(request: ManageSwitchRequest<'_>) -> Option<SwitchStep> {
 }
 
 fn describe(image: &Image, name: &str) -> Result<ManageSwitchResponse<'static>, Refusal> {
-    image.check_switch_plans()?;
     let Some(mirror) = image.mirror(name) else {
         let origins = RestoredTopic::all(image).map(|(_, restored)| restored.source).collect();
         return Ok(ManageSwitchResponse { origins, ..Default::default() });

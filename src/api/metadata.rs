@@ -133,7 +133,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
         .filter(|name| broker.state.image.topic(name).is_none() && !is_internal(name) && check_topic_name(name).is_ok())
         .filter(|name| auto_create && may_create(&access, name))
         // An empty topic would block the restore or the mirror that brings the schemas, and their IDs would be reused.
-        .filter(|name| !broker.state.internal.is_registry_topic(name))
+        .filter(|name| !broker.state.settings.is_registry_topic(name))
         .collect();
     let params = MetadataParams {
         listener: cx.peer.listener,
@@ -163,7 +163,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
             for (name, refusal) in results.into_iter().filter_map(|(name, result)| Some((name, result.err()?))) {
                 // Some clients treat any other error as permanent and drop their records, even if the cause is
                 // temporary, such as too few brokers.
-                let is_limited = !broker.state.internal.topic_limits.is_off();
+                let is_limited = !broker.state.settings.topic_limits.is_off();
                 if refusal.code == ErrorCode::PolicyViolation && is_limited {
                     // The response has no room for the message.
                     let change = Change::info("cannot auto-create a topic", &name, &refusal.message);

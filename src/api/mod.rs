@@ -15,14 +15,11 @@ pub mod add_offsets_to_txn;
 pub mod add_partitions_to_txn;
 pub mod add_raft_voter;
 pub mod allocate_producer_ids;
-#[doc(hidden)]
 pub mod alter_backup;
 pub mod alter_client_quotas;
 pub mod alter_configs;
-#[doc(hidden)]
 pub mod alter_demotion;
 pub mod alter_mirror;
-#[doc(hidden)]
 pub mod alter_owners;
 pub mod alter_partition;
 pub mod alter_partition_reassignments;
@@ -49,35 +46,26 @@ pub mod delete_share_group_offsets;
 pub mod delete_share_group_state;
 pub mod delete_topics;
 pub mod describe_acls;
-#[doc(hidden)]
 pub mod describe_backup;
 pub mod describe_client_quotas;
-#[doc(hidden)]
 pub mod describe_clients;
 pub mod describe_cluster;
 pub mod describe_configs;
 pub mod describe_delegation_token;
-#[doc(hidden)]
 pub mod describe_demotions;
 pub mod describe_groups;
-#[doc(hidden)]
 pub mod describe_health;
-#[doc(hidden)]
 pub mod describe_lag_times;
 pub mod describe_log_dirs;
 pub mod describe_mirrors;
-#[doc(hidden)]
 pub mod describe_owners;
 pub mod describe_producers;
 pub mod describe_quorum;
 pub mod describe_remote_logs;
-#[doc(hidden)]
 pub mod describe_share_drops;
 pub mod describe_share_group_offsets;
-#[doc(hidden)]
 pub mod describe_share_waits;
 pub mod describe_topic_partitions;
-#[doc(hidden)]
 pub mod describe_topic_usage;
 pub mod describe_transactions;
 pub mod describe_user_scram_credentials;
@@ -85,21 +73,16 @@ mod dispatch;
 pub mod elect_leaders;
 pub mod end_txn;
 pub mod envelope;
-#[doc(hidden)]
 pub mod erase_records;
 pub mod expire_delegation_token;
-#[doc(hidden)]
 pub mod export_scram_credentials;
-#[doc(hidden)]
 pub mod export_share_state;
 pub mod fetch;
 pub mod fetch_backup_offsets;
 pub mod find_coordinator;
 pub mod get_telemetry_subscriptions;
-#[doc(hidden)]
 pub mod heal_cluster;
 pub mod heartbeat;
-#[doc(hidden)]
 pub mod import_share_state;
 pub mod incremental_alter_configs;
 pub mod init_producer_id;
@@ -113,9 +96,7 @@ pub mod list_offsets;
 pub mod list_partition_reassignments;
 pub mod list_transactions;
 mod loggers;
-#[doc(hidden)]
 pub mod manage_set_aside;
-#[doc(hidden)]
 pub mod manage_switch;
 pub mod metadata;
 pub mod observe_quorum;
@@ -124,27 +105,23 @@ pub mod offset_delete;
 pub mod offset_fetch;
 pub mod offset_for_leader_epoch;
 mod old_errors;
+pub mod old_peers;
 pub mod peer;
 pub mod produce;
 pub mod push_telemetry;
 pub mod quorum_message;
 pub mod read_share_group_state;
 pub mod read_share_group_state_summary;
-#[doc(hidden)]
 pub mod reconcile_share_state;
 pub mod remove_raft_voter;
 pub mod renew_delegation_token;
-#[doc(hidden)]
 pub mod repair_replica;
-#[doc(hidden)]
 pub mod report_backup;
 pub mod report_mirrors;
-#[doc(hidden)]
 pub mod required;
 pub mod restore_backup;
 pub mod sasl_authenticate;
 pub mod sasl_handshake;
-#[doc(hidden)]
 pub mod scrub_logs;
 mod security_changes;
 pub mod share_acknowledge;
@@ -165,16 +142,13 @@ mod txn_partitions;
 pub mod unregister_broker;
 pub mod unregister_controller;
 pub mod update_features;
-#[doc(hidden)]
 pub mod verify_backup;
 pub mod write_share_group_state;
 pub mod write_txn_markers;
 
-pub use crate::compat::api::dispatch;
 pub use crate::step::VerifiedFetch;
 pub use dispatch::{Context, Frame};
 pub(crate) use dispatch::{dispatch_frame, finish_replies};
-#[doc(hidden)]
 pub use peer::fetch::expects_response;
 pub use peer::fetch::verify_fetch_response;
 pub(crate) use required::required_fields;
@@ -238,11 +212,9 @@ pub trait Api {
     type Response<'a>: Message<'a>;
 
     /// The request fields that some versions lack, and that a client must not drop.
-    #[doc(hidden)]
     const REQUIRED_FIELDS: &'static [&'static str] = &[];
 
     /// One of these fields that the request sets and the version lacks.
-    #[doc(hidden)]
     fn dropped_field(_request: &Self::Request<'_>, _version: i16) -> Option<required::DroppedField> {
         None
     }
@@ -251,7 +223,7 @@ pub trait Api {
 /// Broker APIs that are also served on controller listeners.
 const ON_ALL_LISTENERS: &[i16] = &[
     sasl_handshake::SaslHandshake::KEY,
-    api_versions::ApiVersionsV5::KEY,
+    api_versions::ApiVersions::KEY,
     describe_acls::DescribeAcls::KEY,
     describe_configs::DescribeConfigs::KEY,
     sasl_authenticate::SaslAuthenticate::KEY,
@@ -389,10 +361,10 @@ macro_rules! table {
 
 table! {
     produce::Produce,
-    fetch::ServedFetch,
-    list_offsets::ListOffsetsFromV0,
+    fetch::Fetch,
+    list_offsets::ListOffsets,
     metadata::Metadata,
-    offset_commit::OffsetCommitFromV1,
+    offset_commit::OffsetCommit,
     offset_fetch::OffsetFetch,
     find_coordinator::FindCoordinator,
     join_group::JoinGroup,
@@ -402,7 +374,7 @@ table! {
     describe_groups::DescribeGroups,
     list_groups::ListGroups,
     sasl_handshake::SaslHandshake,
-    api_versions::ApiVersionsV5,
+    api_versions::ApiVersions,
     create_topics::CreateTopics,
     delete_topics::DeleteTopics,
     delete_records::DeleteRecords,
@@ -412,7 +384,7 @@ table! {
     add_offsets_to_txn::AddOffsetsToTxn,
     end_txn::EndTxn,
     write_txn_markers::WriteTxnMarkers,
-    txn_offset_commit::TxnOffsetCommitV6,
+    txn_offset_commit::TxnOffsetCommit,
     describe_acls::DescribeAcls,
     create_acls::CreateAcls,
     delete_acls::DeleteAcls,
@@ -426,7 +398,7 @@ table! {
     renew_delegation_token::RenewDelegationToken,
     expire_delegation_token::ExpireDelegationToken,
     describe_delegation_token::DescribeDelegationToken,
-    delete_groups::DeleteGroupsV3,
+    delete_groups::DeleteGroups,
     elect_leaders::ElectLeaders,
     incremental_alter_configs::IncrementalAlterConfigs,
     alter_partition_reassignments::AlterPartitionReassignments,
@@ -443,7 +415,7 @@ table! {
     describe_cluster::DescribeCluster,
     describe_producers::DescribeProducers,
     broker_registration::BrokerRegistration,
-    broker_heartbeat::ReportingHeartbeat,
+    broker_heartbeat::BrokerHeartbeat,
     unregister_broker::UnregisterBroker,
     describe_transactions::DescribeTransactions,
     list_transactions::ListTransactions,
@@ -476,7 +448,7 @@ table! {
     own transfer_quorum_leader::TransferQuorumLeader,
     alter_mirror::AlterMirror,
     describe_mirrors::DescribeMirrors,
-    report_mirrors::ReportMirrorsWithLimits,
+    report_mirrors::ReportMirrors,
     export_scram_credentials::ExportScramCredentials,
     list_backups::ListBackups,
     fetch_backup_offsets::FetchBackupOffsets,
@@ -515,7 +487,6 @@ pub fn find(key: i16) -> Option<&'static Row> {
 
 /// Whether the requests of an API only read, so that they take turns behind all others. A follower's Fetch is the exception,
 /// which only its connection shows.
-#[doc(hidden)]
 pub fn is_read_api(key: i16) -> bool {
     match key {
         produce::Produce::KEY => false,
@@ -523,8 +494,6 @@ pub fn is_read_api(key: i16) -> bool {
         _ => find(key).is_some_and(|row| row.name.starts_with("List") || row.name.contains("Describe")),
     }
 }
-
-pub use crate::compat::renamed::api::At;
 
 #[cfg(test)]
 mod tests {

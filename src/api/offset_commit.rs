@@ -4,9 +4,6 @@
 //! topic ids (KIP-516). v0 stores offsets in ZooKeeper and is not served. The commit timestamp of v1 is ignored:
 //! retention counts from the broker's time of the commit, as in all later versions.
 
-#[doc(hidden)]
-pub mod from_v1;
-
 use super::{Api, Context, code_of, required_fields};
 use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
@@ -23,7 +20,7 @@ pub enum OffsetCommit {}
 impl Api for OffsetCommit {
     const KEY: i16 = 8;
     const NAME: &'static str = "OffsetCommit";
-    const SERVED: (i16, i16) = (2, 10);
+    const SERVED: (i16, i16) = (1, 10);
     type Request<'a> = OffsetCommitRequest<'a>;
     type Response<'a> = OffsetCommitResponse<'a>;
 
@@ -32,20 +29,8 @@ impl Api for OffsetCommit {
     }
 }
 
-/// The API as the broker serves it.
-#[doc(hidden)]
-pub enum OffsetCommitFromV1 {}
-
-impl Api for OffsetCommitFromV1 {
-    const KEY: i16 = OffsetCommit::KEY;
-    const NAME: &'static str = OffsetCommit::NAME;
-    const SERVED: (i16, i16) = (1, OffsetCommit::SERVED.1);
-    type Request<'a> = from_v1::OffsetCommitRequest<'a>;
-    type Response<'a> = OffsetCommitResponse<'a>;
-}
-
 message! {
-    OffsetCommitRequest<'a>: key 8, versions 2..=10, flexible 8;
+    OffsetCommitRequest<'a>: key 8, versions 1..=10, flexible 8;
     struct OffsetCommitRequest<'a> {
         group_id: Str<'a> [0..],
         generation_id_or_member_epoch: i32 [1.., default -1],
@@ -63,6 +48,7 @@ message! {
         partition_index: i32 [0..],
         committed_offset: i64 [0..],
         committed_leader_epoch: i32 [6.., default -1],
+        commit_timestamp: i64 [1..=1, default -1],
         committed_metadata: Option<Str<'a>> [0.., null 0.., default Some(Str::Borrowed(""))],
     }
 }
@@ -87,7 +73,7 @@ message! {
 pub(super) fn handle(
     broker: &mut Broker,
     cx: Context<'_>,
-    request: from_v1::OffsetCommitRequest<'_>,
+    request: OffsetCommitRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;

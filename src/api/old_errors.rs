@@ -10,7 +10,7 @@ use super::init_producer_id::InitProducerId;
 use super::join_group::JoinGroup;
 use super::list_offsets::ListOffsets;
 use super::produce::Produce;
-use super::txn_offset_commit::TxnOffsetCommitV6;
+use super::txn_offset_commit::TxnOffsetCommit;
 use crate::error::ErrorCode;
 
 /// The code to send in a response of the API `A`.
@@ -32,10 +32,10 @@ pub(super) fn error_for<A: Api>(version: i16, code: ErrorCode) -> ErrorCode {
             (2, ErrorCode::InvalidProducerEpoch)
         }
         // KAFKA-7296
-        (TxnOffsetCommitV6::KEY, ErrorCode::CoordinatorLoadInProgress) => (2, ErrorCode::CoordinatorNotAvailable),
+        (TxnOffsetCommit::KEY, ErrorCode::CoordinatorLoadInProgress) => (2, ErrorCode::CoordinatorNotAvailable),
         // KIP-890
         (Produce::KEY, ErrorCode::TransactionAbortable) => (11, ErrorCode::InvalidTxnState),
-        (TxnOffsetCommitV6::KEY, ErrorCode::TransactionAbortable) => (4, ErrorCode::InvalidTxnState),
+        (TxnOffsetCommit::KEY, ErrorCode::TransactionAbortable) => (4, ErrorCode::InvalidTxnState),
         _ => return code,
     };
     if version < known_from { substitute } else { code }

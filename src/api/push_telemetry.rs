@@ -4,7 +4,7 @@ use super::get_telemetry_subscriptions::GetTelemetrySubscriptions;
 use super::{Api, Context};
 use crate::broker::Broker;
 use crate::broker::telemetry::{PushRequest, TelemetryClient};
-use crate::config::internal::InternalSettings;
+use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
 use crate::message;
 use crate::step::Effect;
@@ -41,7 +41,7 @@ message! {
 }
 
 /// Whether ApiVersions omits a key. Without a collector it omits the telemetry APIs, which still answer, as in Kafka.
-pub(super) fn is_hidden(key: i16, settings: &InternalSettings) -> bool {
+pub(super) fn is_hidden(key: i16, settings: &BrokerSettings) -> bool {
     matches!(key, GetTelemetrySubscriptions::KEY | PushTelemetry::KEY) && !settings.exports_client_metrics
 }
 

@@ -1,8 +1,6 @@
 //! QuorumMessage (16000, kq only), v0. Carries a Raft message between nodes of the metadata quorum. It has no response
 //! and is served on controller listeners only.
 
-pub use crate::compat::api::pump_quorum as pump;
-
 use super::describe_health::{HealthProblem, own_problems};
 use super::peer::frame;
 use crate::broker::{Broker, ReplyTo, cx};
@@ -15,21 +13,9 @@ message! {
     QuorumMessageRequest<'a>: key 16000, versions 0..=0, flexible 0;
     struct QuorumMessageRequest<'a> {
         message: Bytes<'a> [0..],
-    }
-}
-
-/// The request as this release sends it. Older ones skip the tagged field.
-mod reporting {
-    use super::{Bytes, HealthProblem, message};
-
-    message! {
-        QuorumMessageRequest<'a>: key 16000, versions 0..=0, flexible 0;
-        struct QuorumMessageRequest<'a> {
-            message: Bytes<'a> [0..],
-            // The problems of a dedicated controller, which no client can ask.
-            problems: Vec<HealthProblem<'a>> [0.., tag 0],
-            supports_commit_sets: bool [0.., tag 1],
-        }
+        // The problems of a dedicated controller, which no client can ask.
+        problems: Vec<HealthProblem<'a>> [0.., tag 0],
+        supports_commit_sets: bool [0.., tag 1],
     }
 }
 
@@ -45,7 +31,7 @@ pub(super) fn handle_frame(
 ) -> Result<(), WireError> {
     let mut reader = Reader::new(frame);
     RequestHeader::decode(&mut reader, true)?;
-    let request = reporting::QuorumMessageRequest::read(&frame[reader.position()..], 0)?;
+    let request = QuorumMessageRequest::read(&frame[reader.position()..], 0)?;
     if let Some(first) = request.problems.first() {
         let problems = request.problems.iter().map(HealthProblem::detached).collect();
         broker.health.set_standby_problems(broker.state.now, first.node_id, problems);
@@ -68,7 +54,7 @@ pub(crate) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     for (node, message) in broker.metadata.take_quorum_messages() {
         let is_for_controller = !broker.state.settings.cluster.roles.broker && broker.status().controller == Some(node);
         let problems = if is_for_controller { own_problems(broker) } else { Vec::new() };
-        let request = reporting::QuorumMessageRequest { message: message.into(), problems, supports_commit_sets: true };
+        let request = QuorumMessageRequest { message: message.into(), problems, supports_commit_sets: true };
         out.push(Effect::Send { node, channel: Channel::Quorum, frame: frame(0, 0, &request) });
     }
 }
@@ -79,7 +65,7 @@ mod tests {
 
     #[test]
     fn a_message_survives_its_frame() {
-        let frame = frame(0, 0, &QuorumMessageRequest { message: vec![1, 2, 3].into() });
+        let frame = frame(0, 0, &QuorumMessageRequest { message: vec![1, 2, 3].into(), ..Default::default() });
         let mut reader = Reader::new(&frame);
         let header = RequestHeader::decode(&mut reader, true).expect("a header");
         assert_eq!((header.api_key, header.api_version), (16000, 0));

@@ -19,43 +19,17 @@ impl Api for ReportMirrors {
     type Response<'a> = ReportMirrorsResponse<'a>;
 }
 
-/// The API as brokers use it, with the tagged fields of its request.
-#[doc(hidden)]
-pub enum ReportMirrorsWithLimits {}
-
-impl Api for ReportMirrorsWithLimits {
-    const KEY: i16 = ReportMirrors::KEY;
-    const NAME: &'static str = ReportMirrors::NAME;
-    const SERVED: (i16, i16) = ReportMirrors::SERVED;
-    const AT: ServedBy = ReportMirrors::AT;
-    type Request<'a> = with_limits::ReportMirrorsRequest<'a>;
-    type Response<'a> = ReportMirrorsResponse<'a>;
-}
-
-#[doc(hidden)]
-pub mod with_limits {
-    use super::{MirrorReport, Uuid, message};
-
-    message! {
-        ReportMirrorsRequest<'a>: key 16005, versions 0..=0, flexible 0;
-        struct ReportMirrorsRequest<'a> {
-            broker_id: i32 [0..],
-            mirrors: Vec<MirrorReport<'a>> [0..],
-            needed_limits: Vec<NeededLimit> [0.., tag 0],
-        }
-        /// A topic whose copy needs a larger `retention.bytes` than its source has.
-        struct NeededLimit {
-            topic_id: Uuid [0..],
-            retention_bytes: i64 [0..],
-        }
-    }
-}
-
 message! {
     ReportMirrorsRequest<'a>: key 16005, versions 0..=0, flexible 0;
     struct ReportMirrorsRequest<'a> {
         broker_id: i32 [0..],
         mirrors: Vec<MirrorReport<'a>> [0..],
+        needed_limits: Vec<NeededLimit> [0.., tag 0],
+    }
+    /// A topic whose copy needs a larger `retention.bytes` than its source has.
+    struct NeededLimit {
+        topic_id: Uuid [0..],
+        retention_bytes: i64 [0..],
     }
     struct MirrorReport<'a> {
         name: Str<'a> [0..],
@@ -118,12 +92,7 @@ message! {
     }
 }
 
-pub(super) fn handle(
-    broker: &mut Broker,
-    cx: Context<'_>,
-    request: with_limits::ReportMirrorsRequest<'_>,
-    _: &mut Vec<Effect<'_>>,
-) {
+pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ReportMirrorsRequest<'_>, _: &mut Vec<Effect<'_>>) {
     let mut body = Writer::new();
     request.write(&mut body, cx.to.version);
     broker.mirror_inbox.push(MirrorInput::Report { to: cx.to, body: body.into_bytes() });

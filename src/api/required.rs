@@ -1,4 +1,4 @@
-//! Request fields that a client must not drop. This module is internal to kq and is not a stable interface.
+//! Request fields that a client must not drop.
 //!
 //! The encoder omits the fields that a version lacks. That changes the meaning of a request, unless Kafka marks the
 //! field as ignorable: a prefixed ACL would become literal, and a dry run real. `tests/golden` checks that the APIs

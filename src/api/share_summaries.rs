@@ -9,7 +9,6 @@ use crate::broker::{Broker, Callback, EpochEnd, EpochQuery, fan_out, map};
 use crate::error::ErrorCode;
 use crate::group::share::TopicPartition;
 use crate::meta::Image;
-use crate::meta::feature::RECONCILE_FEATURE;
 use crate::planted::Flaw;
 use crate::share::{ShareError, ShareState, StateResult};
 use crate::step::Effect;
@@ -26,7 +25,7 @@ pub(super) fn check_against_logs(
     let needed =
         summaries.iter().filter_map(|(key, summary)| Some((*key, query(image, *key, summary.as_ref().ok()?)?)));
     let (keys, queries): (Vec<_>, Vec<_>) = needed.unzip();
-    if keys.is_empty() || !image.all_brokers_support(RECONCILE_FEATURE) || Flaw::StartOffsetUnchecked.is_planted() {
+    if keys.is_empty() || Flaw::StartOffsetUnchecked.is_planted() {
         return operation.complete(broker, summaries, out);
     }
 

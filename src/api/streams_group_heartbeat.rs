@@ -99,7 +99,7 @@ struct Sender {
 
 /// Whether both the feature level and the broker's settings allow streams groups.
 pub(super) fn is_enabled(broker: &Broker) -> bool {
-    feature::STREAMS.level(&broker.state.image) > 0 && broker.state.internal.streams_protocol
+    feature::STREAMS.level(&broker.state.image) > 0 && broker.state.settings.streams_protocol
 }
 
 pub(super) fn handle(

@@ -3,12 +3,6 @@
 //! v2 adds the leader epoch (KIP-320), and v3 the member's identity (KIP-447). From v5 the request also adds the
 //! group's partition of `__consumer_offsets` to the transaction (KIP-890). v6 names topics by id (KIP-1319).
 
-pub use crate::compat::messages::{
-    TxnOffsetCommit, TxnOffsetCommitRequest, TxnOffsetCommitRequestTopic, TxnOffsetCommitResponse,
-    TxnOffsetCommitResponseTopic,
-};
-pub use v6::{TxnOffsetCommitRequestPartition, TxnOffsetCommitResponsePartition};
-
 use super::dispatch::release_ordering;
 use super::offset_commit::{check_offsets, fill_pending};
 use super::old_errors::{error_for, verification_error};
@@ -22,16 +16,17 @@ use crate::group::{CoordinatorResult, OFFSETS_TOPIC};
 use crate::message;
 use crate::step::Effect;
 use crate::txn::{AddPartitions, Protocol};
+use crate::types::Uuid;
 use crate::wire::Str;
 
-pub enum TxnOffsetCommitV6 {}
+pub enum TxnOffsetCommit {}
 
-impl Api for TxnOffsetCommitV6 {
+impl Api for TxnOffsetCommit {
     const KEY: i16 = 28;
     const NAME: &'static str = "TxnOffsetCommit";
     const SERVED: (i16, i16) = (0, 6);
-    type Request<'a> = v6::TxnOffsetCommitRequest<'a>;
-    type Response<'a> = v6::TxnOffsetCommitResponse<'a>;
+    type Request<'a> = TxnOffsetCommitRequest<'a>;
+    type Response<'a> = TxnOffsetCommitResponse<'a>;
 
     required_fields! { TxnOffsetCommit(request):
         generation_id_or_member_epoch [3..] if request.generation_id_or_member_epoch != -1,
@@ -40,51 +35,45 @@ impl Api for TxnOffsetCommitV6 {
     }
 }
 
-/// The messages up to v6.
-pub mod v6 {
-    use super::{Str, message};
-    use crate::types::Uuid;
-
-    message! {
-        TxnOffsetCommitRequest<'a>: key 28, versions 0..=6, flexible 3;
-        struct TxnOffsetCommitRequest<'a> {
-            transactional_id: Str<'a> [0..],
-            group_id: Str<'a> [0..],
-            producer_id: i64 [0..],
-            producer_epoch: i16 [0..],
-            generation_id_or_member_epoch: i32 [3.., default -1],
-            member_id: Str<'a> [3..],
-            group_instance_id: Option<Str<'a>> [3.., null 3..],
-            topics: Vec<TxnOffsetCommitRequestTopic<'a>> [0..],
-        }
-        struct TxnOffsetCommitRequestTopic<'a> {
-            name: Str<'a> [0..=5],
-            topic_id: Uuid [6..],
-            partitions: Vec<TxnOffsetCommitRequestPartition<'a>> [0..],
-        }
-        struct TxnOffsetCommitRequestPartition<'a> {
-            partition_index: i32 [0..],
-            committed_offset: i64 [0..],
-            committed_leader_epoch: i32 [2.., default -1],
-            committed_metadata: Option<Str<'a>> [0.., null 0.., default Some(Str::Borrowed(""))],
-        }
+message! {
+    TxnOffsetCommitRequest<'a>: key 28, versions 0..=6, flexible 3;
+    struct TxnOffsetCommitRequest<'a> {
+        transactional_id: Str<'a> [0..],
+        group_id: Str<'a> [0..],
+        producer_id: i64 [0..],
+        producer_epoch: i16 [0..],
+        generation_id_or_member_epoch: i32 [3.., default -1],
+        member_id: Str<'a> [3..],
+        group_instance_id: Option<Str<'a>> [3.., null 3..],
+        topics: Vec<TxnOffsetCommitRequestTopic<'a>> [0..],
     }
+    struct TxnOffsetCommitRequestTopic<'a> {
+        name: Str<'a> [0..=5],
+        topic_id: Uuid [6..],
+        partitions: Vec<TxnOffsetCommitRequestPartition<'a>> [0..],
+    }
+    struct TxnOffsetCommitRequestPartition<'a> {
+        partition_index: i32 [0..],
+        committed_offset: i64 [0..],
+        committed_leader_epoch: i32 [2.., default -1],
+        committed_metadata: Option<Str<'a>> [0.., null 0.., default Some(Str::Borrowed(""))],
+    }
+}
 
-    message! {
-        TxnOffsetCommitResponse<'a>: key 28, versions 0..=6, flexible 3;
-        struct TxnOffsetCommitResponse<'a> {
-            throttle_time_ms: i32 [0..],
-            topics: Vec<TxnOffsetCommitResponseTopic<'a>> [0..],
-        }
-        struct TxnOffsetCommitResponseTopic<'a> {
-            name: Str<'a> [0..=5],
-            topic_id: Uuid [6..],
-            partitions: Vec<TxnOffsetCommitResponsePartition> [0..],
-        }
-        struct TxnOffsetCommitResponsePartition {
-            partition_index: i32 [0..],
-            error_code: i16 [0..],
-        }
+message! {
+    TxnOffsetCommitResponse<'a>: key 28, versions 0..=6, flexible 3;
+    struct TxnOffsetCommitResponse<'a> {
+        throttle_time_ms: i32 [0..],
+        topics: Vec<TxnOffsetCommitResponseTopic<'a>> [0..],
+    }
+    struct TxnOffsetCommitResponseTopic<'a> {
+        name: Str<'a> [0..=5],
+        topic_id: Uuid [6..],
+        partitions: Vec<TxnOffsetCommitResponsePartition> [0..],
+    }
+    struct TxnOffsetCommitResponsePartition {
+        partition_index: i32 [0..],
+        error_code: i16 [0..],
     }
 }
 
@@ -96,7 +85,7 @@ pub(super) const TOPIC_IDS_FROM: i16 = 6;
 pub(super) fn handle(
     broker: &mut Broker,
     cx: Context<'_>,
-    request: v6::TxnOffsetCommitRequest<'_>,
+    request: TxnOffsetCommitRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;
@@ -114,7 +103,7 @@ pub(super) fn handle(
         let partitions = check_offsets(known, offsets, &mut commits, |partition_index, error_code| {
             TxnOffsetCommitResponsePartition { partition_index, error_code }
         });
-        topics.push(v6::TxnOffsetCommitResponseTopic {
+        topics.push(TxnOffsetCommitResponseTopic {
             name: topic.name.into_owned().into(),
             topic_id: topic.topic_id,
             partitions,
@@ -172,16 +161,16 @@ pub(super) fn handle(
 /// A response whose valid partitions have no error code yet.
 struct PendingResponse {
     to: ReplyTo,
-    topics: Vec<v6::TxnOffsetCommitResponseTopic<'static>>,
+    topics: Vec<TxnOffsetCommitResponseTopic<'static>>,
 }
 
 impl PendingResponse {
     fn send(self, result: CoordinatorResult, out: &mut Vec<Effect<'_>>) {
         let PendingResponse { to, mut topics } = self;
-        let result = result.map_err(|code| error_for::<TxnOffsetCommitV6>(to.version, code));
+        let result = result.map_err(|code| error_for::<TxnOffsetCommit>(to.version, code));
         let partitions = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         fill_pending(partitions.map(|partition| &mut partition.error_code), result);
-        to.reply(&v6::TxnOffsetCommitResponse { topics, ..Default::default() }, out);
+        to.reply(&TxnOffsetCommitResponse { topics, ..Default::default() }, out);
     }
 }
 
@@ -201,7 +190,7 @@ impl PendingCommit {
         let offsets = |topic: &CommitTopic| {
             topic.name.len() + topic.partitions.iter().map(|offset| size_of_val(offset) + offset.3.len()).sum::<usize>()
         };
-        let results = |topic: &v6::TxnOffsetCommitResponseTopic<'_>| {
+        let results = |topic: &TxnOffsetCommitResponseTopic<'_>| {
             size_of_val(topic) + topic.name.len() + size_of_val(topic.partitions.as_slice())
         };
         self.commit.topics.iter().map(offsets).chain(self.response.topics.iter().map(results)).sum()
@@ -229,7 +218,7 @@ impl Delayed<Vec<ErrorCode>> for PendingCommit {
             return;
         }
         let code = codes.first().copied().unwrap_or(ErrorCode::UnknownServerError);
-        match verification_error::<TxnOffsetCommitV6>(to.version, code) {
+        match verification_error::<TxnOffsetCommit>(to.version, code) {
             ErrorCode::None => pending.submit(broker, out),
             // Clients do not expect a network error here. This one makes them retry at the same group coordinator.
             ErrorCode::NetworkException => pending.response.send(Err(ErrorCode::CoordinatorLoadInProgress), out),

@@ -12,7 +12,7 @@ use super::topic_creation::CREATION_MS;
 use super::txn::{MarkerWrite, TxnResult};
 use crate::change_log::{Change, ChangeLog};
 use crate::collections::SmallMap;
-use crate::config::internal::{InternalGroupSettings, InternalSettings, InternalTopicSettings};
+use crate::config::group_config::GroupConfig;
 use crate::config::streams::StreamsSettings;
 use crate::config::{BrokerSettings, ShareGroupSettings, TopicSettings};
 use crate::error::ErrorCode;
@@ -48,10 +48,10 @@ pub struct NodeState {
     pub cluster_name: Option<String>,
     /// Settings, dynamic ones included. Change them only through [`NodeState::set_settings`].
     pub settings: Arc<BrokerSettings>,
-    /// The rest of `settings`, typed.
-    pub(crate) internal: InternalSettings,
+    /// The settings of groups without overrides.
+    pub(super) default_group: GroupConfig,
     /// The settings of groups with overrides, parsed at their first use after a change of the image or the settings.
-    pub(super) parsed_groups: RefCell<BTreeMap<String, InternalGroupSettings>>,
+    pub(super) parsed_groups: RefCell<BTreeMap<String, GroupConfig>>,
     /// The static settings, without dynamic overrides.
     pub file_settings: Arc<BrokerSettings>,
     /// Advertised endpoints, by listener index.
@@ -93,7 +93,7 @@ impl NodeState {
 
     pub(super) fn set_settings(&mut self, settings: BrokerSettings) {
         self.version += 1;
-        self.internal = InternalSettings::of(&settings);
+        self.default_group = GroupConfig::in_force(&settings, &BTreeMap::new());
         self.parsed_groups.get_mut().clear();
         self.settings = Arc::new(settings);
     }
@@ -124,29 +124,28 @@ impl NodeState {
     /// A topic's settings: its overrides over the broker's defaults.
     pub fn topic_settings(&self, topic: &str) -> Arc<TopicSettings> {
         let overrides = self.image.overrides(ResourceType::Topic, topic);
-        if overrides.is_empty() {
-            return Arc::new(self.settings.topic.clone());
+        let mut settings = match overrides.is_empty() {
+            true => self.settings.topic.clone(),
+            false => TopicSettings::in_force(&self.settings, overrides),
+        };
+        // These topics are backed up as their coordinators' state.
+        if crate::types::is_coordinator_topic(topic) {
+            settings.remote = Default::default();
         }
-        Arc::new(TopicSettings::in_force(&self.settings, overrides))
-    }
-
-    /// The rest of a topic's `settings`.
-    pub(crate) fn internal_topic_settings(&self, topic: &str, settings: &TopicSettings) -> InternalTopicSettings {
-        let overrides = self.image.overrides(ResourceType::Topic, topic);
-        InternalTopicSettings::in_force(&self.settings, topic, overrides, settings)
+        Arc::new(settings)
     }
 
     /// Reads a part of a group's settings.
-    fn group_settings<T>(&self, group: &str, read: impl FnOnce(&InternalGroupSettings) -> T) -> T {
+    fn group_settings<T>(&self, group: &str, read: impl FnOnce(&GroupConfig) -> T) -> T {
         let overrides = self.image.overrides(ResourceType::Group, group);
         if overrides.is_empty() {
-            return read(&self.internal.group);
+            return read(&self.default_group);
         }
         let mut parsed = self.parsed_groups.borrow_mut();
         if let Some(settings) = parsed.get(group) {
             return read(settings);
         }
-        let settings = InternalGroupSettings::in_force(&self.settings, overrides);
+        let settings = GroupConfig::in_force(&self.settings, overrides);
         let part = read(&settings);
         parsed.insert(group.to_owned(), settings);
         part

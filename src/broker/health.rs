@@ -125,7 +125,7 @@ impl HealthView<'_> {
         problems.extend(self.repairs.problems(self.state, self.replicas));
         problems.extend(self.evidence.registry_error.iter().map(|error| {
             let cause = format!("the schema registry cannot read its topic: {error}");
-            let hint = format!("run `kq topic describe {}`", self.state.internal.registry_topic);
+            let hint = format!("run `kq topic describe {}`", self.state.settings.registry_topic);
             self.problem("registry_unavailable", cause, &hint)
         }));
         problems.extend(self.metadata.controller_problems());
@@ -219,7 +219,7 @@ impl HealthView<'_> {
         };
         for (&index, dir) in state.dir_health.iter().filter(|(index, _)| !dirs.offline().contains(*index)) {
             let found =
-                DirProblem::of(dir, self.synced_age_ms(dir), state.internal.healing.stall_timeout_ms, &state.tuning);
+                DirProblem::of(dir, self.synced_age_ms(dir), state.settings.healing.stall_timeout_ms, &state.tuning);
             if found.is_none_or(|found| found == DirProblem::NearlyFull) {
                 problems.extend(self.replicas.flow().backlog_warning(state, index, &dir.path));
             }

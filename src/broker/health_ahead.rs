@@ -58,7 +58,7 @@ impl HealthView<'_> {
             return Vec::new();
         }
 
-        let topics = internal_topics(&self.state.internal.registry_topic);
+        let topics = internal_topics(&self.state.settings.registry_topic);
         let warnings = topics.into_iter().filter_map(|(name, setting)| {
             let factor = image.replication().lowest_factor(image.topic(name)?.id)?;
             let configured: usize = self.state.settings.value(setting)?.parse().ok()?;
@@ -81,7 +81,7 @@ impl HealthView<'_> {
         let below = image.replication().iter().take_while(|(replication, _)| replication.factor < wanted);
         let mut ids: BTreeSet<TopicId> = below.flat_map(|(_, counts)| counts.by_topic.keys().copied()).collect();
         // These have a setting and a warning of their own.
-        for (name, _) in internal_topics(&self.state.internal.registry_topic) {
+        for (name, _) in internal_topics(&self.state.settings.registry_topic) {
             if let Some(topic) = image.topic(name) {
                 ids.remove(&topic.id);
             }

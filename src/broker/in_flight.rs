@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 const RESPONSE_TIMEOUT_MS: Millis = 10_000;
 
 /// The correlation ids of a broker's calls. All channels draw from one sequence, as in Kafka's `NetworkClient`, so no
-/// two requests in flight have the same id. The released `PeerChannel`, which has fewer connections, depends on that.
+/// two requests in flight have the same id.
 #[derive(Debug, Default)]
 pub struct CorrelationIds {
     last: i32,

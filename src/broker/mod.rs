@@ -44,10 +44,6 @@ mod timers;
 mod topic_creation;
 mod txn;
 
-pub use crate::compat::fetch_sessions::{Session, SessionKey, Sessions};
-pub use crate::compat::group::GroupResult;
-pub use crate::compat::hosted_partition::HostedPartition;
-pub use crate::compat::renamed::broker::*;
 pub use crate::step::{RemoteJob, RemoteResult};
 pub use crate::types::META_LOG;
 pub use cluster::{AfterRestart, BeforeRestart, LiveBroker, PartitionMetadata, PartitionSample};
@@ -69,15 +65,14 @@ pub(crate) use epoch_query::{EpochEnd, EpochQuery};
 pub(crate) use fetch::{Baseline, Offsets, PartitionKey, PartitionSet, ReadOptions, SessionRequest, SetRef};
 pub(crate) use fetch::{FetchPart, FollowerFetchRequest, PendingFetch, ResponseFreshness, SentFetch, SyncedPart};
 pub(crate) use metadata_log::MetadataLog;
-pub(crate) use metrics::request_failure_note;
 pub(crate) use mirror_inbox::{MirrorInbox, MirrorInput};
 pub(crate) use peer_queue::PeerQueue;
 pub(crate) use purgatory::{Callback, Delayed, Waiting, fan_out, map, respond, then, wait_ms};
 pub(crate) use reader_turns::ReaderTask;
 pub(crate) use remote::{ReadFailure, ReadResult, RemoteLogManager};
 pub(crate) use replica_manager::{
-    AppendInfo, AppendWait, BatchRejection, Damage, DelayedProducers, HostedReplica, IN_FLIGHT_WINDOW_MS, OffsetQueue,
-    PassedGates, ReplicaManager, TxnProducer, VerificationGuard, WaitFor, record_rejected_batch, validation_rules,
+    AppendInfo, AppendWait, BatchRejection, HostedReplica, PassedGates, ReplicaManager, TxnProducer, VerificationGuard,
+    WaitFor, validation_rules,
 };
 pub(crate) use security::{Access, Caller};
 pub(crate) use share::dead_letter::{DEAD_LETTER_TIMEOUT_MS, DeadLetterBatch};
@@ -275,7 +270,7 @@ impl Broker {
                 tuning: crate::flow::Tuning::DEFAULT,
                 failed_at: Default::default(),
                 departures: Default::default(),
-                internal: crate::config::internal::InternalSettings::of(&settings),
+                default_group: crate::config::group_config::GroupConfig::in_force(&settings, &Default::default()),
                 parsed_groups: RefCell::default(),
                 file_settings: settings.clone(),
                 settings,

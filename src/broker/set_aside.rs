@@ -44,7 +44,7 @@ impl SetAside {
 
     pub fn expires_at(state: &NodeState, stray: &Stray) -> Option<Millis> {
         let at = stray.set_aside_at.filter(|_| stray.cause.has_grace_period() && !awaits_replacement(state, stray))?;
-        Some(at.saturating_add(state.internal.healing.set_aside_grace_ms))
+        Some(at.saturating_add(state.settings.healing.set_aside_grace_ms))
     }
 
     pub fn on_event(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, event: SetAsideEvent) {
@@ -81,7 +81,7 @@ impl SetAside {
     }
 
     pub fn discard(&mut self, cx: &mut Cx<'_, '_>, (dir, folder): (usize, String), removal: Removal) {
-        let is_recent = |at: &Millis| cx.now - *at < 3 * cx.state.internal.healing.probe_interval_ms();
+        let is_recent = |at: &Millis| cx.now - *at < 3 * cx.state.settings.healing.probe_interval_ms();
         if !self.discarded_at.get(&(dir, folder.clone())).is_some_and(is_recent) {
             self.discarded_at.insert((dir, folder.clone()), cx.now);
             send(cx, SetAsideCommand::Discard { dir, folder, removal });
@@ -135,13 +135,13 @@ impl SetAside {
         let is_measured = self.made_room_at.get(&dir).is_none_or(|at| health.synced_at > Some(*at));
         let Some(space) = health.space.filter(|_| is_measured) else { return };
         let mut missing =
-            (2 * cx.state.internal.healing.reserve_of(space.total_bytes)).saturating_sub(space.usable_bytes);
+            (2 * cx.state.settings.healing.reserve_of(space.total_bytes)).saturating_sub(space.usable_bytes);
         expiring.shared_sort_by_key(|stray| std::cmp::Reverse(stray.set_aside_at));
         while let Some(stray) = expiring.pop()
             && let Some(removal) = Removal::of_full_disk(stray.cause, missing)
         {
             missing = missing.saturating_sub(stray.bytes);
-            self.made_room_at.insert(dir, cx.now + cx.state.internal.healing.probe_interval_ms() * 3 / 2);
+            self.made_room_at.insert(dir, cx.now + cx.state.settings.healing.probe_interval_ms() * 3 / 2);
             self.discard(cx, (dir, stray.folder.clone()), removal);
         }
     }

@@ -81,14 +81,14 @@ impl ClientMetricsManager {
     }
 
     pub fn set_port(&mut self, state: &NodeState, conn: ConnId, port: u16) {
-        if state.internal.exports_client_metrics {
+        if state.settings.exports_client_metrics {
             self.connections.entry(conn).or_default().port = port;
         }
     }
 
     /// Records the software that a client has named in ApiVersions. Versions before 3 name none.
     pub fn set_software(&mut self, state: &NodeState, conn: ConnId, name: &str, version: &str) {
-        if !name.is_empty() && state.internal.exports_client_metrics {
+        if !name.is_empty() && state.settings.exports_client_metrics {
             let connection = self.connections.entry(conn).or_default();
             connection.software_name = name.chars().take(SOFTWARE_CHARS_MAX).collect();
             connection.software_version = version.chars().take(SOFTWARE_CHARS_MAX).collect();
@@ -131,10 +131,10 @@ impl ClientMetricsManager {
         }
         let (instance, subscription, selectors) = self.resolve(&state.image, client);
         let codec = instance.admit_push(state.now, subscription.interval_ms, request)?;
-        if request.metrics.len() > state.internal.telemetry_max_bytes as usize {
+        if request.metrics.len() > state.settings.telemetry_max_bytes as usize {
             return Err(ErrorCode::TelemetryTooLarge);
         }
-        if !request.metrics.is_empty() && state.internal.exports_client_metrics {
+        if !request.metrics.is_empty() && state.settings.exports_client_metrics {
             let others = [
                 ("principal", request.principal.to_owned()),
                 ("broker_id", state.node.to_string()),

@@ -31,13 +31,13 @@ pub(crate) fn create_internal_topic(cx: &mut Cx<'_, '_>, mut topic: NewTopic, op
 
 /// The `configured` replication factor, unless `internal.topics.allow.fewer.replicas` lowers it.
 pub(crate) fn internal_replication_factor(state: &NodeState, configured: i16) -> i16 {
-    if state.internal.allows_fewer_replicas { configured.min(registered_brokers(state)) } else { configured }
+    if state.settings.allows_fewer_replicas { configured.min(registered_brokers(state)) } else { configured }
 }
 
 /// Why a coordinator's topic that does not exist yet could not be created now.
 pub(crate) fn internal_topic_problem(state: &NodeState) -> Option<String> {
     let settings = &state.settings;
-    if !settings.cluster.roles.broker || state.internal.allows_fewer_replicas {
+    if !settings.cluster.roles.broker || state.settings.allows_fewer_replicas {
         return None;
     }
     let brokers = registered_brokers(state);

@@ -1,7 +1,9 @@
 //! Protocol state of one connection: version negotiation and matching of responses to requests.
 
 use super::ClientError;
-use crate::api::api_versions::{ApiVersionsV5, STALE_METADATA, v5::ApiVersionsRequest};
+use crate::api::api_versions::{ApiVersions, ApiVersionsRequest, STALE_METADATA};
+use crate::api::list_offsets::ListOffsets;
+use crate::api::offset_commit::OffsetCommit;
 use crate::api::produce::Produce;
 use crate::api::{Api, read_throttle_time_ms};
 use crate::collections::CollectMap;
@@ -112,7 +114,7 @@ impl Connection {
             client_software_version: software.1.as_str().into(),
             ..Default::default()
         };
-        self.frame::<ApiVersionsV5>(&request, version).unwrap_or_default()
+        self.frame::<ApiVersions>(&request, version).unwrap_or_default()
     }
 
     /// Handles the response to [`Connection::negotiate`]. `frame` excludes the length prefix.
@@ -120,7 +122,7 @@ impl Connection {
     /// # Errors
     /// [`ClientError`] if the frame is not a valid ApiVersions response or the broker returns an error.
     pub fn negotiated(&mut self, frame: Vec<u8>) -> Result<Handshake, ClientError> {
-        let mut answer = self.answer::<ApiVersionsV5>(frame)?;
+        let mut answer = self.answer::<ApiVersions>(frame)?;
         let body = answer.frame.get(answer.body_at..).unwrap_or_default();
         // A broker that does not support the version responds in v0 with error 35 and, since Kafka 2.4, its version
         // ranges.
@@ -139,7 +141,7 @@ impl Connection {
                 Ok(Handshake::Ready)
             }
             ErrorCode::UnsupportedVersion if request_version > 0 => {
-                let highest = versions.get(&ApiVersionsV5::KEY).map_or(0, |range| range.1);
+                let highest = versions.get(&ApiVersions::KEY).map_or(0, |range| range.1);
                 Ok(Handshake::Again(self.negotiate_at(highest.clamp(0, request_version - 1))))
             }
             code => Err(ClientError::Refused(code)),
@@ -147,7 +149,6 @@ impl Connection {
     }
 
     /// Whether the broker has said that its metadata may be stale.
-    #[doc(hidden)]
     pub fn has_stale_metadata(&self) -> bool {
         self.has_stale_metadata
     }
@@ -253,7 +254,13 @@ impl Connection {
 
 fn client_versions<A: Api>() -> Version {
     let (min, max) = <A::Request<'_> as Message>::VERSIONS;
-    (if A::KEY == Produce::KEY { PRODUCE_VERSION_MIN } else { min }, max)
+    let min = match A::KEY {
+        Produce::KEY => PRODUCE_VERSION_MIN,
+        // The lowest version is only served to old clients, and its fields have other meanings.
+        ListOffsets::KEY | OffsetCommit::KEY => min + 1,
+        _ => min,
+    };
+    (min, max)
 }
 
 /// Writes a request frame with its length prefix.

@@ -2,7 +2,7 @@
 
 use super::connection::{Connection, write_request};
 use crate::api::Api;
-use crate::api::api_versions::{ApiVersionsV5, v5::ApiVersionsRequest};
+use crate::api::api_versions::{ApiVersions, ApiVersionsRequest};
 use crate::api::sasl_authenticate::{SaslAuthenticate, SaslAuthenticateRequest};
 use crate::api::sasl_handshake::{SaslHandshake, SaslHandshakeRequest};
 use crate::config::excerpt;
@@ -126,7 +126,6 @@ impl Login {
     }
 
     /// Keeps to the versions that `connection` has negotiated, which Kafka before 2.2 needs.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_versions_of(mut self, connection: &Connection) -> Login {
         self.handshake_version = connection.version_of::<SaslHandshake>().unwrap_or(VERSION).min(VERSION);
@@ -135,7 +134,6 @@ impl Login {
     }
 
     /// The refusal that a lost connection stands for now, if the broker has no other way to refuse.
-    #[doc(hidden)]
     pub fn refusal_by_disconnect(&self) -> Option<LoginError> {
         let message = "the connection ended, which is how Kafka 0.11 rejects credentials";
         matches!(self.state, State::BareExchange(_)).then(|| LoginError::Refused(message.to_owned()))
@@ -183,7 +181,7 @@ impl Login {
                 next
             }
             State::BareExchange(client) if client.expects_no_token() => {
-                self.read::<ApiVersionsV5>(frame, 0)?;
+                self.read::<ApiVersions>(frame, 0)?;
                 return Ok(LoginStep::Done { session_lifetime_ms: None });
             }
             State::BareExchange(client) => match client.step(frame).map_err(LoginError::Protocol)? {
@@ -215,7 +213,7 @@ impl Login {
         if client.expects_no_token() {
             // The broker accepts this token in silence, so only the response to a request shows that it has.
             let request = ApiVersionsRequest::default();
-            writer.put(&write_request::<ApiVersionsV5>(&request, 0, self.correlation_id, &self.client_id).into_bytes());
+            writer.put(&write_request::<ApiVersions>(&request, 0, self.correlation_id, &self.client_id).into_bytes());
         }
 
         self.state = State::BareExchange(client);

@@ -9,7 +9,6 @@ mod connection;
 mod login;
 mod retry;
 
-pub use crate::compat::renamed::client::*;
 pub use cluster::{Broker, Cluster, Partition, Topic};
 pub use connection::{Connection, Handshake, Response, Version};
 pub use login::{Login, LoginError, LoginStep};

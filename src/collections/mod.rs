@@ -1,7 +1,7 @@
 //! Alternatives to the generic code of the standard library that takes longest to compile or to run.
 //!
 //! Each `BTreeMap` type, each call of a sort with a closure, and each `collect` into a `BTreeMap` or a `BTreeSet` gets its
-//! own copy of a large algorithm. This module is public only for kq's other crates, and is no interface.
+//! own copy of a large algorithm.
 //!
 //! | Instead of | Use | Where |
 //! |---|---|---|

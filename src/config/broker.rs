@@ -8,10 +8,12 @@ use super::cluster::{Addresses, ClusterSettings};
 use super::cordon;
 use super::error::ConfigError;
 use super::group::GroupSettings;
+use super::guard_rails::TopicLimits;
+use super::healing::HealingSettings;
 use super::key::{declared, read};
 use super::listener::{Listener, SecurityProtocol, parse_listeners, parse_protocol_map, split_host_port};
 use super::roles::Roles;
-use super::security::SecuritySettings;
+use super::security::{SecuritySettings, TokenSettings};
 use super::setting::list;
 use super::share::ShareSettings;
 use super::table;
@@ -103,6 +105,32 @@ pub struct BrokerSettings {
     pub log_cleaner_io_max_bytes_per_second: f64,
     /// `producer.id.expiration.ms`: how long the state of an idle producer is kept.
     pub producer_id_expiration_ms: i64,
+    /// `internal.topics.allow.fewer.replicas`.
+    pub allows_fewer_replicas: bool,
+    /// Whether `group.coordinator.rebalance.protocols` includes `streams`.
+    pub streams_protocol: bool,
+    /// Whether `telemetry.otlp.endpoint` names a collector.
+    pub exports_client_metrics: bool,
+    /// `telemetry.max.bytes`.
+    pub telemetry_max_bytes: i32,
+    /// `log.write.ahead.max.bytes`.
+    pub write_ahead_max_bytes: u64,
+    /// `log.flush.offset.checkpoint.interval.ms`.
+    pub checkpoint_delay_ms: i64,
+    /// `replica.alter.log.dirs.io.max.bytes.per.second`.
+    pub log_dir_move_bytes_per_second: i64,
+    /// `internal.metadata.log.segment.bytes`.
+    pub metadata_segment_bytes: Option<u32>,
+    /// Whether the listeners in `controller.listener.names` differ in their security protocol.
+    pub has_mixed_controller_protocols: bool,
+    /// Whether this node serves the schema registry.
+    pub serves_registry: bool,
+    /// `schema.registry.topic`.
+    pub registry_topic: String,
+    /// `None` if delegation tokens are disabled.
+    pub(crate) tokens: Option<TokenSettings>,
+    pub healing: HealingSettings,
+    pub topic_limits: TopicLimits,
     /// Quorum, inter-broker and replication settings.
     pub cluster: ClusterSettings,
     /// Consumer groups and their offsets.
@@ -222,6 +250,11 @@ impl BrokerSettings {
             || (self.security.authorizer.is_some() && !self.is_controller_listener(listener))
     }
 
+    /// Whether this node serves the registry from this topic.
+    pub fn is_registry_topic(&self, name: &str) -> bool {
+        self.serves_registry && self.registry_topic == name
+    }
+
     /// Whether records are flushed before they are acknowledged by default (`log.flush.interval.messages = 1`).
     pub fn acknowledged_is_on_disk(&self) -> bool {
         self.topic.flush_messages == 1
@@ -236,13 +269,11 @@ impl BrokerSettings {
     }
 
     /// Whether a broker setting has a static or dynamic value, even one that equals its default.
-    #[doc(hidden)]
     pub fn is_set(&self, name: &str) -> bool {
         self.layers().into_iter().any(|layer| layer.get(name).is_some())
     }
 
     /// A pool's bound in bytes. For two of them, a setting decides.
-    #[doc(hidden)]
     pub fn pool_bytes(&self, limit: MemoryLimit, pool: Pool) -> u64 {
         let configured = match pool {
             Pool::Requests => self.queued_max_request_bytes,
@@ -293,6 +324,8 @@ impl BrokerSettings {
         let cluster = ClusterSettings::read(raw, node_id, &addresses)?;
         let connection_rate = read!(raw, Broker, table::CONNECTION_RATE)?;
         let security = SecuritySettings::read(&static_values, &addresses.listeners, &cluster, connection_rate)?;
+        let protocols = raw(declared!(Broker, "group.coordinator.rebalance.protocols"));
+        let streams_protocol = list(protocols).any(|name| name == "streams");
         let mut settings = BrokerSettings {
             node_id,
             rack: reader.text(declared!(Broker, "broker.rack")),
@@ -333,6 +366,22 @@ impl BrokerSettings {
             log_cleaner_backoff_ms: read!(raw, Broker, "log.cleaner.backoff.ms")?,
             log_cleaner_io_max_bytes_per_second: read!(raw, Broker, "log.cleaner.io.max.bytes.per.second")?,
             producer_id_expiration_ms: read!(raw, Broker, "producer.id.expiration.ms")?,
+            allows_fewer_replicas: read!(raw, Broker, "internal.topics.allow.fewer.replicas")?,
+            streams_protocol,
+            exports_client_metrics: reader.text(declared!(Broker, "telemetry.otlp.endpoint")).is_some(),
+            telemetry_max_bytes: read!(raw, Broker, "telemetry.max.bytes", i64)?.try_into().unwrap_or(i32::MAX),
+            write_ahead_max_bytes: read!(raw, Broker, "log.write.ahead.max.bytes")?,
+            checkpoint_delay_ms: read!(raw, Broker, "log.flush.offset.checkpoint.interval.ms")?,
+            log_dir_move_bytes_per_second: read!(raw, Broker, "replica.alter.log.dirs.io.max.bytes.per.second")?,
+            metadata_segment_bytes: read!(raw, Broker, "internal.metadata.log.segment.bytes", u32)
+                .ok()
+                .filter(|bytes| *bytes > 0),
+            has_mixed_controller_protocols: reader.has_mixed_controller_protocols(),
+            serves_registry: false,
+            registry_topic: raw(declared!(Broker, "schema.registry.topic")).to_owned(),
+            tokens: TokenSettings::of(&static_values),
+            healing: HealingSettings::read(raw)?,
+            topic_limits: TopicLimits::read(|name| reader.raw(name)),
             cluster,
             groups: GroupSettings::read(raw)?,
             share: ShareSettings::read(raw)?,
@@ -352,8 +401,9 @@ impl BrokerSettings {
             ));
         }
         topic.retention_ms = topic.retention_ms.max(-1);
-        settings.topic = topic;
+        settings.topic = topic.with_storage(&settings, &BTreeMap::new());
         settings.check_http()?;
+        settings.serves_registry = settings.schema_registry().is_some();
         Ok(settings)
     }
 
@@ -399,6 +449,17 @@ impl Reader<'_> {
 
     fn text(&self, name: &str) -> Option<String> {
         self.raw(name).filter(|text| !text.is_empty()).map(str::to_owned)
+    }
+
+    fn has_mixed_controller_protocols(&self) -> bool {
+        const MAP: &str = declared!(Broker, "listener.security.protocol.map");
+        let map = parse_protocol_map(MAP, self.raw(MAP).unwrap_or_default()).unwrap_or_default();
+        let names = self.raw(declared!(Broker, "controller.listener.names")).unwrap_or_default();
+        let mut protocols = list(names).map(|name| {
+            let mapped = map.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, protocol)| *protocol);
+            mapped.or_else(|| SecurityProtocol::from_name(name)).unwrap_or(SecurityProtocol::Plaintext)
+        });
+        protocols.next().is_some_and(|first| protocols.any(|other| other != first))
     }
 
     fn log_dirs(&self) -> Result<Vec<String>, ConfigError> {

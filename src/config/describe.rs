@@ -1,7 +1,7 @@
 //! DescribeConfigs: every setting with its value, its source and its synonyms in Kafka's order (KIP-226).
 
+use super::CommitRule;
 use super::broker::BrokerSettings;
-use super::internal::CommitRule;
 use super::setting::{Dynamic, Setting};
 use super::{group_config, table, topic};
 use crate::collections::SharedSort;

@@ -5,10 +5,28 @@ use super::error::ConfigError;
 use super::group::GroupSettings;
 use super::key::declared;
 use super::setting::{Setting, list};
-use super::share::DEAD_LETTER_TOPIC;
+use super::share::{DEAD_LETTER_TOPIC, ShareGroupSettings};
+use super::streams::StreamsSettings;
 use super::table::group::{BOUNDS, GROUP, synonym};
 use super::table::{self, row};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The effective settings of one share group or streams group.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct GroupConfig {
+    pub share: ShareGroupSettings,
+    pub streams: StreamsSettings,
+}
+
+impl GroupConfig {
+    /// The settings of a group with these stored overrides.
+    pub fn in_force(broker: &BrokerSettings, overrides: &BTreeMap<String, String>) -> Self {
+        GroupConfig {
+            share: ShareGroupSettings::in_force(broker, overrides),
+            streams: StreamsSettings::in_force(broker, overrides),
+        }
+    }
+}
 
 /// Looks up a group config's definition.
 pub fn find(name: &str) -> Option<&'static Setting> {

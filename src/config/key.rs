@@ -1,4 +1,4 @@
-//! Checked names and typed keys of settings. This module is internal to kq's own crates, and is no interface.
+//! Checked names and typed keys of settings.
 //!
 //! A setting is declared once, by its row in a [`Table`]. Each macro here looks a name up during the build, which fails
 //! if the name is unknown or the row's type does not suit the type that is read.
@@ -13,7 +13,6 @@ use std::marker::PhantomData;
 pub(crate) const DISK_PERCENT: Key<u64> = Key::new("self.healing.disk.percent");
 
 /// The name of a setting, for maps, requests and messages: `declared!(Topic, "cleanup.policy")`.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! declared {
     ($table:ident, $name:literal) => {{
@@ -31,14 +30,6 @@ macro_rules! key {
     };
 }
 pub(crate) use key;
-
-/// The value of a broker setting, as the type that the context expects: `setting!(broker, "self.healing.enable")`.
-macro_rules! setting {
-    ($broker:expr, $name:expr) => {
-        $crate::config::key::key!($name).get($broker)
-    };
-}
-pub(crate) use setting;
 
 /// Parses the text that the function `raw` gives for a setting: `read!(raw, Topic, "segment.ms")?`. The type is the one
 /// that the context expects, unless it follows the name.

@@ -9,19 +9,18 @@ pub mod change;
 pub mod client;
 pub(crate) mod client_metrics;
 pub mod cluster;
+mod commit_rule;
 pub mod cordon;
 pub mod describe;
 pub mod duration;
 mod error;
 pub mod group;
 pub mod group_config;
-#[doc(hidden)]
 pub mod guard_rails;
+mod healing;
 mod http;
-pub(crate) mod internal;
 pub mod jaas;
 pub mod java_regex;
-#[doc(hidden)]
 pub mod key;
 pub mod listener;
 pub mod load;
@@ -51,10 +50,12 @@ pub use broker::BrokerSettings;
 pub use change::{Op, apply_op, check_length};
 pub use client::ClientSettings;
 pub use cluster::{ClusterSettings, ReplicaSelector, ReplicaSettings, VOTERS_MAX, Voter};
+pub use commit_rule::CommitRule;
 pub(crate) use describe::describe_commit_rule;
 pub use describe::{Described, Source, Synonym, describe_broker, describe_group, describe_topic};
 pub use error::{ConfigError, excerpt};
 pub use group::{ConsumerGroupSettings, GroupSettings, MigrationPolicy};
+pub use healing::HealingSettings;
 pub use http::RegistrySettings;
 pub use listener::{Listener, SecurityProtocol};
 pub use parse::{Entry, parse_properties, parse_toml};
@@ -63,9 +64,7 @@ pub use remote::{REMOTE_CACHE_DIR, RemoteSettings, StoreKind, StoreSettings};
 pub use roles::Roles;
 pub use setting::{Dynamic, Kind, Rule, Setting, Use};
 pub use share::{ShareGroupSettings, ShareOffsetReset, ShareSettings};
-#[doc(hidden)]
 pub use share_waits::{share_wait_expiry, share_wait_warnings};
-#[doc(hidden)]
 pub use shell::shell_quoted;
 pub use throttled::ThrottledReplicas;
 pub use topic::{CompressionType, TimestampType, TopicSettings};

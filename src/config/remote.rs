@@ -114,7 +114,7 @@ pub struct RemoteSettings {
 
 /// A topic's settings for the store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct TopicRemoteSettings {
+pub struct TopicRemoteSettings {
     /// `remote.storage.enable`.
     pub is_tiered: bool,
     /// `remote.backup.enable`.
@@ -145,7 +145,6 @@ impl StoreSettings {
     ///
     /// # Errors
     /// The resulting endpoint is not a plain HTTP URL.
-    #[doc(hidden)]
     pub fn apply_connection_string(&mut self, text: &str) -> Result<(), ConfigError> {
         let part = |name: &str| text.split(';').find_map(|pair| pair.trim().strip_prefix(name)).map(str::to_owned);
         for (name, option) in

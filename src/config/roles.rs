@@ -66,7 +66,6 @@ fn advertised_controller(addresses: &Addresses) -> Option<&Listener> {
 
 /// Adds the controller listener to `advertised.listeners` under the machine's hostname, if no setting gives this
 /// controller an address. Kafka has the same default. Invalid entries are left for the check of the configuration.
-#[doc(hidden)]
 pub fn advertise_hostname(entries: &mut Vec<Entry>, hostname: &str) {
     let mut values = Values::default();
     for entry in entries.iter() {

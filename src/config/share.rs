@@ -100,16 +100,12 @@ pub struct ShareGroupSettings {
     /// `errors.deadletterqueue.copy.record.enable`.
     pub dead_letter_copy_record: bool,
     /// `share.retry.backoff.ms`. 0 is off.
-    #[doc(hidden)]
     pub retry_backoff_ms: Millis,
     /// `share.retry.backoff.max.ms`, and at least the first wait.
-    #[doc(hidden)]
     pub retry_backoff_max_ms: Millis,
     /// `share.delivery.delay.ms`. 0 is off.
-    #[doc(hidden)]
     pub delivery_delay_ms: Millis,
     /// Whether `share.ordering` is `key`.
-    #[doc(hidden)]
     pub orders_by_key: bool,
 }
 

@@ -95,7 +95,6 @@ impl ShareGroupSettings {
 
 /// The conflicts between a share group's waits and a topic that it reads, each with its remedy. `group` and `topic` are
 /// the values of DescribeConfigs by name, including the defaults.
-#[doc(hidden)]
 pub fn share_wait_warnings(topic_name: &str, group: &Configs, topic: &Configs) -> Vec<String> {
     let is_create_time =
         topic.get(declared!(Topic, "message.timestamp.type")).is_some_and(|kind| kind.trim() == "CreateTime");

@@ -2,7 +2,7 @@
 
 use super::broker::BrokerSettings;
 use super::group_config::{bounded, value};
-use super::key::{declared, setting};
+use super::key::{declared, key};
 use super::setting::list;
 use crate::types::Millis;
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ impl StreamsSettings {
     pub fn in_force(broker: &BrokerSettings, overrides: &BTreeMap<String, String>) -> StreamsSettings {
         let long = |name: &str| bounded(broker, overrides, name);
         let int = |name: &str| i32::try_from(long(name)).unwrap_or(i32::MAX);
-        let max_size: u64 = setting!(broker, "group.streams.max.size");
+        let max_size: u64 = key!("group.streams.max.size").get(broker);
         let tags = value(broker, overrides, declared!(Group, "streams.rack.aware.assignment.tags"));
         StreamsSettings {
             max_size: usize::try_from(max_size).unwrap_or(usize::MAX),

@@ -1,6 +1,7 @@
 //! Topic settings: the broker's defaults combined with the topic's overrides.
 
 use super::broker::BrokerSettings;
+use super::commit_rule::CommitRule;
 use super::error::ConfigError;
 use super::key::{declared, read};
 use super::remote::TopicRemoteSettings;
@@ -96,6 +97,10 @@ pub struct TopicSettings {
     pub leader_throttled: ThrottledReplicas,
     /// `follower.replication.throttled.replicas`, identified by the follower's broker id.
     pub follower_throttled: ThrottledReplicas,
+    /// `flush.replicas`. `None` leaves the choice to the metadata.
+    pub commit_rule: Option<CommitRule>,
+    /// Tiered storage and backups.
+    pub remote: TopicRemoteSettings,
 }
 
 impl TopicSettings {
@@ -110,9 +115,9 @@ impl TopicSettings {
         for (name, value) in overrides {
             find(name).ok_or_else(|| unknown(name))?.check(value)?;
         }
-        let settings = TopicSettings::read(|name| value(broker, overrides, name))?;
+        let settings = TopicSettings::read(|name| value(broker, overrides, name))?.with_storage(broker, overrides);
         settings.check()?;
-        TopicRemoteSettings::in_force(broker, overrides, &settings).check(broker, &settings)?;
+        settings.remote.check(broker, &settings)?;
         Ok(settings)
     }
 
@@ -120,11 +125,12 @@ impl TopicSettings {
     /// still apply if they conflict with broker settings that changed since. Only unparsable values are ignored.
     pub fn in_force(broker: &BrokerSettings, overrides: &BTreeMap<String, String>) -> TopicSettings {
         let read = |own: &BTreeMap<String, String>| TopicSettings::read(|name| value(broker, own, name));
-        read(overrides).unwrap_or_else(|_| {
+        let settings = read(overrides).unwrap_or_else(|_| {
             let mut own = overrides.clone();
             own.retain(|name, text| find(name).is_some_and(|row| row.check(text).is_ok()));
             read(&own).unwrap_or_else(|_| broker.topic.clone())
-        })
+        });
+        settings.with_storage(broker, overrides)
     }
 
     /// Reads all values through `value`, which must handle every topic config name.
@@ -179,7 +185,16 @@ impl TopicSettings {
                 Topic,
                 "follower.replication.throttled.replicas"
             ))),
+            commit_rule: None,
+            remote: TopicRemoteSettings::default(),
         })
+    }
+
+    /// Adds the settings that depend on where a value was set, or on the other values.
+    pub(super) fn with_storage(mut self, broker: &BrokerSettings, overrides: &BTreeMap<String, String>) -> Self {
+        self.commit_rule = CommitRule::configured(broker, overrides);
+        self.remote = TopicRemoteSettings::in_force(broker, overrides, &self);
+        self
     }
 
     /// Checks the constraints that involve several configs.

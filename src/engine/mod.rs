@@ -1,4 +1,4 @@
-//! The one way into the core, for kq's own crates. Nothing here is an interface: it may change in any release.
+//! The one way into the core.
 
 mod assembly;
 mod config;

@@ -81,7 +81,6 @@ impl Status<'_> {
     }
 
     /// Why a topic takes no records, if it is fenced or mirrored.
-    #[doc(hidden)]
     pub fn why_read_only(&self, name: &str) -> Option<String> {
         if !self.broker.state.image.mirror_state(name)?.is_fenced() {
             return Some(read_only_message(name));
@@ -93,7 +92,6 @@ impl Status<'_> {
     }
 
     /// How often a partition with this leader epoch has changed between being a copy and accepting writes.
-    #[doc(hidden)]
     pub fn epoch_jumps(epoch: Epoch) -> i32 {
         let range = next_epoch_range(PROMOTED_EPOCH) - PROMOTED_EPOCH;
         if epoch < PROMOTED_EPOCH { 0 } else { 1 + (epoch - PROMOTED_EPOCH) / range }

@@ -62,12 +62,6 @@ impl<'e> Status<'e> {
         self.broker.status().is_ready()
     }
 
-    /// The id by which this node asks another broker whether it is the expected one, once all brokers can answer.
-    pub fn peer_cluster_id(&self) -> Option<&'e str> {
-        self.cluster_id()
-            .filter(|_| self.broker.state.image.all_brokers_support(crate::meta::feature::IDENTITY_FEATURE))
-    }
-
     /// The problems that this node knows, with the warnings last.
     pub fn problems(&self) -> Vec<Problem> {
         self.broker.health_view().problems()
@@ -84,13 +78,11 @@ impl<'e> Status<'e> {
     }
 
     /// Whether a replica has yet to prove its log after a crash, which a clean-shutdown file would hide.
-    #[doc(hidden)]
     pub fn awaits_log_comparison(&self) -> bool {
         self.broker.replicas.awaits_comparison(&self.broker.state.image, self.broker.state.node)
     }
 
     /// This process's broker epoch, once it has registered.
-    #[doc(hidden)]
     pub fn broker_epoch(&self) -> Option<i64> {
         Some(self.broker.cluster.lifecycle.broker_epoch()).filter(|epoch| *epoch >= 0)
     }
@@ -160,7 +152,6 @@ impl<'e> Status<'e> {
     }
 
     /// The end offset of the metadata that this node has applied.
-    #[doc(hidden)]
     pub fn metadata_end(&self) -> i64 {
         self.broker.metadata.metadata_end()
     }

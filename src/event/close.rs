@@ -15,7 +15,6 @@ pub enum CloseKind {
     /// A request is malformed, or cannot be answered.
     InvalidRequest,
     /// The broker's metadata may be stale, and the client keeps asking for it.
-    #[doc(hidden)]
     StaleMetadata,
     /// The SCRAM user of the connection was deleted, or its delegation token has expired.
     RevokedLogin,

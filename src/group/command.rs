@@ -1,7 +1,5 @@
 //! The contents of commands to classic groups and consumer groups, and of their replies.
 
-pub use crate::compat::group::{Command, Reply};
-
 use crate::error::ErrorCode;
 use crate::types::{Epoch, Millis, Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};

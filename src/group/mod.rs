@@ -45,16 +45,13 @@ mod shard;
 pub(crate) mod share;
 pub(crate) mod streams;
 
-pub use crate::compat::group::{Command, Outcome, Record, Reply};
-#[allow(deprecated, reason = "the released paths")]
-pub use crate::compat::renamed::group::{Kept, NO_OWN, OwnSettings};
 pub use command::Token;
 pub use load::{Loaded, replay_batches};
-#[doc(hidden)]
+pub use operation::{GroupCommand, GroupOutcome, GroupReply};
 pub use record::GroupRecord;
 pub use shard::Shard;
 
-pub(crate) use operation::{CoordinatorResult, GroupCommand, GroupOutcome, GroupReply, TypedCommand};
+pub(crate) use operation::{CoordinatorResult, TypedCommand};
 pub(crate) use rebalance::{Cause, Rebalance};
 
 use crate::config::GroupSettings;
@@ -82,7 +79,6 @@ pub trait Topics {
     /// Increases with every topic change. Equal versions imply equal metadata.
     fn version(&self) -> u64;
     /// The offsets at which a reversed mirror is truncating the topic's partitions now.
-    #[doc(hidden)]
     fn truncation(&self, _name: &str) -> Option<BTreeMap<Partition, Offset>> {
         None
     }

@@ -2,7 +2,6 @@
 //! written for its partition.
 
 use super::GroupId;
-pub use crate::compat::group::tombstone;
 
 use super::command::Committed;
 use super::pending::PendingOffsets;
@@ -326,8 +325,6 @@ pub(crate) fn offset_tombstone(group: &str, topic: &str, partition: Partition) -
     let key = OffsetCommitKey { group: group.to_owned().into(), topic: topic.to_owned().into(), partition };
     GroupRecord::Offset(key, None)
 }
-
-pub use crate::compat::renamed::group::gone;
 
 #[cfg(test)]
 mod tests {

@@ -1,8 +1,6 @@
 //! The records of `__consumer_offsets`, in Apache Kafka's format. A key starts with a two-byte type and a value with a
 //! two-byte version. A null value is a tombstone. Unknown types are skipped.
 
-pub use crate::compat::group::Record;
-
 use super::{GroupId, consumer, share, streams};
 use crate::message;
 use crate::types::{Millis, Uuid};
@@ -64,8 +62,7 @@ const LEGACY_OFFSET_COMMIT: i16 = 0;
 /// The version in which group metadata is written: the latest that every Kafka version can read.
 const GROUP_METADATA_VERSION: i16 = 3;
 
-/// One record of a group of any type. It is internal to kq's crates, and may change.
-#[doc(hidden)]
+/// One record of a group of any type.
 #[derive(Clone, Debug, PartialEq)]
 pub enum GroupRecord<'a> {
     /// A committed offset, or its tombstone.
@@ -127,10 +124,7 @@ impl<'a> GroupRecord<'a> {
     }
 
     /// Decodes an offset, or a record of a classic or consumer group. Returns `None` for any other type.
-    pub(crate) fn decode_classic_or_consumer(
-        key: &'a [u8],
-        value: Option<&'a [u8]>,
-    ) -> Result<Option<Self>, BadRecord> {
+    fn decode_classic_or_consumer(key: &'a [u8], value: Option<&'a [u8]>) -> Result<Option<Self>, BadRecord> {
         let mut reader = Reader::new(key);
         let kind = reader.i16()?;
         let body = &key[reader.position()..];

@@ -96,7 +96,7 @@ impl Shard {
     }
 
     /// Starts the session timers of all members once the log is fully loaded.
-    pub(crate) fn activate(&mut self, cx: &Cx<'_>) -> GroupOutcome {
+    pub fn activate(&mut self, cx: &Cx<'_>) -> GroupOutcome {
         self.begin_sessions(cx, ClassicGroup::activate)
     }
 
@@ -138,7 +138,7 @@ impl Shard {
     }
 
     /// Handles a command to one group.
-    pub(crate) fn execute(&mut self, cx: &Cx<'_>, token: Token, group: &str, command: GroupCommand) -> GroupOutcome {
+    pub fn execute(&mut self, cx: &Cx<'_>, token: Token, group: &str, command: GroupCommand) -> GroupOutcome {
         let id: GroupId = self.groups.get_key_value(group).map_or_else(|| group.into(), |(id, _)| Arc::clone(id));
         let cx = &cx.for_group(&id);
         let mut out = GroupOutcome::default();
@@ -231,7 +231,7 @@ impl Shard {
     }
 
     /// Handles all alarms that are due.
-    pub(crate) fn run_alarms(&mut self, cx: &Cx<'_>) -> GroupOutcome {
+    pub fn run_alarms(&mut self, cx: &Cx<'_>) -> GroupOutcome {
         let mut all = GroupOutcome::default();
         while let Some((_, id, alarm)) = self.next_due(cx.now) {
             let cx = &cx.for_group(&id);
@@ -261,7 +261,7 @@ impl Shard {
     }
 
     /// Deletes expired offsets, and empty groups that have no offsets left.
-    pub(crate) fn remove_expired(&mut self, cx: &Cx<'_>) -> GroupOutcome {
+    pub fn remove_expired(&mut self, cx: &Cx<'_>) -> GroupOutcome {
         let mut out = GroupOutcome::default();
         let now = cx.now;
         let retention_ms = cx.settings.offsets_retention_ms;

@@ -22,7 +22,6 @@ pub const CACHE_TRUSTED: &str = ".kq_trusted";
 /// Identifies the cluster and node that own the directory.
 pub const META_PROPERTIES: &str = "meta.properties";
 /// The start of the names of the write-ahead log's files.
-#[doc(hidden)]
 pub const WRITE_AHEAD_PREFIX: &str = "write-ahead.";
 
 /// The last line of `meta.properties` while the directory has a write-ahead log. Releases that would skip its replay

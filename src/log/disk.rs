@@ -80,13 +80,11 @@ pub trait Disk: Clone + Send + 'static {
     }
 
     /// Gives a file a second name, which takes no space. Returns false if the file system cannot.
-    #[doc(hidden)]
     fn try_link(&self, _from: &str, _to: &str) -> bool {
         false
     }
 
     /// Tests that a file can be created and filled. Free bytes do not show a lack of inodes or an exhausted quota.
-    #[doc(hidden)]
     fn check_allocation(&self) -> DiskResult<()> {
         Ok(())
     }
@@ -97,19 +95,16 @@ pub trait Disk: Clone + Send + 'static {
     }
 
     /// A number that is equal for the directories on one file system, if the disk knows it.
-    #[doc(hidden)]
     fn file_system(&self) -> Option<u64> {
         None
     }
 
     /// A number that changes while a round of group commit advances. Does not block.
-    #[doc(hidden)]
     fn flush_progress(&self) -> u64 {
         0
     }
 
     /// The free space that only privileged users may use. `df` counts it neither as used nor as available.
-    #[doc(hidden)]
     fn privileged_bytes(&self) -> u64 {
         0
     }
@@ -153,7 +148,6 @@ pub trait DiskFile: Clone + Send + 'static {
         self.read_at(buffer, position).unwrap_or(0)
     }
     /// Like `read_at`, but from the device if possible, because the page cache hides damage.
-    #[doc(hidden)]
     fn read_uncached(&self, buffer: &mut [u8], position: u64) -> DiskResult<usize> {
         self.read_at(buffer, position)
     }
@@ -167,7 +161,6 @@ pub trait DiskFile: Clone + Send + 'static {
     fn write_at(&self, parts: &[&[u8]], position: u64) -> DiskResult<()>;
     /// Like `write_at`, but past the page cache if the address, the length and the position are multiples of 4 KiB. A sync is
     /// still needed. No other thread may use the file meanwhile.
-    #[doc(hidden)]
     fn write_uncached(&self, bytes: &[u8], position: u64) -> DiskResult<()> {
         self.write_at(&[bytes], position)
     }
@@ -186,7 +179,6 @@ pub trait DiskFile: Clone + Send + 'static {
     fn reserve(&self, _bytes: u64) {}
 
     /// Whether the file takes less space than its length.
-    #[doc(hidden)]
     fn is_sparse(&self) -> bool {
         false
     }

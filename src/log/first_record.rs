@@ -11,7 +11,6 @@ use std::ops::Range;
 /// After this many batches without such a record, the last one's time is taken.
 const SKIPPED_BATCHES_MAX: usize = 10_000;
 
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordSearch {
     pub offsets: Range<Offset>,
@@ -19,7 +18,6 @@ pub struct RecordSearch {
     pub aborted: Vec<(ProducerId, Range<Offset>)>,
 }
 
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FoundRecord {
     /// Negative if the record has none.

@@ -154,7 +154,6 @@ impl MemoryDisk {
     }
 
     /// Passes syncs through a [`SyncGuard`] until the next crash, as the daemon's disks do.
-    #[doc(hidden)]
     pub fn guard_syncs(&self) {
         self.lock().guard = Some(SyncGuard::default());
     }
@@ -172,7 +171,6 @@ impl MemoryDisk {
     }
 
     /// Makes each sync advance [`Disk::elapsed_us`] by `us`.
-    #[doc(hidden)]
     pub fn set_sync_us(&self, us: u64) {
         self.lock().sync_us = us;
     }
@@ -193,7 +191,6 @@ impl MemoryDisk {
     }
 
     /// The number of reads of files so far.
-    #[doc(hidden)]
     pub fn reads(&self) -> u64 {
         self.lock().reads
     }
@@ -217,7 +214,6 @@ impl MemoryDisk {
     }
 
     /// Makes reads of one position of a file fail, as with a bad sector, until that position is written again.
-    #[doc(hidden)]
     pub fn make_unreadable(&self, path: &str, position: u64) {
         let mut state = self.lock();
         if let Some(Ok(file)) = state.find(path).map(|node| state.file(node)) {

@@ -137,7 +137,6 @@ mod transfer;
 mod truncate;
 mod txn_index;
 
-pub use crate::compat::renamed::log::*;
 pub use append::AppendBatch;
 pub(crate) use append::{SegmentWrite, WrittenBatches};
 pub(crate) use aside::has_records;
@@ -147,13 +146,11 @@ pub use config::LogConfig;
 pub(crate) use copies::CopyRing;
 pub(crate) use damage::{CheckStep, Checked, Mend, PendingMend, SegmentCursor};
 pub(crate) use deferred::DeferredIo;
-#[doc(hidden)]
 pub use dir_epoch::DirEpoch;
 pub(crate) use disk::read_or_zeros;
 pub use disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 pub use epochs::{SavedEpochs, StagedEpochs};
 pub(crate) use export::{BatchSource, LocalLog};
-#[doc(hidden)]
 pub use first_record::{FoundRecord, RecordSearch};
 pub use names::{
     EPOCHS_FILE, METADATA_FILE, aside_dir_name, is_aside_dir, is_deleted_dir, is_stray_dir, parse_dir_name,
@@ -167,10 +164,8 @@ pub(crate) use resume::{CheckpointWrite, LogCheckpoint};
 pub(crate) use roll::PendingRoll;
 pub(crate) use seed::LogSeed;
 pub(crate) use side_writes::{SideResult, SideWrites};
-#[doc(hidden)]
 pub use stray::{Stray, StrayBatches, StrayCursor};
 pub(crate) use stray::{StrayWriter, WholeLog};
-#[doc(hidden)]
 pub use sync_guard::SyncGuard;
 pub(crate) use tail::{NO_ENTRY, TailAppend, UnsyncedTail, is_superseded, open_if_active};
 pub(crate) mod synced_end;

@@ -145,7 +145,6 @@ impl Text for Cut {
 
 impl Image {
     /// The number of topics that were restored in place, which release 0.3.0 cannot serve.
-    #[doc(hidden)]
     pub fn adopted_topics(&self) -> usize {
         self.tables().restored_topics.iter().filter(|(id, row)| row.source == **id).count()
     }

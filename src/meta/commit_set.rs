@@ -9,7 +9,7 @@ use super::codec::fields::{Text, row};
 use super::comparison::ReportedStart;
 use super::rows::TableRow;
 use super::{Image, MetadataRecord};
-use crate::config::internal::CommitRule;
+use crate::config::CommitRule;
 use crate::types::{Epoch, NodeId, Offset, Partition, TopicId};
 use std::collections::BTreeMap;
 
@@ -71,7 +71,6 @@ pub(crate) type FinalEnds = BTreeMap<(TopicId, Partition), FinalEnd>;
 
 impl Image {
     /// Empty if every member of the ISR has synced all committed records.
-    #[doc(hidden)]
     pub fn commit_set(&self, topic: TopicId, partition: Partition) -> &[NodeId] {
         let members = self.tables().commit_sets.get_or_default(&topic).members.get(&partition);
         members.map_or(&[], |members| &members.0)
@@ -86,7 +85,6 @@ impl Image {
     }
 
     /// The number of partitions that have a commit set.
-    #[doc(hidden)]
     pub fn commit_set_count(&self) -> usize {
         self.tables().commit_sets.iter().map(|(_, row)| row.members.len()).sum()
     }

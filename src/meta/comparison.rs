@@ -1,5 +1,4 @@
-//! The choice of a leader among replicas that have crashed (rules 12 and 37). This module is internal to kq's own crates,
-//! and is no interface.
+//! The choice of a leader among replicas that have crashed (rules 12 and 37).
 //!
 //! Any of those replicas may have lost the end of its log, so the longest log leads. The controller and the model in
 //! `tests/model` both call [`compare`], so the model checks the rule that ships.

@@ -1,5 +1,5 @@
 //! Says which brokers the partitions without a leader wait for, so that an operator starts one of them instead of forcing
-//! an election. This module is internal to kq's own crates, and is no interface.
+//! an election.
 
 use super::image::PartitionImage;
 use super::{Image, NO_LEADER, directory};

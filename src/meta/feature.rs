@@ -1,8 +1,10 @@
 //! Cluster-wide feature levels (KIP-584). Every broker must support a level before it can be set.
 
 use super::MetadataRecord;
+use super::commit_set::COMMIT_SETS_FEATURE;
+use super::guard_rails::GUARD_RAILS_FEATURE;
 use super::image::Image;
-pub use crate::compat::renamed::meta::feature_items::*;
+use super::topic_usage::USAGE_FEATURE;
 
 /// A feature and the levels that this kqd supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,28 +35,28 @@ pub const SHARE: Feature = Feature { name: "share.version", min: 0, max: 2 };
 /// Holds the level of [`SHARE`], whose own record stays at 1, because release 0.2.0 refuses to run at level 2.
 const SHARE_FULL_LEVEL: &str = "kq.share.level";
 
-/// A broker that registers this serves the RepairReplica API.
-pub(crate) const REPAIR_FEATURE: &str = "kq.replica.repair";
+/// The features that every broker registers. A node of release 0.8.0 uses each only if all brokers have its name.
+pub(crate) const REGISTERED: [&str; 16] = [
+    "kq.security.records",
+    "kq.table.records",
+    "kq.mirror.reversal",
+    "kq.replica.repair",
+    "kq.share.waits",
+    COMMIT_SETS_FEATURE,
+    "kq.slow.replicas",
+    "kq.peer.identity",
+    "kq.mirror.switch",
+    "kq.share.reconcile",
+    "kq.resource.owners",
+    GUARD_RAILS_FEATURE,
+    USAGE_FEATURE,
+    "kq.lag.times",
+    "kq.leader.handover",
+    "kq.leader.confirmation",
+];
 
-/// A broker that registers this adds a slow broker to an ISR only where it is needed.
-pub(crate) const SLOW_REPLICAS_FEATURE: &str = "kq.slow.replicas";
-
-/// A broker that registers this accepts the cluster's id in ApiVersions, also if the cluster has a name.
-pub(crate) const IDENTITY_FEATURE: &str = "kq.peer.identity";
-
-/// A broker that registers this knows the stored plan of a switch, routine trims, and topics that are being replaced.
-pub(crate) const SWITCH_FEATURE: &str = "kq.mirror.switch";
-
-/// A broker that registers this serves the ReconcileShareState API.
-pub(crate) const RECONCILE_FEATURE: &str = "kq.share.reconcile";
-/// A broker that registers this serves the DescribeLagTimes API.
-pub(crate) const LAG_TIMES_FEATURE: &str = "kq.lag.times";
-/// A broker that registers this offers a partition whose handover is pending.
-pub(crate) const HANDOVER_FEATURE: &str = "kq.leader.handover";
-/// A broker that registers this answers its leader's OffsetForLeaderEpoch as a follower.
-pub(crate) const CONFIRMATION_FEATURE: &str = "kq.leader.confirmation";
-
-impl super::Image {
+impl Image {
+    /// Also false while the stored registration of a stopped broker is that of an earlier release.
     pub(crate) fn all_brokers_support(&self, feature: &str) -> bool {
         self.brokers().all(|broker| broker.features.iter().any(|(name, ..)| name == feature))
     }

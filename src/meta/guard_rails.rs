@@ -5,11 +5,10 @@ use super::{Image, Overrides, Refusal, ResourceType};
 use crate::config::guard_rails::{
     LIMITS, PROTECTION, TopicLimits, is_protected, is_retention_default, protection_message,
 };
-use crate::config::key::{declared, setting};
+use crate::config::key::declared;
 use crate::config::{BrokerSettings, Reload, TopicSettings};
 use crate::error::ErrorCode;
 use crate::security::authorizer::SAVED_TOPIC_SUFFIX;
-use crate::types::NodeId;
 
 /// A broker that registers this enforces the guard rails.
 pub(crate) const GUARD_RAILS_FEATURE: &str = "kq.guard.rails";
@@ -21,11 +20,10 @@ pub(crate) fn violation(message: String) -> Refusal {
 impl Image {
     /// The limits that apply to a topic. The topics that kq creates for itself have none.
     pub(crate) fn limits_for(&self, settings: &BrokerSettings, topic: &str) -> TopicLimits {
-        let registry_topic: &str = setting!(settings, "schema.registry.topic");
         let is_own = crate::types::is_coordinator_topic(topic)
-            || registry_topic == topic
+            || settings.registry_topic == topic
             || topic.strip_suffix(SAVED_TOPIC_SUFFIX).is_some_and(|copied| self.mirrored_row(copied).is_some());
-        if is_own { TopicLimits::default() } else { TopicLimits::read(|name| settings.value(name)) }
+        if is_own { TopicLimits::default() } else { settings.topic_limits }
     }
 
     /// Refuses `action` if the topic is protected.
@@ -48,31 +46,12 @@ impl Image {
         protected.map(|(_, topic, own)| (topic, own))
     }
 
-    /// The number of stored settings that an older release would ignore or not accept.
+    /// The number of stored settings that are guard rails.
     pub(crate) fn guard_rail_count(&self) -> usize {
         let limits = LIMITS.iter().filter(|name| self.overrides(ResourceType::Broker, "").contains_key(**name));
         let topics =
             self.configs().filter(|(kind, _, own)| *kind == ResourceType::Topic && own.contains_key(PROTECTION));
         limits.count() + topics.count()
-    }
-
-    /// Refuses to set a guard rail while a broker would ignore it. The registration of the `controller` itself may be
-    /// from before its upgrade.
-    pub(crate) fn check_guard_rail_support<'a>(
-        &self,
-        controller: NodeId,
-        mut names: impl Iterator<Item = &'a String>,
-    ) -> Result<(), Refusal> {
-        let Some(name) = names.find(|name| *name == PROTECTION || LIMITS.contains(&name.as_str())) else {
-            return Ok(());
-        };
-        let mut others = self.brokers().filter(|broker| broker.id != controller);
-        let Some(old) = others.find(|broker| !broker.features.iter().any(|(name, ..)| name == GUARD_RAILS_FEATURE))
-        else {
-            return Ok(());
-        };
-        let message = format!("Broker {} runs a release that ignores {name}. Upgrade or unregister it first.", old.id);
-        Err(Refusal::new(ErrorCode::InvalidConfig, message))
     }
 
     /// Checks that a topic's overrides may become `after`. A topic that is below a limit may move towards it.

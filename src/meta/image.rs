@@ -338,7 +338,6 @@ impl Image {
     }
 
     /// Applies one record. Records for deleted topics are ignored.
-    #[doc(hidden)]
     pub fn apply(&mut self, record: &MetadataRecord) {
         match record {
             MetadataRecord::Topic(r) => {

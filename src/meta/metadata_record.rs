@@ -10,7 +10,6 @@ use super::{LEADER_UNCHANGED, NO_LEADER, Registration, ResourceType, SecurityCha
 use crate::types::{NodeId, Partition, ProducerId, TopicId, Uuid};
 
 /// One record of the metadata log.
-#[doc(hidden)]
 #[allow(private_interfaces, reason = "only the core reads and writes tables")]
 #[derive(Clone, Debug, PartialEq)]
 pub enum MetadataRecord {

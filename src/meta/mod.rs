@@ -7,14 +7,12 @@ pub(crate) mod backup_state;
 mod cluster_id;
 pub(crate) mod codec;
 pub(crate) mod commit_set;
-#[doc(hidden)]
 pub mod comparison;
 pub(crate) mod controller;
 mod decoy_key;
 pub(crate) mod delegation_token;
 mod dir_epochs;
 pub mod directory;
-#[doc(hidden)]
 pub mod election_waits;
 pub mod feature;
 mod first_use;
@@ -29,7 +27,6 @@ mod kind;
 pub(crate) mod local_log;
 mod metadata_record;
 pub(crate) mod mirror;
-#[doc(hidden)]
 pub mod owners;
 pub mod quorum;
 pub mod record;
@@ -39,15 +36,12 @@ pub(crate) mod retention_defaults;
 mod rows;
 mod security;
 mod snapshot;
-#[doc(hidden)]
-pub mod stored_features;
+pub(crate) mod stored_features;
 pub(crate) mod tables;
 pub(crate) mod topic_history;
 pub(crate) mod topic_usage;
 pub mod zookeeper;
 
-pub use crate::compat::meta::Committed;
-pub use crate::compat::renamed::meta::*;
 pub use backend::MetaLog;
 pub use codec::has_secret_value;
 pub use controller::{
@@ -60,11 +54,8 @@ pub use image::{BrokerImage, Image, Overrides, PartitionImage, ResourceType, Top
 pub use initial_features::InitialFeatures;
 pub use security::{InitialCredential, SCRAM_MECHANISMS, SecurityChange};
 
-#[doc(hidden)]
 pub use codec::{decode_records, encode_records};
-#[doc(hidden)]
 pub use commit_set::commit_set_record;
-#[doc(hidden)]
 pub use metadata_record::MetadataRecord;
 
 pub(crate) use controller::security::SECURITY_CHANGES_MAX;

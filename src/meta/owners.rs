@@ -9,8 +9,6 @@ use super::{Image, MetadataRecord, Refusal};
 use crate::error::ErrorCode;
 use std::collections::BTreeMap;
 
-/// A broker that registers this keeps the table of owners.
-pub(crate) const OWNERS_FEATURE: &str = "kq.resource.owners";
 /// Stands for the schema registry's own settings where a subject's name is expected.
 pub const REGISTRY: &str = "(registry)";
 /// For each kind, so that the claims of tenants cannot keep out those to ACLs.
@@ -101,18 +99,8 @@ impl Image {
         })
     }
 
-    pub(crate) fn check_owners_supported(&self) -> Result<(), Refusal> {
-        let message = "Owners can be recorded only once every broker runs 0.5.0 or later.";
-        if self.all_brokers_support(OWNERS_FEATURE) {
-            Ok(())
-        } else {
-            Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
-        }
-    }
-
     /// The records that set claims to these values, or release them.
     pub(crate) fn owner_records(&self, changes: Vec<(Claim, Option<String>)>) -> Result<Vec<MetadataRecord>, Refusal> {
-        self.check_owners_supported()?;
         let table = &self.tables().owners;
         let mut records = Vec::new();
         let mut counts = BTreeMap::<OwnedKind, usize>::new();

@@ -9,8 +9,6 @@ use crate::types::Uuid;
 use crate::wire::Str;
 use std::fmt;
 
-pub use crate::compat::meta::{Record, decode_log, encode_batch};
-
 /// The type of kq's own record for ACLs, quotas and SCRAM credentials. Its fields are those of a [`ConfigRecord`].
 pub const SECURITY_RECORD: i16 = 16_000;
 /// The type of kq's own record for mirrors and tiered storage. Its fields are those of a [`ConfigRecord`].

@@ -146,7 +146,6 @@ pub fn rejoin_quorum<D: Disk>(disk: &D, node: RecoveringNode, voter: NodeId) -> 
 ///
 /// # Errors
 /// Any disk error.
-#[doc(hidden)]
 pub fn create_quorum<D: Disk>(disk: &D, node: NodeId, now: Millis, seed: u64) -> DiskResult<()> {
     let raft_log = StoredRaftLog::founding(now, node, seed);
     restart_with(disk, &local_log::name(), local_log::config(None), &raft_log, now)

@@ -65,12 +65,6 @@ macro_rules! tables {
                 }
             }
 
-            pub fn is_advisory(&self) -> bool {
-                match self {
-                    $(TableRecord::$Table(..) => i8::is_positive($code),)*
-                }
-            }
-
             pub fn encode(&self) -> ConfigRecord<'static> {
                 match self {
                     $(TableRecord::$Table(key, field) => {
@@ -160,15 +154,8 @@ tables! {
     dir_epochs: DirEpochs(NodeId, DirEpochs) = 108, secret: false;
     /// What decides the commit rule besides the settings.
     commit_defaults: CommitDefaults(ClusterKey, CommitDefaults) = 109, secret: false;
-    /// The replicas of which one need not have synced a committed record. A rollback needs this table to be empty.
+    /// The replicas of which one need not have synced a committed record.
     commit_sets: CommitSets(TopicId, CommitSets) = 110, secret: false;
     /// The key from which the salts of unknown SCRAM users are made up.
     decoy_key: DecoyKey(ClusterKey, DecoyKey) = 111, secret: true;
-}
-
-impl Tables {
-    /// Whether only advisory tables have rows.
-    pub fn is_empty(&self) -> bool {
-        self.row_count() == 0
-    }
 }

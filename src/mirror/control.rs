@@ -13,7 +13,7 @@ mod uncopied;
 use super::Cx;
 use super::source::Source;
 use super::task::Plan;
-use crate::api::report_mirrors::with_limits::NeededLimit;
+use crate::api::report_mirrors::NeededLimit;
 use crate::api::report_mirrors::{MirrorProgress, MirrorReport};
 use crate::broker::{NodeState, respond};
 use crate::event::Level;

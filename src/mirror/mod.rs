@@ -12,17 +12,14 @@
 mod context;
 mod control;
 mod copier;
-#[doc(hidden)]
 pub mod failback;
 mod fetcher;
 mod groups;
 mod offsets;
-#[doc(hidden)]
 pub mod old_formats;
 mod partition;
 mod response;
 mod settings;
-#[doc(hidden)]
 pub mod size_limit;
 mod source;
 mod task;
@@ -34,7 +31,7 @@ pub use response::check_response;
 pub use settings::{CopiedSettings, copied_settings, is_internal_topic};
 
 use crate::api::describe_mirrors::DescribeMirrorsResponse;
-use crate::api::report_mirrors::{ReportMirrorsResponse, with_limits::ReportMirrorsRequest};
+use crate::api::report_mirrors::{ReportMirrorsRequest, ReportMirrorsResponse};
 use crate::broker::{MirrorInput, NodeState, ReplicaManager, RequestBody, to_mirrors};
 use crate::error::ErrorCode;
 use crate::metrics::Sink;

@@ -66,6 +66,7 @@ fn request(bound: Bound, topics: &BTreeMap<String, Vec<(Partition, Epoch)>>) -> 
         partition_index,
         current_leader_epoch,
         timestamp,
+        ..Default::default()
     };
     let topics = topics.iter().map(|(name, partitions)| ListOffsetsTopic {
         name: name.clone().into(),

@@ -1,6 +1,6 @@
 //! Converts the messages of formats 0 and 1 in a fetch response to batches, before anything else reads them.
 //!
-//! A conversion decompresses, so the daemon performs it on a thread. This module is no interface.
+//! A conversion decompresses, so the daemon performs it on a thread.
 
 use super::response::{decode, fetch_version, records_of};
 use crate::api::fetch::FetchResponse;

@@ -1,6 +1,4 @@
 //! Finds the copies that have outgrown the `retention.bytes` of their source.
-//!
-//! This module is internal to kq's crates, and is not a stable interface.
 
 use super::partition::Copy;
 use crate::broker::log_sizes::LogSize;

@@ -6,13 +6,12 @@ use super::groups::GroupSync;
 use super::source::{Purpose, Source};
 use super::{Cx, SourceEvent, SourceId, SourceSecurity};
 use crate::api::describe_mirrors::DescribedMirror;
-use crate::api::report_mirrors::with_limits::NeededLimit;
+use crate::api::report_mirrors::NeededLimit;
 use crate::api::report_mirrors::{MirrorProgress, MirrorReport};
 use crate::broker::{NodeState, ReplicaManager};
 use crate::collections::CollectMap;
 use crate::config::mirror::{MirrorSettings, source_security};
 use crate::meta::Overrides;
-use crate::meta::feature::SWITCH_FEATURE;
 use crate::meta::mirror::{Mirror, MirroredTopic, State, is_recreated};
 use crate::metrics::{self, Sink};
 use crate::types::{Millis, NodeId, TopicId};
@@ -105,8 +104,7 @@ impl Task {
         self.configure(cx);
         if let Ok(source) = &mut self.source {
             source.cluster_id.clone_from(&self.plan.mirror.source_cluster);
-            let is_supported = cx.image().all_brokers_support(SWITCH_FEATURE);
-            let is_routine = |name: &&String| is_supported && source.settings.routine_trims.matches(name);
+            let is_routine = |name: &&String| source.settings.routine_trims.matches(name);
             self.plan.routine = self.plan.topics.keys().filter(is_routine).cloned().collect();
         }
         self.refresh_partitions(cx);

@@ -1,4 +1,4 @@
-//! When to try again, and when to transfer more. This module is internal to kq's own crates, and is no interface.
+//! When to try again, and when to transfer more.
 //!
 //! Client quotas do not use it, because Kafka specifies their algorithms. They are in `security::quota`.
 

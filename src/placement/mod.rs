@@ -1,4 +1,4 @@
-//! The one policy for choosing the broker of a replica. It is no interface: only kq's own crates use it.
+//! The one policy for choosing the broker of a replica.
 //!
 //! New topics, added partitions, restores, self-healing and the CLI's plans all compare brokers by their [`Fit`]. They
 //! search differently: the controller places one replica at a time, and a rebalance minimizes the copies. A broker

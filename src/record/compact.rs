@@ -5,7 +5,6 @@ use super::builder::{Builder, Fields};
 use super::compress::Codec;
 use super::error::RecordError;
 use super::records::{Decoded, Record, decode};
-pub use crate::compat::renamed::record::compact::*;
 use crate::types::{Epoch, Millis, Offset};
 
 /// The result of filtering a batch.

@@ -9,7 +9,6 @@ use super::error::RecordError;
 
 use super::records::{self, KEYLESS_MAX};
 use super::scan::scan;
-pub use crate::compat::renamed::record::inspect::*;
 use crate::types::Millis;
 
 /// Decompression budget shared by all batches of one [`LogValidator`].

@@ -12,7 +12,6 @@
 //! The checksum (CRC-32C) covers the bytes from the attributes to the end, so a broker can set the base offset and the
 //! leader epoch without recomputing it.
 
-#[doc(hidden)]
 pub mod aborted;
 pub mod batch;
 pub mod builder;
@@ -22,7 +21,6 @@ pub mod crc;
 mod error;
 pub mod inspect;
 pub(crate) mod job;
-#[doc(hidden)]
 pub mod legacy;
 mod marker;
 pub mod producer;

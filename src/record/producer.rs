@@ -10,7 +10,6 @@ mod transactional;
 
 use super::batch::{BatchHeader, NO_SEQUENCE, sub_sequence};
 use super::transactions::Transactions;
-pub use crate::compat::renamed::record::producer::*;
 use crate::error::ErrorCode;
 use crate::planted::Flaw;
 use crate::types::{Epoch, Millis, Offset, ProducerId};

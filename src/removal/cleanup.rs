@@ -72,6 +72,7 @@ impl Retention {
 
 impl Cleanup {
     /// See [`Removal::unchecked`](super::Removal::unchecked).
+    #[cfg(any(test, feature = "flaws"))]
     pub fn unchecked(upto: Offset) -> Cleanup {
         Cleanup {
             upto,

@@ -64,7 +64,8 @@ pub(crate) struct Tail {
 pub(crate) struct IncompleteLeader;
 
 impl Removal {
-    /// For a program that drives storage itself, and so decides by itself. `tests/tidy` keeps kq from using it.
+    /// For tests that drive storage themselves.
+    #[cfg(any(test, feature = "flaws"))]
     pub fn unchecked() -> Removal {
         Removal::deleting(Deletion::Request)
     }

@@ -128,6 +128,7 @@ impl LogStart {
 
 impl Trim {
     /// See [`Removal::unchecked`](super::Removal::unchecked).
+    #[cfg(any(test, feature = "flaws"))]
     pub fn unchecked(start: Offset) -> Trim {
         Trim { start, reason: StartReason::Request }
     }

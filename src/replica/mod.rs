@@ -13,8 +13,6 @@ mod tests;
 mod tiered;
 mod view;
 
-pub use crate::compat::renamed::replica::*;
-pub use crate::compat::throttle::Throttle;
 pub(crate) use commit_set::{CommitSet, Reached, can_spare_sync};
 pub use epochs::Epochs;
 pub use follower::{

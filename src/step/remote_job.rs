@@ -6,7 +6,6 @@ use crate::types::LogId;
 use std::any::Any;
 use std::fmt;
 use std::pin::Pin;
-use std::sync::{Mutex, PoisonError};
 
 /// The jobs of each pool have their own limit, so that one kind of work cannot delay another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,28 +25,14 @@ pub(crate) type Snapshot = Option<Box<dyn LocalLog>>;
 
 type Work = Box<dyn FnOnce(Store, Snapshot) -> Pin<Box<dyn Future<Output = Box<dyn Any + Send>>>> + Send>;
 
-/// Makes a value `Sync`, as the released `LogManager` is, which holds inputs and effects. It is never locked.
-#[derive(Debug)]
-pub(crate) struct Exclusive<T>(Mutex<T>);
-
-impl<T> Exclusive<T> {
-    pub fn new(value: T) -> Self {
-        Exclusive(Mutex::new(value))
-    }
-
-    pub fn into_inner(self) -> T {
-        self.0.into_inner().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// A piece of work on the remote store.
 pub struct RemoteJob {
     name: &'static str,
     pub(crate) pool: Pool,
     /// The log and generation of which the job needs a snapshot.
     pub(crate) log: Option<(LogId, u32)>,
-    snapshot: Exclusive<Snapshot>,
-    work: Exclusive<Work>,
+    snapshot: Snapshot,
+    work: Work,
 }
 
 /// The result of a [`RemoteJob`].
@@ -55,16 +40,16 @@ pub struct RemoteJob {
 pub struct RemoteResult {
     pub(crate) pool: Pool,
     /// How the broker continues, which this layer cannot name.
-    pub(crate) completion: Exclusive<Box<dyn Any + Send>>,
+    pub(crate) completion: Box<dyn Any + Send>,
 }
 
 impl RemoteJob {
     pub(crate) fn new(name: &'static str, pool: Pool, log: Option<(LogId, u32)>, work: Work) -> Self {
-        RemoteJob { name, pool, log, snapshot: Exclusive::new(None), work: Exclusive::new(work) }
+        RemoteJob { name, pool, log, snapshot: None, work }
     }
 
     pub(crate) fn set_snapshot(&mut self, snapshot: Snapshot) {
-        self.snapshot = Exclusive::new(snapshot);
+        self.snapshot = snapshot;
     }
 
     /// What the job does, for traces.
@@ -75,9 +60,7 @@ impl RemoteJob {
     /// Does the work. The future also reads local files and computes checksums, so it needs a thread that may block.
     pub fn run(self, store: Store) -> Pin<Box<dyn Future<Output = RemoteResult>>> {
         let RemoteJob { pool, snapshot, work, .. } = self;
-        Box::pin(async move {
-            RemoteResult { pool, completion: Exclusive::new(work.into_inner()(store, snapshot.into_inner()).await) }
-        })
+        Box::pin(async move { RemoteResult { pool, completion: work(store, snapshot).await } })
     }
 }
 

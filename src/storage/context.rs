@@ -3,7 +3,7 @@
 use super::hold::Holds;
 use super::job::{Job, Work, Worker};
 use super::{Entry, LogDir, StorageOutput};
-use crate::config::internal::HealingSettings;
+use crate::config::HealingSettings;
 use crate::event::{Level, StorageError};
 use crate::log::{Disk, Log};
 use crate::types::LogId;

@@ -124,7 +124,6 @@ impl<D: Disk> LogDir<D> {
 
     /// `others` are all of the node's log directories, to which an operator may have moved a log. Without
     /// `accepts_damage`, a write-ahead log that has lost entries is an error of the kind `Damaged`.
-    #[doc(hidden)]
     pub fn load_with(
         path: PathBuf,
         disk: D,
@@ -200,20 +199,17 @@ impl<D: Disk> LogDir<D> {
     }
 
     /// Keeps partitions out of this directory, which must be the node's first.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_metadata_only(mut self) -> Self {
         self.is_metadata_only = true;
         self
     }
 
-    #[doc(hidden)]
     pub fn is_metadata_only(&self) -> bool {
         self.is_metadata_only
     }
 
     /// Writes the `meta.properties` of a new directory now, instead of with the first flush.
-    #[doc(hidden)]
     pub fn store_identity(&self) -> DiskResult<()> {
         if self.in_use.meta.is_some() { self.in_use.ensure(&self.disk) } else { Ok(()) }
     }

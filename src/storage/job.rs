@@ -303,7 +303,6 @@ impl<D: Disk> JobResult<D> {
     }
 
     /// The result is empty unless the job was a round of group commit.
-    #[doc(hidden)]
     pub fn round_size(&self) -> crate::flow::RoundSize {
         let Outcome::Flushed(result) = &self.0 else { return Default::default() };
         let written_logs = result.wal.as_ref().map_or(0, |wal| wal.logs);

@@ -50,7 +50,6 @@ mod wal;
 mod watch;
 mod write;
 
-pub use crate::compat::storage::{LogManager, Output};
 pub use append::Pass;
 pub use batch::SharedBytes;
 pub use dir::LogDir;
@@ -59,7 +58,6 @@ pub use monitoring::MetricsCursor;
 
 use crate::change_log::ChangeLog;
 use crate::config::BrokerSettings;
-use crate::config::internal::InternalSettings;
 use crate::event::{Level, LogName, Opened, QueryResult, StorageError};
 use crate::flow::Tuning;
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Truncation, WholeLog};
@@ -73,7 +71,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// What the driver has to do next.
-#[doc(hidden)]
 pub struct StorageOutput<D: Disk> {
     /// Completions for the node, in order.
     pub inputs: Vec<Input<'static>>,
@@ -90,7 +87,6 @@ pub struct StorageCounters {
 }
 
 /// See the [module documentation](self).
-#[doc(hidden)]
 pub struct StorageManager<D: Disk> {
     dirs: Vec<LogDir<D>>,
     /// Configured directories that could not be used at startup.
@@ -114,7 +110,7 @@ pub struct StorageManager<D: Disk> {
     cleaner: compaction::Cleaner<D>,
     scrubber: scrub::Scrubber,
     moves: moves::Moves<D>,
-    healing: crate::config::internal::HealingSettings,
+    healing: crate::config::HealingSettings,
 
     /// Short ranges that were read while they were located in this pass.
     loaded: Vec<(FileRange, Vec<u8>)>,
@@ -191,7 +187,6 @@ impl<D: Disk> StorageManager<D> {
         real_paths: Vec<PathBuf>,
         settings: &BrokerSettings,
     ) -> Self {
-        let internal = InternalSettings::of(settings);
         let mut manager = StorageManager {
             watch: watch::Watch::new(dirs.len()),
             dirs,
@@ -207,17 +202,17 @@ impl<D: Disk> StorageManager<D> {
             cleaner: compaction::Cleaner::default(),
             scrubber: scrub::Scrubber::default(),
             moves: moves::Moves::new(),
-            healing: crate::config::internal::HealingSettings::of(settings),
+            healing: settings.healing,
 
             loaded: Vec::new(),
             holds: hold::Holds::default(),
             uses_writers: false,
             checkpoint_interval_bytes: None,
-            wal_limits: wal::Limits { total_bytes: internal.write_ahead_max_bytes },
+            wal_limits: wal::Limits { total_bytes: settings.write_ahead_max_bytes },
             tuning: Tuning::DEFAULT,
             copies: Default::default(),
             timers: Timers {
-                checkpoint_delay_ms: internal.checkpoint_delay_ms,
+                checkpoint_delay_ms: settings.checkpoint_delay_ms,
                 checkpoint_at: None,
                 sweep_at: None,
                 retry_at: None,
@@ -268,7 +263,7 @@ impl<D: Disk> StorageManager<D> {
             dir.cordoned = entries.any(|(entry, path)| *path == dir.path && settings.is_cordoned(entry));
         }
         self.moves.configure(settings);
-        self.healing = crate::config::internal::HealingSettings::of(settings);
+        self.healing = settings.healing;
     }
 
     /// For a node that has the only copy of the metadata.

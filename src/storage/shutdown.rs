@@ -29,7 +29,6 @@ impl<D: Disk> StorageManager<D> {
     }
 
     /// Notes in the clean-shutdown files whether uses of topics are unrecorded.
-    #[doc(hidden)]
     pub fn set_lost_usage(&mut self, has_lost_usage: bool) {
         self.dirs.iter_mut().for_each(|dir| dir.last_run.has_lost_usage = has_lost_usage);
     }

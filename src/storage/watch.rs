@@ -9,7 +9,6 @@ use super::detach::DetachedMemory;
 use super::flush::{FlushResult, Task};
 use super::probe::Probe;
 use crate::config::BrokerSettings;
-use crate::config::internal::HealingSettings;
 use crate::event::DirUse;
 use crate::log::{Disk, DiskErrorKind};
 use crate::memory::MemoryLimit;
@@ -74,7 +73,7 @@ impl Watch {
     }
 
     pub fn configure(&mut self, settings: &BrokerSettings) {
-        let healing = HealingSettings::of(settings);
+        let healing = settings.healing;
         self.timeout_ms = healing.stall_timeout_ms.max(1);
         self.interval_ms = healing.probe_interval_ms();
         self.detached.configure(settings.queued_max_request_bytes);
@@ -132,7 +131,6 @@ impl<D: Disk> StorageManager<D> {
     }
 
     /// The log that self-healing is moving to another log directory, or has just moved.
-    #[doc(hidden)]
     pub fn relieving_log(&self) -> Option<LogId> {
         self.moves.relieving_log()
     }

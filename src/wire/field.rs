@@ -328,7 +328,6 @@ impl<'a, T: Field<'a>> Field<'a> for Vec<T> {
 }
 
 /// Marks the structs of `message!`, which can be nullable.
-#[doc(hidden)]
 pub trait Struct {}
 
 impl<'a, T: Field<'a> + Struct> Field<'a> for Option<T> {

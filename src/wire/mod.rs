@@ -34,7 +34,6 @@ pub trait Message<'a>: Field<'a> + Default {
     }
 
     /// Decodes the fields. A message overrides this and [`Message::write`] if it converts a version from another type.
-    #[doc(hidden)]
     #[inline(always)]
     fn decode_body(reader: &mut Reader<'a>, version: i16) -> Result<Self, WireError> {
         Self::decode(reader, Self::cx(version))

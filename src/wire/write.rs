@@ -63,7 +63,6 @@ impl Writer {
     }
 
     /// Marks the start or the end of an error message field. `message!` calls this.
-    #[doc(hidden)]
     #[inline]
     pub fn set_in_error_message(&mut self, is_inside: bool) {
         self.is_in_error_message = is_inside;
@@ -74,14 +73,12 @@ impl Writer {
     }
 
     /// Returns the bytes of a tagged field that was written to `inner`, and adopts its failure. `message!` calls this.
-    #[doc(hidden)]
     pub fn finish_tagged(&mut self, inner: Writer) -> Vec<u8> {
         self.overlong_bytes = self.overlong_bytes.or(inner.overlong_bytes);
         inner.into_bytes()
     }
 
     /// Writes the tagged fields of a struct, in the order of their tags. `message!` calls this.
-    #[doc(hidden)]
     #[inline]
     pub fn tagged_fields(&mut self, fields: Vec<(u32, Vec<u8>)>) {
         if fields.is_empty() { self.uvarint(0) } else { self.put_tagged_fields(fields) }
@@ -183,7 +180,6 @@ impl Writer {
     }
 
     /// Notes the value of an error code field. `message!` calls this.
-    #[doc(hidden)]
     #[inline]
     pub fn note_error_code(&mut self, code: i16) {
         if code != 0 {

@@ -101,7 +101,7 @@ fn offset_request<'a>(
         group_id: group.into(),
         producer_id,
         producer_epoch,
-        topics: vec![TxnOffsetCommitRequestTopic { name: "t".into(), partitions }],
+        topics: vec![TxnOffsetCommitRequestTopic { name: "t".into(), partitions, ..Default::default() }],
         ..Default::default()
     }
 }

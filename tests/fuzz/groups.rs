@@ -7,7 +7,7 @@ use crate::rng::Rng;
 use kq::config::{BrokerSettings, GroupSettings, parse_properties};
 use kq::error::ErrorCode;
 use kq::group::command::{Commit, CommitTopic, Identity, Join, Sync};
-use kq::group::{Command, Cx, NO_OVERRIDES, Record, Reply, Shard, Topics, replay_batches};
+use kq::group::{Cx, GroupCommand, GroupRecord, GroupReply, NO_OVERRIDES, Shard, Topics, replay_batches};
 use kq::record::{Builder, Codec};
 use kq::types::{Millis, TopicId, Uuid};
 use std::time::{Duration, Instant};
@@ -43,7 +43,7 @@ struct Harness {
     settings: GroupSettings,
     now: Millis,
     token: u64,
-    records: Vec<Record<'static>>,
+    records: Vec<GroupRecord<'static>>,
 }
 
 impl Harness {
@@ -53,7 +53,10 @@ impl Harness {
         Harness { shard: Shard::default(), settings: settings.groups, now: 1000, token: 0, records: Vec::new() }
     }
 
-    fn with_shard(&mut self, work: impl FnOnce(&mut Shard, &Cx<'_>, u64) -> kq::group::Outcome) -> Vec<(u64, Reply)> {
+    fn with_shard(
+        &mut self,
+        work: impl FnOnce(&mut Shard, &Cx<'_>, u64) -> kq::group::GroupOutcome,
+    ) -> Vec<(u64, GroupReply)> {
         self.token += 1;
         let fresh = Uuid(u128::from(self.token).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes());
         let now = self.now;
@@ -65,30 +68,30 @@ impl Harness {
         outcome.replies
     }
 
-    fn submit(&mut self, group: &str, command: Command) -> Vec<(u64, Reply)> {
-        self.with_shard(|shard, cx, token| shard.submit(cx, token, group, command))
+    fn submit(&mut self, group: &str, command: GroupCommand) -> Vec<(u64, GroupReply)> {
+        self.with_shard(|shard, cx, token| shard.execute(cx, token, group, command))
     }
 
-    fn wake(&mut self, now: Millis) -> Vec<(u64, Reply)> {
+    fn wake(&mut self, now: Millis) -> Vec<(u64, GroupReply)> {
         self.now = now;
-        self.with_shard(|shard, cx, _| shard.wake(cx))
+        self.with_shard(|shard, cx, _| shard.run_alarms(cx))
     }
 
     /// Creates a stable group with one member and returns the member id.
     fn create_single_member_group(&mut self, group: &str) -> String {
         self.submit(group, join("", b"\0\0"));
         let replies = self.wake(self.now + 10_000);
-        let Some((_, Reply::Join(joined))) = replies.into_iter().next() else { panic!("no JoinGroup response") };
+        let Some((_, GroupReply::Join(joined))) = replies.into_iter().next() else { panic!("no JoinGroup response") };
         assert_eq!(joined.code, ErrorCode::None);
         let sync = Sync { who: identity(&joined.member_id, 1), assignments: Vec::new(), ..Sync::default() };
-        let replies = self.submit(group, Command::Sync(sync));
-        assert!(matches!(replies[..], [(_, Reply::Sync(_))]), "{replies:?}");
+        let replies = self.submit(group, GroupCommand::Sync(sync));
+        assert!(matches!(replies[..], [(_, GroupReply::Sync(_))]), "{replies:?}");
         joined.member_id
     }
 }
 
-fn join(member_id: &str, metadata: &[u8]) -> Command {
-    Command::Join(Join {
+fn join(member_id: &str, metadata: &[u8]) -> GroupCommand {
+    GroupCommand::Join(Join {
         member_id: member_id.to_owned(),
         client_id: "c".to_owned(),
         session_timeout_ms: 30_000,
@@ -103,18 +106,18 @@ fn identity(member_id: &str, generation: i32) -> Identity {
     Identity { member_id: member_id.to_owned(), instance_id: None, generation }
 }
 
-fn commit(who: Identity, offset: i64, text: &str) -> Command {
+fn commit(who: Identity, offset: i64, text: &str) -> GroupCommand {
     let partitions = vec![(0, offset, -1, text.to_owned())];
     let topics = vec![CommitTopic { name: "t".to_owned(), id: Uuid::ZERO, partitions }];
-    Command::Commit(Commit { who, retention_ms: -1, topics, ..Commit::default() })
+    GroupCommand::Commit(Commit { who, retention_ms: -1, topics, ..Commit::default() })
 }
 
-fn code_of(replies: &[(u64, Reply)]) -> ErrorCode {
+fn code_of(replies: &[(u64, GroupReply)]) -> ErrorCode {
     match replies {
-        [(_, Reply::Join(joined))] => joined.code,
-        [(_, Reply::Refused(refusal))] => refusal.code,
-        [(_, Reply::Committed(codes))] => codes[0],
-        [(_, Reply::Done | Reply::Sync(_))] => ErrorCode::None,
+        [(_, GroupReply::Join(joined))] => joined.code,
+        [(_, GroupReply::Refused(refusal))] => refusal.code,
+        [(_, GroupReply::Committed(codes))] => codes[0],
+        [(_, GroupReply::Done | GroupReply::Sync(_))] => ErrorCode::None,
         other => panic!("{other:?}"),
     }
 }
@@ -144,7 +147,7 @@ fn ten_thousand_members_join_one_group() {
             "{peak} bytes for {capacity} members"
         );
         // Other groups are unaffected.
-        assert_eq!(code_of(&harness.submit("other", Command::Heartbeat(identity(&other, 1)))), ErrorCode::None);
+        assert_eq!(code_of(&harness.submit("other", GroupCommand::Heartbeat(identity(&other, 1)))), ErrorCode::None);
         // The join phase is extended while members arrive. When it ends, every member gets a response and exactly one
         // is the leader.
         let mut joined = Vec::new();
@@ -153,8 +156,7 @@ fn ten_thousand_members_join_one_group() {
             joined.extend(harness.wake(now));
         }
         assert_eq!(joined.len(), capacity);
-        let leads =
-            |(_, reply): &(u64, Reply)| matches!(reply, Reply::Join(joined) if joined.members.len() == capacity);
+        let leads = |(_, reply): &(u64, GroupReply)| matches!(reply, GroupReply::Join(joined) if joined.members.len() == capacity);
         assert_eq!(joined.iter().filter(|reply| leads(reply)).count(), 1);
         assert!(started.elapsed() < Duration::from_secs(120), "{:?} for {capacity} of 10,000", started.elapsed());
     }
@@ -164,8 +166,8 @@ fn ten_thousand_members_join_one_group() {
 fn unused_pending_member_ids_expire() {
     let mut harness = Harness::with("");
     let asks = |harness: &mut Harness| {
-        let Command::Join(request) = join("", b"") else { unreachable!("a join") };
-        code_of(&harness.submit("g", Command::Join(Join { needs_member_id: true, ..request })))
+        let GroupCommand::Join(request) = join("", b"") else { unreachable!("a join") };
+        code_of(&harness.submit("g", GroupCommand::Join(Join { needs_member_id: true, ..request })))
     };
     for _ in 0..10_000 {
         assert_eq!(asks(&mut harness), ErrorCode::MemberIdRequired);
@@ -189,25 +191,25 @@ fn malformed_subscriptions_do_not_affect_other_groups() {
         let group = format!("g{round}");
         harness.records.clear();
         let (_, peak) = counting::peak(|| {
-            let Command::Join(mut request) = join("", &metadata) else { unreachable!("a join") };
+            let GroupCommand::Join(mut request) = join("", &metadata) else { unreachable!("a join") };
             request.protocols.push(("range".to_owned(), metadata.clone()));
-            harness.submit(&group, Command::Join(request));
+            harness.submit(&group, GroupCommand::Join(request));
             let replies = harness.wake(harness.now + 10_000);
-            let Some((_, Reply::Join(joined))) = replies.first() else { panic!("no JoinGroup response") };
+            let Some((_, GroupReply::Join(joined))) = replies.first() else { panic!("no JoinGroup response") };
             // The leader sends malformed assignments, one of them for an unknown member.
             let assignments =
                 vec![(joined.member_id.clone(), metadata.clone()), ("nobody".to_owned(), metadata.clone())];
             let sync = Sync { who: identity(&joined.member_id, 1), assignments, ..Sync::default() };
-            let replies = harness.submit(&group, Command::Sync(sync));
-            let [(_, Reply::Sync(synced))] = &replies[..] else { panic!("{replies:?}") };
+            let replies = harness.submit(&group, GroupCommand::Sync(sync));
+            let [(_, GroupReply::Sync(synced))] = &replies[..] else { panic!("{replies:?}") };
             assert_eq!(synced.assignment, metadata, "the assignment is passed through unchanged");
-            harness.submit(&group, Command::Describe);
-            harness.with_shard(|shard, cx, _| shard.expire(cx));
-            harness.submit("other", Command::Heartbeat(identity(&other, 1)));
+            harness.submit(&group, GroupCommand::Describe);
+            harness.with_shard(|shard, cx, _| shard.remove_expired(cx));
+            harness.submit("other", GroupCommand::Heartbeat(identity(&other, 1)));
         });
         assert!(peak < 1 << 20, "{peak} bytes for {metadata:02x?}");
     }
-    assert_eq!(code_of(&harness.submit("other", Command::Heartbeat(identity(&other, 1)))), ErrorCode::None);
+    assert_eq!(code_of(&harness.submit("other", GroupCommand::Heartbeat(identity(&other, 1)))), ErrorCode::None);
 }
 
 #[test]
@@ -217,17 +219,17 @@ fn invalid_requests_get_their_error_codes() {
     let cases = [
         ("metadata too large for a record", join("", &vec![0; 2 << 20]), ErrorCode::UnknownServerError),
         ("an unknown member joins", join("who?", b""), ErrorCode::UnknownMemberId),
-        ("heartbeat from an unknown member", Command::Heartbeat(identity("who?", 1)), ErrorCode::UnknownMemberId),
-        ("heartbeat with a stale generation", Command::Heartbeat(identity(&id, 0)), ErrorCode::IllegalGeneration),
-        ("heartbeat with a future generation", Command::Heartbeat(identity(&id, 2)), ErrorCode::IllegalGeneration),
+        ("heartbeat from an unknown member", GroupCommand::Heartbeat(identity("who?", 1)), ErrorCode::UnknownMemberId),
+        ("heartbeat with a stale generation", GroupCommand::Heartbeat(identity(&id, 0)), ErrorCode::IllegalGeneration),
+        ("heartbeat with a future generation", GroupCommand::Heartbeat(identity(&id, 2)), ErrorCode::IllegalGeneration),
         ("an unknown member commits", commit(identity("who?", 1), 5, ""), ErrorCode::UnknownMemberId),
         ("a stale generation commits", commit(identity(&id, 0), 5, ""), ErrorCode::IllegalGeneration),
         ("a non-member commits to an active group", commit(identity("", -1), 5, ""), ErrorCode::UnknownMemberId),
         ("offset metadata too long", commit(identity(&id, 1), 5, "12345678901"), ErrorCode::OffsetMetadataTooLarge),
         ("a stale generation syncs", sync(&id, 0), ErrorCode::IllegalGeneration),
         ("an unknown member syncs", sync("who?", 1), ErrorCode::UnknownMemberId),
-        ("deleting an active group", Command::Delete, ErrorCode::NonEmptyGroup),
-        ("a valid heartbeat", Command::Heartbeat(identity(&id, 1)), ErrorCode::None),
+        ("deleting an active group", GroupCommand::Delete, ErrorCode::NonEmptyGroup),
+        ("a valid heartbeat", GroupCommand::Heartbeat(identity(&id, 1)), ErrorCode::None),
         ("offset metadata at the limit", commit(identity(&id, 1), 5, "1234567890"), ErrorCode::None),
     ];
     for (what, command, code) in cases {
@@ -236,15 +238,18 @@ fn invalid_requests_get_their_error_codes() {
     // A second member joins. Syncs and commits are rejected until the leader has rejoined and sent an assignment.
     harness.submit("g", join("", b"\0\0"));
     assert_eq!(code_of(&harness.submit("g", sync(&id, 1))), ErrorCode::RebalanceInProgress);
-    assert_eq!(code_of(&harness.submit("g", Command::Heartbeat(identity(&id, 1)))), ErrorCode::RebalanceInProgress);
+    assert_eq!(
+        code_of(&harness.submit("g", GroupCommand::Heartbeat(identity(&id, 1)))),
+        ErrorCode::RebalanceInProgress
+    );
     harness.submit("g", join(&id, b"\0\0"));
     assert_eq!(code_of(&harness.submit("g", commit(identity(&id, 2), 6, ""))), ErrorCode::RebalanceInProgress);
-    let absent = harness.submit("nowhere", Command::Heartbeat(identity(&id, 1)));
+    let absent = harness.submit("nowhere", GroupCommand::Heartbeat(identity(&id, 1)));
     assert_eq!(code_of(&absent), ErrorCode::UnknownMemberId);
 }
 
-fn sync(member_id: &str, generation: i32) -> Command {
-    Command::Sync(Sync { who: identity(member_id, generation), ..Sync::default() })
+fn sync(member_id: &str, generation: i32) -> GroupCommand {
+    GroupCommand::Sync(Sync { who: identity(member_id, generation), ..Sync::default() })
 }
 
 /// Encodes group and offset records as a log: one batch per record if `apart`, otherwise a single batch.
@@ -263,7 +268,7 @@ fn corrupt_group_records_are_skipped_and_counted() {
     harness.create_single_member_group("a");
     harness.submit("b", commit(identity("", -1), 7, "so far"));
     harness.create_single_member_group("c");
-    let good: Vec<_> = harness.records.iter().map(Record::encode).collect();
+    let good: Vec<_> = harness.records.iter().map(GroupRecord::encode).collect();
     let mut rng = Rng(0x6b71_0004);
     let mut skipped = 0;
     for round in 0..ROUNDS {
@@ -289,13 +294,13 @@ fn corrupt_group_records_are_skipped_and_counted() {
         let mut harness =
             Harness { shard, settings: harness.settings.clone(), now: 2000, token: 0, records: Vec::new() };
         for group in ["a", "c"] {
-            let replies = harness.submit(group, Command::Describe);
-            let [(_, Reply::Described(described))] = &replies[..] else { panic!("round {round}: {replies:?}") };
+            let replies = harness.submit(group, GroupCommand::Describe);
+            let [(_, GroupReply::Described(described))] = &replies[..] else { panic!("round {round}: {replies:?}") };
             assert_eq!((described.state, described.members.len()), ("Stable", 1), "round {round}: {group}");
         }
         let listed = harness.shard.list().filter(|listed| ["a", "b", "c"].contains(&listed.id.as_str())).count();
         assert_eq!(listed, 3, "round {round}");
-        harness.with_shard(|shard, cx, _| shard.loaded(cx));
+        harness.with_shard(|shard, cx, _| shard.activate(cx));
         while let Some(at) = harness.shard.deadline().filter(|at| *at < 1_000_000) {
             harness.wake(at);
         }
@@ -308,7 +313,7 @@ fn only_the_batch_that_fails_to_decompress_is_skipped() {
     let mut harness = Harness::with("");
     harness.submit("a", commit(identity("", -1), 7, ""));
     harness.submit("b", commit(identity("", -1), 8, ""));
-    let good: Vec<_> = harness.records.iter().map(Record::encode).collect();
+    let good: Vec<_> = harness.records.iter().map(GroupRecord::encode).collect();
     let mut bytes = log(&good[..1], true);
     let at = bytes.len();
     bytes.extend(log(&good[..1], true));

@@ -80,7 +80,12 @@ pub fn end_offset(
     partition: i32,
     isolation_level: i8,
 ) -> Result<(i64, i32), String> {
-    let part = ListOffsetsPartition { partition_index: partition, current_leader_epoch: -1, timestamp: -1 };
+    let part = ListOffsetsPartition {
+        partition_index: partition,
+        current_leader_epoch: -1,
+        timestamp: -1,
+        ..Default::default()
+    };
     let topics = vec![ListOffsetsTopic { name: topic.into(), partitions: vec![part] }];
     let request = ListOffsetsRequest { replica_id: -1, isolation_level, topics, ..Default::default() };
     let answer = link.call::<ListOffsets>(&request, 6)?;

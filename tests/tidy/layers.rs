@@ -1,4 +1,4 @@
-//! In `src` and `daemon/src`, imports only go down, and nothing uses `compat`. The layers are read from the table in
+//! In `src` and `daemon/src`, imports only go down. The layers are read from the table in
 //! each `lib.rs`, so that it stays true.
 //! In `cli/src`, front ends import libraries, and libraries know no terminal. The client has layers of its own.
 
@@ -16,9 +16,6 @@ struct Layered {
 
 const CORE: Layered = Layered { source: "src/", machines: Some(3), allows_cycles: true };
 const DAEMON: Layered = Layered { source: "daemon/src/", machines: None, allows_cycles: false };
-
-/// The adapters for released items. They may import anything.
-const COMPAT: &str = "compat";
 
 /// The modules of `cli/src` that every other may import, and that import only each other.
 const CLI_BASE: [&str; 12] =
@@ -107,13 +104,6 @@ fn named(code: &str) -> BTreeSet<String> {
     modules
 }
 
-/// `code` without the statements that keep an adapter at its released path.
-fn without_compat_exports(code: &str) -> String {
-    let mut pieces = code.split("pub use crate::compat::");
-    let first = pieces.next();
-    first.into_iter().chain(pieces.map(|piece| piece.split_once(';').map_or(piece, |(_, rest)| rest))).collect()
-}
-
 /// Whether a chain of imports leads from one module to another.
 fn reaches(imports: &BTreeSet<(String, String)>, from: &str, to: &str) -> bool {
     let mut seen = BTreeSet::new();
@@ -133,13 +123,7 @@ fn violations(rules: &Layered, layers: &BTreeMap<String, u32>, files: &[File]) -
     let mut within_layers = BTreeSet::new();
     for File { path, text } in files.iter().filter(|file| file.path.starts_with(source)) {
         let module = module(source, path);
-        if module == Some(COMPAT) {
-            continue;
-        }
-        let mut imports = named(&without_compat_exports(&code(text)));
-        if imports.remove(COMPAT) {
-            wrong.push(format!("{path}: uses compat outside a `pub use`"));
-        }
+        let mut imports = named(&code(text));
         let Some(module) = module else { continue };
         let Some(layer) = layers.get(module) else {
             wrong.push(format!("{path}: the module {module} has no layer in {source}lib.rs"));
@@ -180,10 +164,6 @@ fn broken_layers_are_found() {
         ("a.rs", "use crate::m;", "a.rs: a (layer 0) imports m (layer 1)"),
         ("m.rs", "use crate::n;", "m.rs: m (layer 1) imports n (layer 1)"),
         ("c.rs", "use crate::a;", "a imports b in a cycle; b imports c in a cycle; c imports a in a cycle"),
-        ("a.rs", "pub use crate::compat::a::{\n X,\n};", ""),
-        ("a.rs", "pub use crate::compat::X; crate::compat::f();", "a.rs: uses compat outside a `pub use`"),
-        ("lib.rs", "pub(crate) use crate::compat::X;", "lib.rs: uses compat outside a `pub use`"),
-        ("compat/a.rs", "use crate::{compat::X, m};", ""),
         ("x.rs", "", "x.rs: the module x has no layer in lib.rs"),
     ] {
         let files = [("a/x.rs", "use crate::b;"), ("b/x.rs", "use crate::c;"), (path, text)];

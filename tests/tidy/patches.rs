@@ -1,31 +1,7 @@
-//! Builds outside this workspace get neither its `[patch.crates-io]` nor, without `--locked`, its lock file.
+//! Without `--locked`, `cargo install` ignores the lock file, and may pick versions that the patched crates do not fit.
 
 use crate::none;
-use crate::tree::{files, root};
-
-/// The patched crates, and those whose use of them the replacements are written for.
-const PINNED: [&str; 4] = ["async-net", "libgssapi", "rsasl", "zookeeper-client"];
-
-/// A path would also make the checks in `daemon/src/zookeeper/patches.rs` pass in every workspace.
-#[test]
-fn kqd_takes_exact_versions_from_the_registry() {
-    let manifest = |path: &str| -> toml::Table {
-        std::fs::read_to_string(root().join(path)).expect("a manifest").parse().expect("a manifest in TOML")
-    };
-    let workspace = manifest("Cargo.toml");
-    let daemon = manifest("daemon/Cargo.toml");
-
-    let mut wrong = Vec::new();
-    for name in PINNED {
-        let declared = &workspace["workspace"]["dependencies"][name];
-        let is_exact = declared["version"].as_str().is_some_and(|version| version.starts_with('='));
-        let is_inherited = daemon["dependencies"][name].get("workspace").is_some();
-        if !is_exact || !is_inherited || declared.get("path").is_some() {
-            wrong.push(format!("Cargo.toml: {name} = {declared}"));
-        }
-    }
-    none(&wrong, "give the crate a version that begins with `=` and no path, and let kqd inherit it");
-}
+use crate::tree::files;
 
 #[test]
 fn install_commands_use_the_lock_file() {

@@ -4,13 +4,8 @@ use crate::none;
 use crate::tree::{code, rust};
 
 /// Each call or implementation, with the start of the only paths that may have it.
-const RESERVED: [(&str, &str); 5] = [
-    ("Removal::unchecked", "src/compat/"),
-    ("Trim::unchecked", "src/compat/"),
-    ("Cleanup::unchecked", "src/compat/"),
-    ("CommittedLog for", "src/broker/replica_manager/cleanup.rs"),
-    ("store.delete(", "src/remote/delete.rs"),
-];
+const RESERVED: [(&str, &str); 2] =
+    [("CommittedLog for", "src/broker/replica_manager/cleanup.rs"), ("store.delete(", "src/remote/delete.rs")];
 
 #[test]
 fn records_are_removed_only_with_evidence() {

@@ -1,5 +1,5 @@
 //! The product names a setting only through the macros of `config::key`, so that the compiler checks the name.
-//! Maps and the released getters take any string, which is why the compiler cannot enforce this itself.
+//! Maps and the getters take any string, which is why the compiler cannot enforce this itself.
 
 use crate::none;
 use crate::tree::rust;
@@ -8,17 +8,12 @@ use regex::Regex;
 
 const PRODUCT: [&str; 3] = ["src/", "daemon/src/", "cli/src/"];
 
-/// The declarations, the released adapters, and the readers of `meta.properties`, which has a `node.id` of its own.
-const EXEMPT: [&str; 5] = [
-    "src/config/table/",
-    "src/config/mirror.rs",
-    "src/compat/",
-    "src/log/checkpoint.rs",
-    "cli/src/fleet/agent/inspect/disk.rs",
-];
+/// The declarations and the readers of `meta.properties`, which has a `node.id` of its own.
+const EXEMPT: [&str; 4] =
+    ["src/config/table/", "src/config/mirror.rs", "src/log/checkpoint.rs", "cli/src/fleet/agent/inspect/disk.rs"];
 
 /// The calls that check or declare a name.
-const CHECKED: [&str; 7] = ["declared!", "key!", "read!", "setting!", "with_bounds!", "Key::new", "Setting::new"];
+const CHECKED: [&str; 6] = ["declared!", "key!", "read!", "with_bounds!", "Key::new", "Setting::new"];
 
 /// The getters of broker settings, which must not be given any literal name.
 const GETTERS: [&str; 3] = [".value(", ".is_set(", "_values.get("];
@@ -74,7 +69,7 @@ fn no_setting_is_named_by_an_unchecked_string() {
             wrong.extend(finder.unchecked(&file.text).iter().map(|name| format!("{}: {name}", file.path)));
         }
     }
-    none(&wrong, "use setting!, read! or declared! from src/config/key.rs");
+    none(&wrong, "use read! or declared! from src/config/key.rs");
 }
 
 #[test]

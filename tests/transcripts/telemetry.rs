@@ -39,7 +39,11 @@ fn configure(world: &mut World, name: &str, configs: &[(&str, &str)]) {
 
 /// Names the client's software, and returns the telemetry keys that the broker lists.
 fn handshake(world: &mut World, conn: ConnId) -> Vec<i16> {
-    let request = ApiVersionsRequest { client_software_name: "app".into(), client_software_version: "1.2".into() };
+    let request = ApiVersionsRequest {
+        client_software_name: "app".into(),
+        client_software_version: "1.2".into(),
+        ..Default::default()
+    };
     let listed = call::<ApiVersions>(world, conn, 3, &request).api_keys;
     listed.iter().map(|api| api.api_key).filter(|key| matches!(key, 71 | 72)).collect()
 }

@@ -393,7 +393,7 @@ pub fn perform(
     crate::output::logging::install(ui.verbosity(), ui.colored(&std::io::stderr()));
     let measures_or_deploys = name.starts_with("bench.")
         || ["cluster.deploy", "cluster.upgrade", "dist", "playground", "release.pack", "version"].contains(&name);
-    if let Some(warning) = kqd::internal::unoptimized_warning().filter(|_| measures_or_deploys) {
+    if let Some(warning) = kqd::unoptimized_warning().filter(|_| measures_or_deploys) {
         ui.warn(warning);
     }
     let result = schema.print_or_run(&mut ui, run);

@@ -33,7 +33,7 @@ const EXIT_INVALID_CONFIG: i32 = 2;
 pub fn supervise(config: &OsStr, log: &Path, mut first_flags: Vec<OsString>) -> io::Result<()> {
     // Start a new session so that signals to the parent's session do not reach the supervisor.
     let _ = setsid();
-    kqd::internal::keep_new_files_private();
+    kqd::keep_new_files_private();
     let mut signals = Signals::new([SIGTERM, SIGINT, SIGCHLD])?;
     // Use the kqd of the supervisor's own release, even if the active release changes.
     let program = std::env::current_exe()?.with_file_name("kqd");

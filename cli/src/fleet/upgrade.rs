@@ -25,6 +25,10 @@ pub struct HostState<'a> {
 }
 
 impl HostState<'_> {
+    pub fn running_version(&self) -> Option<Version> {
+        self.service.running.as_ref()?.release.as_ref()?.parse().ok()
+    }
+
     /// Returns the running release, or the installed one if kqd is down.
     fn version(&self) -> Option<Version> {
         let running = self.service.running.as_ref().and_then(|running| running.release.as_ref());

@@ -247,7 +247,7 @@ fn read_candidate(config: &Path) -> Result<Candidate, String> {
     else {
         return Err("this is not the configuration of a controller".into());
     };
-    let dirs = kqd::internal::storage_dirs(&settings);
+    let dirs = kqd::storage_dirs(&settings);
     let dir = &dirs[0];
     let meta = kqd::format::read(Path::new(dir))?
         .ok_or_else(|| format!("{dir} is not formatted: start the controller first, and run this on its host"))?;

@@ -93,7 +93,7 @@ fn detach(args: &[OsString], log_dir: &Path) -> Result<(), Failure> {
             .because(error)
             .hint("set LOG_DIR to a writable directory")
     };
-    kqd::internal::keep_new_files_private();
+    kqd::keep_new_files_private();
     fs::create_dir_all(log_dir).map_err(failed)?;
     // The file is not truncated, because a running broker may be using it.
     let stdout = File::options().create(true).append(true).open(&path).map_err(failed)?;

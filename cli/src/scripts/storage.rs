@@ -10,7 +10,7 @@ use kq::log::checkpoint::MetaProperties;
 use kq::meta::InitialFeatures;
 use kq::types::Uuid;
 use kqd::format;
-use kqd::internal::{storage_dirs, write_standalone_quorum};
+use kqd::{storage_dirs, write_standalone_quorum};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
@@ -83,7 +83,7 @@ pub fn main(words: &[OsString]) -> u8 {
 }
 
 fn format_dirs(options: &FormatOptions) -> Result<(), String> {
-    kqd::internal::keep_new_files_private();
+    kqd::keep_new_files_private();
     let settings = load(&options.config)?;
     let features = options.features()?;
     options.check_quorum(&settings)?;

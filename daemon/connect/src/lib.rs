@@ -1,4 +1,4 @@
-//! What kqd and the CLI both need to reach a broker. This crate is no interface, and may change in any release. Only
+//! What kqd and the CLI both need to reach a broker. Only
 //! the documented items that kqd re-exports are released.
 //!
 //! ```text

@@ -24,13 +24,11 @@ pub mod api;
 mod error;
 mod format;
 pub mod frame;
-#[doc(hidden)]
 pub mod merge;
 mod schema;
 pub mod store;
 
 pub use error::Error;
 pub use format::{Incompatibility, Origin, Parsed, SCHEMA_BYTES_MAX};
-#[doc(hidden)]
 pub use format::{Omission, PlainMessage, ProtoFiles};
 pub use schema::{Guid, Reference, Schema, SchemaType};

@@ -102,7 +102,6 @@ impl Schema {
     }
 
     /// Puts the references that name no context into that of `subject`, if it names one.
-    #[doc(hidden)]
     pub fn qualify_references(&mut self, subject: &str) {
         let Some((context, _)) = subject.strip_prefix(":.").and_then(|rest| rest.split_once(':')) else { return };
         for reference in self.references.iter_mut().filter(|it| !it.subject.starts_with(":.")) {
@@ -138,7 +137,6 @@ impl Schema {
     }
 
     /// The rules of every phase.
-    #[doc(hidden)]
     pub fn rules(&self) -> impl Iterator<Item = &Value> {
         let phases = ["migrationRules", "domainRules", "encodingRules"].into_iter();
         phases.filter_map(move |phase| self.rule_set.as_deref()?.get(phase)?.as_array()).flatten()

@@ -135,7 +135,6 @@ impl Samples {
     /// Adds the operating system's values and returns the body of `/metrics`. It may block.
     pub fn encode(self, disk_space: &DiskSpace) -> String {
         let mut page = Page::default();
-        // `kq cluster rollback` reads these gauges, and only the start of a large page.
         page.gauge("kqd_transactions_enabled", "Whether the cluster has enabled transactions.")
             .add(&[], f64::from(u8::from(self.are_transactions_enabled)));
         page.gauge("kqd_share_groups_enabled", "Whether the cluster has enabled share groups.")

@@ -72,6 +72,6 @@ fn with_peer_context<T>(
     then: impl FnOnce(&mut Peers, &mut Network, Millis, &PeerContext<'_>) -> T,
 ) -> T {
     let EffectExecutor { peers, network, settings, tls, now, .. } = executor;
-    let cluster_id = &|| engine.status().peer_cluster_id();
+    let cluster_id = &|| engine.status().cluster_id();
     then(peers, network, *now, &PeerContext { cluster_id, epoll, token: PEER, settings, tls, congestion })
 }

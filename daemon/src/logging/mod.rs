@@ -330,9 +330,6 @@ fn numbered(path: &Path, n: usize) -> PathBuf {
     name.into()
 }
 
-#[allow(deprecated, reason = "the released path")]
-pub use crate::compat::Notes;
-
 #[cfg(test)]
 mod tests {
     use super::*;

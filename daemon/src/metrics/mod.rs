@@ -164,9 +164,6 @@ fn own_apis() -> impl Iterator<Item = (i16, &'static str)> {
     quorum.into_iter().chain(OWN.iter().map(|row| (row.key, row.name)))
 }
 
-#[allow(deprecated, reason = "the released path")]
-pub use crate::compat::{LogFigures, Moment};
-
 #[cfg(test)]
 mod tests {
     use super::*;

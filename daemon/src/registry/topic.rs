@@ -245,7 +245,12 @@ impl Topic {
     }
 
     fn offset_at(&mut self, leader: &Leader, timestamp: i64) -> Result<Offset, Failure> {
-        let partition = ListOffsetsPartition { partition_index: 0, current_leader_epoch: leader.epoch, timestamp };
+        let partition = ListOffsetsPartition {
+            partition_index: 0,
+            current_leader_epoch: leader.epoch,
+            timestamp,
+            ..Default::default()
+        };
         let topics = vec![ListOffsetsTopic { name: self.settings.name.clone().into(), partitions: vec![partition] }];
         let request = ListOffsetsRequest { replica_id: -1, isolation_level: 0, topics, timeout_ms: REQUEST_TIMEOUT_MS };
         let answer = self.call::<ListOffsets>(&leader.address, &request)?;
@@ -314,7 +319,6 @@ impl Topic {
 
     fn failure(&self, code: ErrorCode, message: Option<&str>) -> Failure {
         let hint = match code {
-            ErrorCode::InvalidRequiredAcks => " (hint: the topic's leader runs an older release; finish the upgrade)",
             ErrorCode::InvalidReplicationFactor => {
                 " (hint: start the brokers, or lower offsets.topic.replication.factor)"
             }

@@ -1,6 +1,6 @@
 //! TLS and SASL for connections to ZooKeeper, and the ACLs of kq's znodes.
 
-use super::{ZOOKEEPER_TOO_OLD, ZOOKEEPER_UPGRADE_HINT, patches};
+use super::{ZOOKEEPER_TOO_OLD, ZOOKEEPER_UPGRADE_HINT};
 use crate::{kerberos, tls};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -37,12 +37,9 @@ const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(1);
 /// In a workspace that lacks kq's patch of `async-net`, it logs a warning, or prints one if there is no logger.
 ///
 /// # Errors
-/// Returns a one-line message if a store cannot be loaded, or if this build cannot use the Kerberos login.
+/// Returns a one-line message if a store cannot be loaded.
 pub fn zookeeper_connector(security: &ZooKeeperSecurity) -> Result<Connector, String> {
-    match patches::check_sockets() {
-        Ok(()) => kq_connect::async_net::set_connect(open_socket),
-        Err(warning) => patches::warn(&warning),
-    }
+    kq_connect::async_net::set_connect(open_socket);
 
     let mut connector = Client::connector();
     if let Some(settings) = &security.tls {
@@ -55,7 +52,7 @@ pub fn zookeeper_connector(security: &ZooKeeperSecurity) -> Result<Connector, St
     if let Some((username, password)) = &security.digest {
         connector = connector.with_sasl(SaslOptions::digest_md5(username.clone(), password.expose().to_owned()));
     } else if kerberos::has_zookeeper_login() {
-        connector = connector.with_sasl(gssapi_options()?);
+        connector = connector.with_sasl(SaslOptions::gssapi());
     }
     Ok(connector)
 }
@@ -75,17 +72,6 @@ fn count_attempt(host: &str, port: u16) -> usize {
     let mut attempts = ATTEMPTS.lock().unwrap_or_else(PoisonError::into_inner);
     let count = attempts.entry((host.to_owned(), port)).or_default();
     std::mem::replace(count, count.wrapping_add(1))
-}
-
-#[cfg(feature = "zookeeper-kerberos")]
-fn gssapi_options() -> Result<SaslOptions, String> {
-    patches::check_kerberos()?;
-    Ok(SaslOptions::gssapi().into())
-}
-
-#[cfg(not(feature = "zookeeper-kerberos"))]
-fn gssapi_options() -> Result<SaslOptions, String> {
-    Err("this kqd cannot log in to ZooKeeper with Kerberos (hint: build it with --features zookeeper-kerberos)".into())
 }
 
 fn tls_options(settings: &TlsSettings) -> Result<TlsOptions, String> {

@@ -17,7 +17,7 @@ use crate::api::create_acls::CreateAcls;
 use crate::api::create_partitions::CreatePartitions;
 use crate::api::create_topics::CreateTopics;
 use crate::api::delete_acls::DeleteAcls;
-use crate::api::delete_groups::DeleteGroupsV3;
+use crate::api::delete_groups::DeleteGroups;
 use crate::api::delete_records::DeleteRecords;
 use crate::api::delete_share_group_offsets::DeleteShareGroupOffsets;
 use crate::api::delete_topics::DeleteTopics;
@@ -108,7 +108,7 @@ changes! {
     CreatePartitions: request => {
         names("topics", request.topics.iter().map(|topic| &*topic.name)).filter(|_| !request.validate_only)
     },
-    DeleteGroupsV3: request => names("groups", request.groups_names.iter().map(|group| &**group)),
+    DeleteGroups: request => names("groups", request.groups_names.iter().map(|group| &**group)),
     ElectLeaders: request => {
         let topics = match &request.topic_partitions {
             Some(topics) => names("topics", topics.iter().map(|topic| &*topic.topic))?,

@@ -19,9 +19,9 @@ use crate::api::alter_replica_log_dirs::{
 use crate::api::alter_user_scram_credentials::{
     AlterUserScramCredentials, AlterUserScramCredentialsResponse, AlterUserScramCredentialsResult,
 };
-use crate::api::api_versions::ApiVersionsV5;
+use crate::api::api_versions::ApiVersions;
 use crate::api::assign_replicas_to_dirs::{AssignReplicasToDirs, AssignReplicasToDirsResponse};
-use crate::api::broker_heartbeat::{BrokerHeartbeatResponse, ReportingHeartbeat};
+use crate::api::broker_heartbeat::{BrokerHeartbeat, BrokerHeartbeatResponse};
 use crate::api::broker_registration::{BrokerRegistration, BrokerRegistrationResponse};
 use crate::api::create_acls::{AclCreationResult, CreateAcls, CreateAclsResponse};
 use crate::api::delete_acls::{DeleteAcls, DeleteAclsFilterResult, DeleteAclsResponse};
@@ -55,7 +55,7 @@ use crate::api::remove_raft_voter::{RemoveRaftVoter, RemoveRaftVoterResponse};
 use crate::api::renew_delegation_token::RenewDelegationToken;
 use crate::api::repair_replica::{RepairReplica, RepairReplicaResponse};
 use crate::api::report_backup::{ReportBackup, ReportBackupResponse};
-use crate::api::report_mirrors::{ReportMirrorsResponse, ReportMirrorsWithLimits};
+use crate::api::report_mirrors::{ReportMirrors, ReportMirrorsResponse};
 use crate::api::restore_backup::{RestoreBackup, RestoreBackupResponse};
 use crate::api::sasl_authenticate::SaslAuthenticate;
 use crate::api::sasl_handshake::SaslHandshake;
@@ -92,7 +92,7 @@ macro_rules! open_to_all {
     )*};
 }
 
-open_to_all!(SaslHandshake, ApiVersionsV5, SaslAuthenticate, GetTelemetrySubscriptions, PushTelemetry);
+open_to_all!(SaslHandshake, ApiVersions, SaslAuthenticate, GetTelemetrySubscriptions, PushTelemetry);
 // Its handler decides for each position.
 open_to_all!(DescribeLagTimes);
 // Their handlers decide for each token.
@@ -214,7 +214,7 @@ requires! {
     DescribeClients: Describe, _ => DescribeClientsResponse { error_code: DENIED, ..Default::default() };
     DescribeTopicUsage: Describe, _ => DescribeTopicUsageResponse { error_code: DENIED, ..Default::default() };
     DescribeDemotions: Describe, _ => DescribeDemotionsResponse { error_code: DENIED, ..Default::default() };
-    ReportingHeartbeat: ClusterAction, _ => BrokerHeartbeatResponse { error_code: DENIED, ..Default::default() };
+    BrokerHeartbeat: ClusterAction, _ => BrokerHeartbeatResponse { error_code: DENIED, ..Default::default() };
     UnregisterBroker: Alter, _ => {
         UnregisterBrokerResponse { error_code: DENIED, error_message: denial(), ..Default::default() }
     };
@@ -235,7 +235,7 @@ requires! {
     DescribeMirrors: Describe, _ => {
         DescribeMirrorsResponse { error_code: DENIED, error_message: denial(), ..Default::default() }
     };
-    ReportMirrorsWithLimits: ClusterAction, _ => ReportMirrorsResponse { error_code: DENIED, ..Default::default() };
+    ReportMirrors: ClusterAction, _ => ReportMirrorsResponse { error_code: DENIED, ..Default::default() };
     RepairReplica: ClusterAction, _ => RepairReplicaResponse { error_code: DENIED, ..Default::default() };
     ScrubLogs: Alter, _ => ScrubLogsResponse { error_code: DENIED, ..Default::default() };
     ExportScramCredentials: Alter, _ => ExportScramCredentialsResponse { error_code: DENIED, ..Default::default() };

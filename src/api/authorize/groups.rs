@@ -3,17 +3,17 @@
 use super::denied::{Denied, message, owned, verdict};
 use super::{Authorize, Verdict, amend};
 use crate::api::consumer_group_heartbeat::{ConsumerGroupHeartbeat, ConsumerGroupHeartbeatResponse};
-use crate::api::delete_groups::DeleteGroupsV3;
-use crate::api::delete_groups::v3::{DeletableGroupResult, DeleteGroupsResponse};
+use crate::api::delete_groups::DeleteGroups;
+use crate::api::delete_groups::{DeletableGroupResult, DeleteGroupsResponse};
 use crate::api::describe_groups::{self, DescribeGroups, DescribeGroupsResponse};
 use crate::api::find_coordinator::{self, Coordinator, FindCoordinator, FindCoordinatorResponse, error_coordinator};
 use crate::api::heartbeat::{Heartbeat, HeartbeatResponse};
 use crate::api::join_group::{JoinGroup, JoinGroupResponse};
 use crate::api::leave_group::{LeaveGroup, LeaveGroupResponse};
 use crate::api::list_groups::ListGroups;
-use crate::api::offset_commit::from_v1::OffsetCommitRequestTopic;
+use crate::api::offset_commit::OffsetCommitRequestTopic;
 use crate::api::offset_commit::{
-    OffsetCommitFromV1, OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+    OffsetCommit, OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 use crate::api::offset_delete::{
     OffsetDelete, OffsetDeleteResponse, OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
@@ -129,7 +129,7 @@ impl Authorize for FindCoordinator {
     }
 }
 
-impl Authorize for OffsetCommitFromV1 {
+impl Authorize for OffsetCommit {
     fn authorize<'a>(
         access: &Access<'_>,
         version: i16,
@@ -143,7 +143,7 @@ impl Authorize for OffsetCommitFromV1 {
             let name = topic_name(access, version, &topic.name, topic.topic_id)?;
             (!access.allows(Read, Topic, name)).then(|| commit_error(topic, TOPIC_DENIED))
         });
-        verdict!(OffsetCommitFromV1, denied, request.topics, OffsetCommitResponse.topics)
+        verdict!(OffsetCommit, denied, request.topics, OffsetCommitResponse.topics)
     }
 }
 
@@ -321,13 +321,13 @@ impl Authorize for ListGroups {
     }
 }
 
-impl Authorize for DeleteGroupsV3 {
+impl Authorize for DeleteGroups {
     fn authorize<'a>(access: &Access<'_>, _: i16, request: &mut Self::Request<'a>) -> Verdict<Self::Response<'a>> {
         let denied = Denied::remove_names(
             &mut request.groups_names,
             |id| access.allows(Delete, Group, id),
             |group_id| DeletableGroupResult { group_id, error_code: GROUP_DENIED.code(), error_message: None },
         );
-        verdict!(DeleteGroupsV3, denied, request.groups_names, DeleteGroupsResponse.results)
+        verdict!(DeleteGroups, denied, request.groups_names, DeleteGroupsResponse.results)
     }
 }

@@ -19,7 +19,7 @@ mod streams;
 mod topics;
 mod transactions;
 
-use super::api_versions::ApiVersionsV5;
+use super::api_versions::ApiVersions;
 use super::sasl_authenticate::SaslAuthenticate;
 use super::sasl_handshake::SaslHandshake;
 use super::{Api, Context, Frame};
@@ -129,7 +129,7 @@ fn needs_authorization(
     access: &Access<'_>,
     caller: &Caller,
 ) -> Result<bool, String> {
-    if !access.can_decide() && !matches!(key, ApiVersionsV5::KEY | SaslHandshake::KEY | SaslAuthenticate::KEY) {
+    if !access.can_decide() && !matches!(key, ApiVersions::KEY | SaslHandshake::KEY | SaslAuthenticate::KEY) {
         return Err(not_loaded(caller));
     }
     let forwarded = broker.security.forwarded(cx.to.conn, cx.to.slot);

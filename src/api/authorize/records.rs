@@ -6,9 +6,9 @@ use crate::api::delete_records::{
     DeleteRecords, DeleteRecordsPartitionResult, DeleteRecordsResponse, DeleteRecordsTopicResult,
 };
 use crate::api::describe_producers::{DescribeProducers, DescribeProducersResponse, PartitionResponse, TopicResponse};
-use crate::api::fetch::{FetchResponse, FetchTopic, FetchableTopicResponse, PartitionData, ServedFetch};
-use crate::api::list_offsets::ListOffsetsFromV0;
-use crate::api::list_offsets::from_v0::{ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse};
+use crate::api::fetch::{Fetch, FetchResponse, FetchTopic, FetchableTopicResponse, PartitionData};
+use crate::api::list_offsets::ListOffsets;
+use crate::api::list_offsets::{ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse};
 use crate::api::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpoch, OffsetForLeaderEpochResponse, OffsetForLeaderTopicResult,
 };
@@ -82,7 +82,7 @@ fn produce_error(topic: &TopicProduceData<'_>, code: ErrorCode) -> TopicProduceR
 }
 
 /// The handler checks READ for a consumer, because a session has partitions that the request does not name.
-impl Authorize for ServedFetch {
+impl Authorize for Fetch {
     fn authorize<'a>(
         access: &Access<'_>,
         version: i16,
@@ -114,7 +114,7 @@ fn fetch_error(topic: &FetchTopic<'_>) -> FetchableTopicResponse<'static> {
     FetchableTopicResponse { topic: owned(&topic.topic), topic_id: topic.topic_id, partitions: partitions.collect() }
 }
 
-impl Authorize for ListOffsetsFromV0 {
+impl Authorize for ListOffsets {
     fn authorize<'a>(access: &Access<'_>, _: i16, request: &mut Self::Request<'a>) -> Verdict<Self::Response<'a>> {
         let denied = Denied::remove(&mut request.topics, |topic| {
             let partitions = topic.partitions.iter().map(|wanted| ListOffsetsPartitionResponse {
@@ -125,7 +125,7 @@ impl Authorize for ListOffsetsFromV0 {
             (!access.allows(Describe, Topic, &topic.name))
                 .then(|| ListOffsetsTopicResponse { name: owned(&topic.name), partitions: partitions.collect() })
         });
-        verdict!(ListOffsetsFromV0, denied, request.topics, ListOffsetsResponse.topics)
+        verdict!(ListOffsets, denied, request.topics, ListOffsetsResponse.topics)
     }
 }
 

@@ -12,8 +12,8 @@ use crate::api::end_txn::{EndTxn, EndTxnResponse};
 use crate::api::init_producer_id::{InitProducerId, InitProducerIdResponse};
 use crate::api::list_transactions::ListTransactions;
 use crate::api::metadata::is_internal;
-use crate::api::txn_offset_commit::v6::{TxnOffsetCommitResponse, TxnOffsetCommitResponseTopic};
-use crate::api::txn_offset_commit::{TOPIC_IDS_FROM, TxnOffsetCommitResponsePartition, TxnOffsetCommitV6};
+use crate::api::txn_offset_commit::{TOPIC_IDS_FROM, TxnOffsetCommit, TxnOffsetCommitResponsePartition};
+use crate::api::txn_offset_commit::{TxnOffsetCommitResponse, TxnOffsetCommitResponseTopic};
 use crate::broker::Access;
 use crate::error::ErrorCode;
 use crate::security::acl::Operation::{ClusterAction, Describe, IdempotentWrite, Read, Write};
@@ -108,7 +108,7 @@ impl Authorize for AddOffsetsToTxn {
     }
 }
 
-impl Authorize for TxnOffsetCommitV6 {
+impl Authorize for TxnOffsetCommit {
     fn authorize<'a>(
         access: &Access<'_>,
         version: i16,
@@ -138,7 +138,7 @@ impl Authorize for TxnOffsetCommitV6 {
         if request_denial.is_some() {
             return Verdict::Refuse(TxnOffsetCommitResponse { topics: denied.into_entries(), ..Default::default() });
         }
-        verdict!(TxnOffsetCommitV6, denied, request.topics, TxnOffsetCommitResponse.topics)
+        verdict!(TxnOffsetCommit, denied, request.topics, TxnOffsetCommitResponse.topics)
     }
 }
 

@@ -1,57 +1,17 @@
 //! The steps of EraseRecords that change nothing, and list the records that the other steps would destroy.
-//!
-//! They are steps of their own, because a node of release 0.5.0 would ignore a flag on a step that deletes.
 
-use super::{EraseRecords, EraseRecordsRequest, deleted_topics, replicas_of};
-use crate::api::Api;
+use super::{EraseRecordsResponse, ErasedItem, deleted_topics, replicas_of};
 use crate::broker::{Broker, HostedReplica, ReplyTo, cx, respond};
-use crate::message;
 use crate::remote::erasure::{CopyKind, ErasedCopy, LedPartition, keys_by_partition, purged_copies};
 use crate::remote::{Mode, Store, StoreResult, join_all};
 use crate::step::{Effect, Pool};
-use crate::types::{Partition, TopicId, Uuid};
-use crate::wire::Str;
+use crate::types::{Partition, TopicId};
 
 /// The kind of an item that stands for records that could not be listed.
 pub const UNKNOWN: &str = "unknown";
 
 /// Maximum number of partitions whose objects are examined at a time.
 const CONCURRENT_PARTITIONS_MAX: usize = 16;
-
-/// [`EraseRecords`], for a client that reads the list in the response.
-pub enum ListErasure {}
-
-impl Api for ListErasure {
-    const KEY: i16 = EraseRecords::KEY;
-    const NAME: &'static str = EraseRecords::NAME;
-    const SERVED: (i16, i16) = EraseRecords::SERVED;
-    type Request<'a> = EraseRecordsRequest<'a>;
-    type Response<'a> = ListErasureResponse<'a>;
-}
-
-message! {
-    ListErasureResponse<'a>: key 16028, versions 0..=0, flexible 0;
-    struct ListErasureResponse<'a> {
-        error_code: i16 [0..],
-        error_message: Option<Str<'a>> [0.., null 0..],
-        pending: Option<Str<'a>> [0.., null 0..],
-        // False from a node that does not know the step, which may answer without an error.
-        is_listed: bool [0.., tag 0],
-        items: Vec<ErasedItem<'a>> [0.., tag 1],
-    }
-    struct ErasedItem<'a> {
-        kind: Str<'a> [0..],
-        detail: Str<'a> [0..],
-        // The records are on the disks of the broker that answers.
-        is_local: bool [0..],
-        topic_id: Uuid [0..],
-        // Each is -1 if it is unknown.
-        partition_index: i32 [0.., default -1],
-        start_offset: i64 [0.., default -1],
-        end_offset: i64 [0.., default -1],
-        size_bytes: i64 [0.., default -1],
-    }
-}
 
 type Items = Vec<ErasedItem<'static>>;
 
@@ -118,7 +78,7 @@ pub(super) fn at_controller(
 }
 
 fn reply(to: ReplyTo, items: Items, out: &mut Vec<Effect<'_>>) {
-    to.reply(&ListErasureResponse { is_listed: true, items, ..Default::default() }, out);
+    to.reply(&EraseRecordsResponse { is_listed: true, items, ..Default::default() }, out);
 }
 
 /// `None` unless this broker maintains the partition's objects.

@@ -63,6 +63,21 @@ message! {
         error_message: Option<Str<'a>> [0.., null 0..],
         // What is still to be deleted.
         pending: Option<Str<'a>> [0.., null 0..],
+        // False from a node that does not know the step, which may answer without an error.
+        is_listed: bool [0.., tag 0],
+        items: Vec<ErasedItem<'a>> [0.., tag 1],
+    }
+    struct ErasedItem<'a> {
+        kind: Str<'a> [0..],
+        detail: Str<'a> [0..],
+        // The records are on the disks of the broker that answers.
+        is_local: bool [0..],
+        topic_id: Uuid [0..],
+        // Each is -1 if it is unknown.
+        partition_index: i32 [0.., default -1],
+        start_offset: i64 [0.., default -1],
+        end_offset: i64 [0.., default -1],
+        size_bytes: i64 [0.., default -1],
     }
 }
 
@@ -73,7 +88,12 @@ pub(super) fn is_local(body: &[u8]) -> bool {
 
 fn response(result: Result<Option<&'static str>, Refusal>) -> EraseRecordsResponse<'static> {
     let (error_code, error_message) = error_fields(result.as_ref().err());
-    EraseRecordsResponse { error_code, error_message, pending: result.ok().flatten().map(Into::into) }
+    EraseRecordsResponse {
+        error_code,
+        error_message,
+        pending: result.ok().flatten().map(Into::into),
+        ..Default::default()
+    }
 }
 
 pub(super) fn handle(

@@ -1,7 +1,7 @@
 //! Serves a consumer's fetch. Each attempt checks the partitions that are due, locates their records, and responds or waits.
 
+use super::FetchRequest;
 use super::plan::{self, PartitionPlan};
-use super::replication::FetchRequest;
 use super::{bytes_of, old_records, remote, response, session};
 use crate::api::Context;
 use crate::broker::{

@@ -1,7 +1,7 @@
 //! Handles follower fetches, which always use a session. `broker::fetch` holds the session state.
 
-use super::replication::{FetchRequest, FetchResponse, PartitionStart, REPORT_EPOCH, SyncedByAll, SyncedOffset};
 use super::{EpochEndOffset, FetchableTopicResponse, PartitionData};
+use super::{FetchRequest, FetchResponse, PartitionStart, REPORT_EPOCH, SyncedByAll, SyncedOffset};
 use crate::api::Context;
 use crate::broker::WakeReason;
 use crate::broker::{

@@ -1,8 +1,8 @@
 //! Applies a consumer's Fetch request to its fetch session (KIP-227).
 
 use super::FetchPartition;
+use super::FetchRequest;
 use super::consumer::SessionMode;
-use super::replication::FetchRequest;
 use crate::broker::{Broker, Caller, PartitionKey, PartitionSet, ReadOptions, SessionPart, SessionRequest, SetRef};
 use crate::error::ErrorCode;
 use crate::meta::TOPIC_NAME_BYTES_MAX;

@@ -4,8 +4,8 @@ use super::{header, old_versions, request, response};
 use crate::api::allocate_producer_ids::{AllocateProducerIds, AllocateProducerIdsRequest};
 use crate::api::alter_partition::{self as alter, AlterPartition, AlterPartitionRequest};
 use crate::api::assign_replicas_to_dirs::{self as assign, AssignReplicasToDirs};
-use crate::api::broker_heartbeat::reporting::{BrokerHeartbeatRequest, Health};
-use crate::api::broker_heartbeat::{LogEnd, ReportingHeartbeat};
+use crate::api::broker_heartbeat::{BrokerHeartbeat, LogEnd};
+use crate::api::broker_heartbeat::{BrokerHeartbeatRequest, Health};
 use crate::api::broker_registration::{self as registration, BrokerRegistration, BrokerRegistrationRequest};
 use crate::api::create_topics::{self, CreateTopics, CreateTopicsRequest};
 use crate::api::envelope::{self, ControlResponse, Envelope, EnvelopeResponse};
@@ -100,11 +100,6 @@ pub(super) fn reply(broker: &mut Broker, now: Millis, node: NodeId, bytes: &[u8]
         Ok(refusal) => ErrorCode::from_code(refusal.error_code),
         Err(reason) => return complete(broker, now, node, pending, Err(reason), out),
     };
-    if let (ErrorCode::InvalidRequest, RequestBody::Forwarded(frame)) = (code, &pending.body)
-        && let Some(empty) = crate::api::describe_health::empty_response(&frame.bytes)
-    {
-        return on_response(broker, now, node, pending, &empty, out);
-    }
     match code {
         ErrorCode::NotController => complete(broker, now, node, pending, Ok(DecodedReply::NotController), out),
         ErrorCode::ClusterAuthorizationFailed => complete(broker, now, node, pending, Ok(DecodedReply::Denied), out),
@@ -183,7 +178,7 @@ fn complete(
 fn encode(command: &Command, cluster_id: &str, health: &HealthReport, number: i32) -> Vec<u8> {
     match command {
         Command::RegisterBroker(wanted) => request::<BrokerRegistration>(number, &register(wanted, cluster_id)),
-        Command::Heartbeat(heartbeat) => request::<ReportingHeartbeat>(number, &heartbeat_request(heartbeat, health)),
+        Command::Heartbeat(heartbeat) => request::<BrokerHeartbeat>(number, &heartbeat_request(heartbeat, health)),
         Command::AlterPartition { broker, epoch, parts } => {
             let topics = by_topic(parts);
             let body = AlterPartitionRequest { broker_id: *broker, broker_epoch: *epoch, topics };
@@ -323,7 +318,7 @@ fn decode(command: &Command, number: i32, bytes: &[u8]) -> Result<DecodedReply, 
             }))
         }
         Command::Heartbeat(_) => {
-            let decoded = response::<ReportingHeartbeat>(number, bytes)?;
+            let decoded = response::<BrokerHeartbeat>(number, bytes)?;
             Ok(reply_or_error(decoded.error_code, "BrokerHeartbeat", || Reply::Heartbeat {
                 caught_up: decoded.is_caught_up,
                 fenced: decoded.is_fenced,

@@ -2,8 +2,8 @@
 //! responses.
 
 use super::{request, response};
-use crate::api::fetch::replication::{FetchRequest, REPORT_EPOCH, ReplicaFetch, SyncedOffset, leader_start};
 use crate::api::fetch::{Fetch, FetchPartition, FetchTopic, PartitionData, ReplicaState, completes_fetch};
+use crate::api::fetch::{FetchRequest, REPORT_EPOCH, SyncedOffset, leader_start};
 use crate::broker::{Broker, FetchPart, ResponseFreshness, SentFetch, State, SyncedPart, cx};
 use crate::error::ErrorCode;
 use crate::record::batch;
@@ -18,7 +18,6 @@ use std::borrow::Cow;
 const REPORT_CORRELATION_ID: i32 = -1;
 
 /// Whether the other node responds to a frame of `Effect::Send`.
-#[doc(hidden)]
 pub fn expects_response(channel: Channel, frame: &[u8]) -> bool {
     match channel {
         Channel::Quorum => false,
@@ -53,7 +52,7 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
             session_epoch: REPORT_EPOCH,
             ..common_fields(broker)
         };
-        let frame = request::<ReplicaFetch>(REPORT_CORRELATION_ID, &body);
+        let frame = request::<Fetch>(REPORT_CORRELATION_ID, &body);
         out.push(Effect::Send { node: report.leader, channel: Channel::Fetch, frame });
     }
 }
@@ -98,7 +97,7 @@ fn next(broker: &mut Broker, out: &mut Vec<Effect<'_>>) -> Option<(NodeId, Vec<u
         topics: by_topic(&parts),
         ..common_fields(broker)
     };
-    Some((node, request::<ReplicaFetch>(correlation_id, &body)))
+    Some((node, request::<Fetch>(correlation_id, &body)))
 }
 
 /// Groups consecutive partitions of the same topic, preserving their order.
@@ -151,7 +150,7 @@ fn handle_response<'a>(
     is_verified: bool,
     out: &mut Vec<Effect<'a>>,
 ) -> Result<(), String> {
-    let fetched = response::<ReplicaFetch>(sent.correlation_id, bytes)?;
+    let fetched = response::<Fetch>(sent.correlation_id, bytes)?;
     if fetched.error_code != 0 {
         broker.background.mark();
         let code = ErrorCode::from_code(fetched.error_code);
@@ -161,10 +160,7 @@ fn handle_response<'a>(
         broker.fetch.fetcher.on_fetch_error(cx!(broker, out), node, code);
         return Ok(());
     }
-    broker.fetch.fetcher.set_fetch_session_id(node, sent, fetched.session_id, fetched.kq_reads_synced);
-    if fetched.kq_takes_reports {
-        broker.fetch.fetcher.allow_reports(node, sent);
-    }
+    broker.fetch.fetcher.set_fetch_session_id(node, sent, fetched.session_id, fetched.kq_takes_reports);
     let mut starts = fetched.kq_log_starts.into_iter().peekable();
     let mut synced_ends = fetched.kq_synced_by_all.into_iter().peekable();
     for topic in fetched.responses {

@@ -3,7 +3,6 @@
 use super::{call_response, request};
 use crate::api::describe_lag_times::{DescribeLagTimes, DescribeLagTimesRequest, LagPosition, PositionTime};
 use crate::broker::Broker;
-use crate::meta::feature::LAG_TIMES_FEATURE;
 use crate::step::{Channel, Effect};
 use crate::types::NodeId;
 
@@ -14,9 +13,8 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     let own_id = broker.state.node;
     let ids = &mut broker.correlation_ids;
     while let Some((node, correlation_id, positions)) = broker.lag_times.next_request(now, ids, |id| id != own_id) {
-        let live = broker.state.image.broker(node).filter(|known| !known.fenced);
-        let is_served = live.is_some_and(|known| known.features.iter().any(|(name, ..)| name == LAG_TIMES_FEATURE));
-        if !is_served || !broker.cluster.peers.has_address(node, CHANNEL) {
+        let is_live = broker.state.image.broker(node).is_some_and(|known| !known.fenced);
+        if !is_live || !broker.cluster.peers.has_address(node, CHANNEL) {
             broker.lag_times.on_disconnect(node);
             continue;
         }

@@ -14,8 +14,6 @@ mod repair;
 mod share;
 mod txn;
 
-pub use crate::compat::api::{pump, reply};
-
 use super::{Api, observe_quorum, quorum_message};
 use crate::broker::Broker;
 use crate::step::{Channel, Effect, VerifiedFetch};

@@ -1,6 +1,6 @@
 //! Finds `throttle_time_ms` in an encoded response, so that handlers need not set it and clients need not decode it.
 
-use crate::api::api_versions::{ApiVersion, ApiVersionsV5};
+use crate::api::api_versions::{ApiVersion, ApiVersions};
 use crate::api::delegation_tokens::is_token_api;
 use crate::api::offset_delete::OffsetDelete;
 use crate::api::produce::{Produce, TopicProduceResponse};
@@ -47,7 +47,7 @@ fn position(frame: &[u8], key: i16, cx: Cx) -> Result<usize, WireError> {
         Produce::KEY => {
             Vec::<TopicProduceResponse<'_>>::decode(&mut reader, cx)?;
         }
-        ApiVersionsV5::KEY => {
+        ApiVersions::KEY => {
             reader.i16()?;
             Vec::<ApiVersion>::decode(&mut reader, cx)?;
         }
@@ -86,7 +86,7 @@ mod tests {
             let names: Vec<&str> = fields.iter().map(|field| field.name).collect();
             let expected: &[&str] = match row.key {
                 Produce::KEY => &["responses"],
-                ApiVersionsV5::KEY => &["error_code", "api_keys"],
+                ApiVersions::KEY => &["error_code", "api_keys"],
                 OffsetDelete::KEY => &["error_code"],
                 key if is_token_api(key) => &names[..names.len() - 1],
                 _ => &[],

@@ -7,7 +7,7 @@ use super::restore_topic::{self, Scope, TopicRestorer};
 use super::{BackupResult, Decided, Parts, RestoreResult, Task, refusal_of};
 use crate::broker::continuation::to_backups;
 use crate::broker::{Callback, Cx, Pool};
-use crate::config::internal::CommitRule;
+use crate::config::CommitRule;
 use crate::error::ErrorCode;
 use crate::meta::Controller;
 use crate::meta::backup_state::{BackupField, set};

@@ -26,7 +26,7 @@ use refusals::Refusals;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-/// The client id with which a mirror reads its source. This is no interface for other crates.
+/// The client id with which a mirror reads its source.
 pub const MIRROR_CLIENT_ID: &str = "kqd-mirror";
 
 /// A connection counts as a topic's writer or reader for this long after its last request for it.

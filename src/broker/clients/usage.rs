@@ -73,7 +73,7 @@ impl UsageReporter {
     /// Combines the metadata with this broker's memory. Every other broker may know a later use.
     pub fn known(&self, state: &NodeState, topic: TopicId, name: &str) -> KnownUsage {
         // These are written without a client's connection.
-        let is_written = state.image.is_mirrored(name) || state.internal.is_registry_topic(name);
+        let is_written = state.image.is_mirrored(name) || state.settings.is_registry_topic(name);
         let own = if is_written { Some(state.now) } else { self.used_at.get(&topic).copied() };
         let Some(stored) = state.image.topic_usage(topic) else {
             return KnownUsage { used_at: own, idle_since: state.now, gap: UsageGap::NotRecorded };

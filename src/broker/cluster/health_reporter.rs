@@ -79,7 +79,7 @@ impl HealthReporter {
         let has_sizes = knows_sizes && cx.status.is_ready();
         if has_sizes && (self.sizes_sent_to != recipient || self.sizes_due <= state.now) {
             self.sizes_sent_to = recipient;
-            self.sizes_due = state.now.saturating_add(3 * state.internal.healing.probe_interval_ms());
+            self.sizes_due = state.now.saturating_add(3 * state.settings.healing.probe_interval_ms());
             add_largest_sizes(state, replicas, &mut report);
         }
         report

@@ -309,7 +309,7 @@ impl BrokerLifecycle {
                 // A registration names the cluster.
                 ..0 if node.metadata.awaits_cluster_id() => self.due = cx.now.saturating_add(FAST_HEARTBEAT_MS),
                 ..0 => self.register(cx, node),
-                // Heartbeats go on in between, because a controller of an earlier release may not record the change.
+                // Heartbeats go on in between, because the controller may take a while to record the change.
                 _ if !std::mem::take(&mut self.has_just_registered) && self.has_new_defaults(cx) => {
                     self.register(cx, node)
                 }
@@ -397,6 +397,7 @@ impl BrokerLifecycle {
                 .chain(log_dir_features(&cx.state.file_settings))
                 .chain(retention_features(&cx.state.file_settings))
                 .chain(security_features(&cx.state.file_settings))
+                .chain(crate::meta::feature::REGISTERED.map(|name| (name.to_owned(), 1, 1)))
                 .chain(self.has_lost_usage.then(|| (LOST_USAGE_FEATURE.to_owned(), 1, 1)))
                 .collect(),
         };

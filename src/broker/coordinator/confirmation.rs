@@ -6,7 +6,6 @@
 use crate::broker::continuation::to_confirmations;
 use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, fan_out, map};
 use crate::broker::{Cx, EpochEnd, EpochQuery, LeadershipChecks, PeerQueue, ReplicaManager};
-use crate::meta::feature::CONFIRMATION_FEATURE;
 use crate::planted::Flaw;
 use crate::types::{Epoch, LogId, Millis, NodeId};
 use std::collections::BTreeMap;
@@ -78,7 +77,7 @@ impl Confirmations {
         tenure: Tenure,
         operation: Callback<bool>,
     ) {
-        if !cx.image.all_brokers_support(CONFIRMATION_FEATURE) || Flaw::OffsetsUnconfirmed.is_planted() {
+        if Flaw::OffsetsUnconfirmed.is_planted() {
             return cx.complete(operation, true);
         }
         match self.rounds.get_mut(&tenure) {

@@ -50,7 +50,7 @@ impl MetadataLog {
             generation: self.generation,
             name: local_log::name(),
             dir: None,
-            config: Arc::new(local_log::config(cx.state.internal.metadata_segment_bytes)),
+            config: Arc::new(local_log::config(cx.state.settings.metadata_segment_bytes)),
             replay: true,
             must_exist: false,
         });

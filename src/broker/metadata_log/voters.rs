@@ -5,10 +5,7 @@ use super::MetadataLog;
 use crate::broker::context::{Cx, Event};
 use crate::broker::purgatory::{Callback, Token, Waiting};
 use crate::collections::CollectMap;
-use crate::config::key::{declared, setting};
-use crate::config::listener::parse_protocol_map;
-use crate::config::setting::list;
-use crate::config::{BrokerSettings, SecurityProtocol};
+use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
 use crate::meta::quorum::{NodeProgress, QuorumStatus, Voter, VoterChangeError};
 use crate::meta::{MetaLog, Refusal, Reply};
@@ -104,7 +101,7 @@ impl MetadataLog {
         all.extend(
             self.advertised_controllers().into_iter().filter(|(node, address)| unreachable.get(node) != Some(address)),
         );
-        if has_mixed_protocols(settings) {
+        if settings.has_mixed_controller_protocols {
             all.extend(configured_controllers(settings));
         }
         all
@@ -249,17 +246,6 @@ pub fn bootstrap_servers(settings: &BrokerSettings) -> BTreeMap<NodeId, (String,
     let cluster = &settings.cluster;
     let others = cluster.bootstrap_servers.iter().filter(|server| cluster.controller_address.as_ref() != Some(*server));
     (1..).map(|number: NodeId| -1 - number).zip(others.cloned()).collect_map()
-}
-
-/// Whether the listeners in `controller.listener.names` differ in their security protocol.
-fn has_mixed_protocols(settings: &BrokerSettings) -> bool {
-    const MAP: &str = declared!(Broker, "listener.security.protocol.map");
-    let map = parse_protocol_map(MAP, setting!(settings, MAP)).unwrap_or_default();
-    let mut protocols = list(setting!(settings, "controller.listener.names")).map(|name| {
-        let mapped = map.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, protocol)| *protocol);
-        mapped.or_else(|| SecurityProtocol::from_name(name)).unwrap_or(SecurityProtocol::Plaintext)
-    });
-    protocols.next().is_some_and(|first| protocols.any(|other| other != first))
 }
 
 fn configured_controllers(settings: &BrokerSettings) -> BTreeMap<NodeId, (String, u16)> {

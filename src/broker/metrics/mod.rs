@@ -10,7 +10,7 @@ mod lag_times;
 mod partitions;
 mod share;
 
-pub(crate) use counters::{Counters, request_failure_note};
+pub(crate) use counters::Counters;
 pub(crate) use end_offsets::EndOffsets;
 
 use super::backup::Backups;

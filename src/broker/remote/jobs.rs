@@ -63,6 +63,6 @@ impl JobQueue {
 
     pub fn finish(&mut self, result: RemoteResult) -> Completion {
         self.pools[result.pool as usize].1 -= 1;
-        *result.completion.into_inner().downcast().expect("every job ends with a completion")
+        *result.completion.downcast().expect("every job ends with a completion")
     }
 }

@@ -1,6 +1,6 @@
 //! One round of a log's repair: asks each source in turn, and decides what follows if none has helped.
 
-use super::serve::{Action, RecopyAnswer, ReplicaCall, ReplicaResult, serves_repairs};
+use super::serve::{Action, RecopyAnswer, ReplicaCall, ReplicaResult, is_up};
 use super::status::{RangeState, log_state};
 use super::{Entry, Operation, Outcome, READ_BYTES_MAX, Repairs, Source, repair_call, retry_interval_ms_max, send};
 use crate::broker::{Cx, HostedReplica, META_LOG, RemoteLogManager, ReplicaManager};
@@ -91,7 +91,7 @@ impl Repairs {
                 });
                 return match source {
                     Source::Bucket => remote.read_for_repair(cx, &hosted.name, offsets, READ_BYTES_MAX, operation),
-                    Source::Replica(node) if serves_repairs(cx, node) => {
+                    Source::Replica(node) if is_up(cx, node) => {
                         self.peers.push(node, ReplicaCall::new(cx, hosted, Action::Read, offsets), operation)
                     }
                     Source::Replica(_) => cx.complete(operation, Err(ErrorCode::BrokerNotAvailable)),
@@ -106,8 +106,7 @@ impl Repairs {
             let differs = |entry: &Entry| entry.tried.get(&Source::Replica(*leader)) == Some(&Outcome::Mismatch);
             task.entries.iter().all(|entry| entry.is_exhausted() && differs(entry))
         };
-        if let Some(leader) = replicas.recopy_source(cx, log).filter(needs_recopy).filter(|id| serves_repairs(cx, *id))
-        {
+        if let Some(leader) = replicas.recopy_source(cx, log).filter(needs_recopy).filter(|id| is_up(cx, *id)) {
             self.running.insert(log, Operation::Ask);
             let operation = repair_call(move |repairs, cx, replicas, result| {
                 repairs.on_approval(cx, replicas, log, leader, result)
@@ -115,7 +114,7 @@ impl Repairs {
             return self.peers.push(leader, ReplicaCall::new(cx, hosted, Action::ApproveRecopy, 0..0), operation);
         }
         // The delay lets an operator give up only the range, which keeps the `acks=1` records after it.
-        let delay_ms = cx.state.internal.healing.delay_ms.max(retry_interval_ms_max(cx));
+        let delay_ms = cx.state.settings.healing.delay_ms.max(retry_interval_ms_max(cx));
         let is_blocking = |entry: &&Entry| entry.is_unreplicated() && cx.now.saturating_sub(entry.found_at) >= delay_ms;
         if let Some(entry) = task.entries.first().filter(is_blocking) {
             replicas.discard_uncommitted(cx, log, entry.range.start);

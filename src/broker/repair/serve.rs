@@ -6,7 +6,6 @@ use crate::broker::replica_manager::PendingRestart;
 use crate::broker::{Callback, Cx, HostedReplica, ReplicaManager};
 use crate::error::ErrorCode;
 use crate::event::StorageError;
-use crate::meta::feature::REPAIR_FEATURE;
 use crate::step::ScrubCommand;
 use crate::types::{LogId, Millis, NodeId, Offset, Partition, TopicId};
 use std::collections::BTreeMap;
@@ -109,10 +108,8 @@ impl Server {
     }
 }
 
-/// Whether a broker is up and knows the API. An older release would close the connection.
-pub(super) fn serves_repairs(cx: &Cx<'_, '_>, node: NodeId) -> bool {
-    let broker = cx.image.broker(node).filter(|broker| !broker.fenced);
-    broker.is_some_and(|broker| broker.features.iter().any(|(name, ..)| name == REPAIR_FEATURE))
+pub(super) fn is_up(cx: &Cx<'_, '_>, node: NodeId) -> bool {
+    cx.image.broker(node).is_some_and(|broker| !broker.fenced)
 }
 
 impl Repairs {
@@ -134,7 +131,7 @@ impl Repairs {
         leader: NodeId,
         offset: Offset,
     ) {
-        if let Some(hosted) = replicas.hosted(log).filter(|_| serves_repairs(cx, leader)) {
+        if let Some(hosted) = replicas.hosted(log).filter(|_| is_up(cx, leader)) {
             let call = ReplicaCall::new(cx, hosted, Action::Verify, offset..offset.saturating_add(1));
             self.peers.push(leader, call, repair_call(|_, _, _, _| {}));
         }
@@ -142,7 +139,7 @@ impl Repairs {
 
     pub fn request_producers(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, restart: PendingRestart) {
         let Some(hosted) = replicas.hosted(restart.log) else { return };
-        if !serves_repairs(cx, restart.leader) {
+        if !is_up(cx, restart.leader) {
             return replicas.restart_follower(cx, restart, Err(ErrorCode::InvalidRequest));
         }
         let call = ReplicaCall::new(cx, hosted, Action::Producers, restart.start..restart.start);

@@ -5,9 +5,8 @@ use crate::broker::{Cx, META_LOG, NodeState, ReplicaManager};
 use crate::change_log::Change;
 use crate::event::Level;
 use crate::health::{DamagedRange, Problem};
-use crate::meta::feature::REPAIR_FEATURE;
 use crate::metrics::{self, Sink};
-use crate::types::{LogId, NodeId};
+use crate::types::LogId;
 
 /// Maximum number of resolved ranges that are remembered.
 const RESOLVED_MAX: usize = 10_000;
@@ -15,7 +14,6 @@ const RESOLVED_MAX: usize = 10_000;
 const PROBLEMS_MAX: usize = 20;
 
 /// What has become of a damaged range. The discriminants are the codes in the ScrubLogs API.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RangeState {
     Repairing = 0,
@@ -92,11 +90,8 @@ impl Repairs {
                 (detail, hint.to_owned())
             } else {
                 let command = format!("kq cluster scrub --topic {}", replicas.hosted(*log)?.name.topic);
-                let hint = match (worst.state, outdated_replica(state, replicas, *log)) {
-                    (RangeState::Waiting | RangeState::Repairing, Some(id)) => {
-                        format!("upgrade broker {id}, whose release cannot serve repairs; then run `{command}`")
-                    }
-                    (RangeState::NoCopy, _) => format!("`{command} --give-up` accepts the loss of these records"),
+                let hint = match worst.state {
+                    RangeState::NoCopy => format!("`{command} --give-up` accepts the loss of these records"),
                     _ => format!("start any broker that is down; `{command}` tries again and shows the result"),
                 };
                 (worst.state.describe().1, hint)
@@ -133,15 +128,6 @@ impl Repairs {
         }
         self.resolved.push_back((log, range, state));
     }
-}
-
-/// Another replica of the log that is up, but whose release cannot serve repairs.
-fn outdated_replica(state: &NodeState, replicas: &ReplicaManager, log: LogId) -> Option<NodeId> {
-    let name = &replicas.hosted(log)?.name;
-    state.image.partition(name.topic_id, name.partition)?.replicas.iter().copied().find(|id| {
-        let broker = state.image.broker(*id).filter(|broker| *id != state.node && !broker.fenced);
-        broker.is_some_and(|broker| !broker.features.iter().any(|(name, ..)| name == REPAIR_FEATURE))
-    })
 }
 
 /// What a damaged metadata log means, and what to do.

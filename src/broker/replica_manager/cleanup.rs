@@ -106,7 +106,7 @@ pub(super) fn request_cleanup(cx: &mut Cx<'_, '_>, log: LogId, hosted: &HostedRe
         return;
     }
     // A change of settings for all topics must not erase the schemas.
-    if hosted.settings.delete && cx.state.internal.is_registry_topic(&hosted.name.topic) {
+    if hosted.settings.delete && cx.state.settings.is_registry_topic(&hosted.name.topic) {
         return;
     }
     // With the registration, the controller keeps this broker's file from shortening a protected topic's retention.

@@ -5,7 +5,7 @@ use super::loss::partition_of;
 use super::metadata_delta::effective_min_isr;
 use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::{Cx, Event, NodeState};
-use crate::config::internal::CommitRule;
+use crate::config::CommitRule;
 use crate::meta::commit_set::{CommitSetChange, FinalEnd, FinalEnds};
 use crate::meta::comparison::ReportedStart;
 use crate::meta::controller::selects_page_cache;
@@ -38,7 +38,7 @@ impl CommitSets {
 }
 
 impl HostedReplica {
-    /// The end of the committed records that every member has synced. A leader of release 0.7.0 does not report it.
+    /// The end of the committed records that every member has synced.
     pub(crate) fn synced_by_all(&self, state: &NodeState) -> Offset {
         let Some((replica, _)) = self.open_replica() else { return 0 };
         match replica.synced_by_all() {
@@ -74,7 +74,7 @@ impl ReplicaManager {
         // A reassignment cannot end while a replica that it removes is in the set.
         let is_ending = known.adding.is_empty() && !known.removing.is_empty();
         self.commit_sets.is_supported
-            && hosted.internal.commit_rule.unwrap_or(state.image.default_commit_rule()) == CommitRule::AllButOne
+            && hosted.settings.commit_rule.unwrap_or(state.image.default_commit_rule()) == CommitRule::AllButOne
             && hosted.durability() == Durability::Disk
             // An unclean election may take a lone replica that has crashed.
             && !hosted.settings.unclean_leader_election_enable

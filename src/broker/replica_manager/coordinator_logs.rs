@@ -76,7 +76,7 @@ impl ReplicaManager {
             return Ok(());
         };
         // A compaction that needs more cannot be helped by refusing commits.
-        let kept_bytes_max = cx.state.internal.healing.reserve_of(space.total_bytes) / 2;
+        let kept_bytes_max = cx.state.settings.healing.reserve_of(space.total_bytes) / 2;
         let usable_bytes = space.usable_bytes.saturating_sub(self.full_dirs.internal_bytes());
         if usable_bytes >= (live_bytes() as u64 + WORKING_BYTES).min(kept_bytes_max) {
             return Ok(());

@@ -12,7 +12,6 @@ use super::metadata_delta::effective_min_isr;
 use super::{ReplicaManager, State};
 use crate::broker::context::Cx;
 use crate::broker::continuation::ControllerCall;
-use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::isr_intent::{IsrOutcome, isr_to_depose_leader, isr_to_resign};
 use crate::meta::{Command, IsrChange, NO_LEADER, Reply};
@@ -40,15 +39,7 @@ pub(super) struct Resignations {
     /// When each log last gave up leadership.
     resigned_at: BTreeMap<LogId, Millis>,
     /// The leader epoch whose leader each log has last reported.
-    reports: BTreeMap<LogId, (Epoch, Report)>,
-}
-
-/// The state of a follower's request to depose its leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Report {
-    Pending,
-    /// The controller cannot take such a request.
-    Refused,
+    reports: BTreeMap<LogId, Epoch>,
 }
 
 impl Resignations {
@@ -63,10 +54,6 @@ impl Resignations {
         self.resigned_at.remove(&log);
         self.reports.remove(&log);
     }
-
-    pub(super) fn is_report_refused(&self, log: LogId, epoch: Epoch) -> bool {
-        self.reports.get(&log) == Some(&(epoch, Report::Refused))
-    }
 }
 
 impl ReplicaManager {
@@ -76,12 +63,7 @@ impl ReplicaManager {
         let State::Following(follower) = &mut hosted.state else { unreachable!("the role was checked") };
 
         hosted.stash = None;
-        if self
-            .resignations
-            .reports
-            .insert(log, (follower.epoch, Report::Pending))
-            .is_none_or(|(epoch, _)| epoch != follower.epoch)
-        {
+        if self.resignations.reports.insert(log, follower.epoch) != Some(follower.epoch) {
             let name = hosted.name.dir_name();
             let leader = follower.leader;
             let last = follower.high_watermark() - 1;
@@ -123,11 +105,6 @@ impl ReplicaManager {
         for (log, result) in logs.into_iter().zip(results) {
             let Some(name) = self.hosted(log).map(|hosted| hosted.name.dir_name()) else { continue };
             match IsrOutcome::parse(result) {
-                Err(ErrorCode::InvalidRequest) if self.is_reporting(log) => {
-                    // A controller of release 0.4.0 knows no such report, so the records are set aside.
-                    self.resignations.reports.entry(log).and_modify(|(_, report)| *report = Report::Refused);
-                    continue;
-                }
                 _ if self.is_reporting(log) => continue,
                 Ok(IsrOutcome::NewLeader) if self.resignations.reports.remove(&log).is_some() => continue,
                 Ok(IsrOutcome::NewLeader) => drop(self.resignations.resigned_at.insert(log, cx.now)),
@@ -145,7 +122,7 @@ impl ReplicaManager {
             .hosted(log)
             .filter(|hosted| matches!(hosted.state, State::Following(_)))
             .and_then(HostedReplica::role_epoch);
-        epoch.is_some_and(|epoch| self.resignations.reports.get(&log) == Some(&(epoch, Report::Pending)))
+        epoch.is_some_and(|epoch| self.resignations.reports.get(&log) == Some(&epoch))
     }
 
     /// Whether followers have fetched everything in the local log.

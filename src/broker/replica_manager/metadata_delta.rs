@@ -88,8 +88,7 @@ impl ReplicaManager {
             IfMissing::Create
         };
         let mut hosted = HostedReplica::new(name.clone(), generation, settings, lead_after);
-        hosted.internal = cx.state.internal_topic_settings(&name.topic, &hosted.settings);
-        hosted.remote.settings = hosted.internal.remote;
+        hosted.remote.settings = hosted.settings.remote;
         hosted.is_sole_replica = known.replication_factor() == 1;
         let config = hosted.log_config(cx.settings.producer_id_expiration_ms);
         hosted.integrity = Integrity::new(if_missing);
@@ -341,12 +340,11 @@ impl ReplicaManager {
         // Settings may precede their topic in the metadata log, or outlast it.
         let Some(id) = cx.image.topic(topic).map(|topic| topic.id) else { return };
         let settings = cx.state.topic_settings(topic);
-        let internal = cx.state.internal_topic_settings(topic, &settings);
         let registered = self.startup.is_registered();
         for log in Vec::from_iter(self.hosted.of_topic(id)) {
             let hosted = self.hosted.expect_mut(log);
             let min_isr = effective_min_isr(&settings, cx.image.partition(id, hosted.name.partition));
-            if hosted.settings == settings && hosted.internal == internal {
+            if hosted.settings == settings {
                 continue;
             }
             let old = Retention::of(&hosted.settings);
@@ -355,8 +353,7 @@ impl ReplicaManager {
                 hosted.remote.shortest_retention = Some(new.shortest(hosted.remote.shortest_retention));
             }
             hosted.settings = settings.clone();
-            hosted.internal = internal;
-            self.reconfigure_remote(cx, log, internal.remote);
+            self.reconfigure_remote(cx, log, settings.remote);
             self.commit_sets.review(log);
             let hosted = self.hosted.expect_mut(log);
             let durability = hosted.durability();

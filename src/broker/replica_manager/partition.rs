@@ -9,7 +9,6 @@ use super::tiered::RemoteState;
 use crate::broker::context::NodeState;
 use crate::broker::purgatory::Token;
 use crate::config::TopicSettings;
-use crate::config::internal::InternalTopicSettings;
 use crate::error::ErrorCode;
 use crate::event::LogName;
 use crate::log::{LogCheckpoint, LogConfig};
@@ -37,7 +36,6 @@ pub struct HostedReplica {
     pub dir: Option<usize>,
     /// The effective topic settings.
     pub settings: Arc<TopicSettings>,
-    pub(crate) internal: InternalTopicSettings,
     /// The settings changed while the log was not open.
     pub reconfigured: bool,
     pub state: State,
@@ -98,7 +96,6 @@ impl HostedReplica {
             generation,
             dir: None,
             settings,
-            internal: InternalTopicSettings::default(),
             reconfigured: false,
             state: State::Opening,
             suspension: Default::default(),

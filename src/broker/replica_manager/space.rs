@@ -71,7 +71,7 @@ pub(super) fn lacks_space(cx: &Cx<'_, '_>, hosted: &HostedReplica) -> bool {
 /// Whether a coordinator or the schema registry writes the replica's topic.
 pub(super) fn is_internal(state: &NodeState, hosted: &HostedReplica) -> bool {
     let topic = hosted.name.topic.as_str();
-    [OFFSETS_TOPIC, STATE_TOPIC, SHARE_STATE_TOPIC].contains(&topic) || state.internal.is_registry_topic(topic)
+    [OFFSETS_TOPIC, STATE_TOPIC, SHARE_STATE_TOPIC].contains(&topic) || state.settings.is_registry_topic(topic)
 }
 
 impl ReplicaManager {
@@ -87,7 +87,7 @@ impl ReplicaManager {
         if cx.state.dir_health.get(&dir).is_some_and(DirHealth::is_nearly_full) {
             self.compact_coordinator_logs(cx, dir);
         }
-        let may_heal = cx.state.internal.healing.is_enabled && cx.status.is_ready() && cx.state.dir_health.len() > 1;
+        let may_heal = cx.state.settings.healing.is_enabled && cx.status.is_ready() && cx.state.dir_health.len() > 1;
         if may_heal && !cx.image.tables().healing_state.get_or_default(&ClusterKey).is_paused {
             cx.out.push(Effect::RelieveDir { dir });
         }
@@ -101,7 +101,7 @@ impl ReplicaManager {
     /// Whether a restore must leave the remaining space of a log's directory to producers.
     pub(crate) fn lacks_space_for_restore(&self, state: &NodeState, log: LogId) -> bool {
         let space = self.hosted(log).and_then(|hosted| state.dir_health.get(&hosted.dir?)?.space);
-        space.is_some_and(|space| !state.internal.healing.has_space_for_restores(space.total_bytes, space.usable_bytes))
+        space.is_some_and(|space| !state.settings.healing.has_space_for_restores(space.total_bytes, space.usable_bytes))
     }
 
     /// Applies a log's retention now.
@@ -151,7 +151,7 @@ impl ReplicaManager {
         let is_needed = cx.image.partition(hosted.name.topic_id, hosted.name.partition).is_some_and(|known| {
             known.isr.contains(&cx.node) && known.isr.len() <= effective_min_isr(&hosted.settings, Some(known))
         });
-        let healing = &cx.state.internal.healing;
+        let healing = &cx.state.settings.healing;
         let space = full_dir(cx, hosted).and_then(|health| health.space);
         if is_needed && space.is_some_and(|space| !healing.is_reserve_low(space.total_bytes, space.usable_bytes)) {
             return response;

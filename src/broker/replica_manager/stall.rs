@@ -72,7 +72,7 @@ impl Stalls {
             self.tolerated.insert(dir, stall);
             return;
         };
-        let timeout_ms = cx.state.internal.healing.stall_timeout_ms;
+        let timeout_ms = cx.state.settings.healing.stall_timeout_ms;
         cx.log(Level::Warn, format!("a sync in log directory {path} has not ended for {timeout_ms} ms; {consequence}"));
         self.tolerated.insert(dir, ToleratedStall::Reported);
     }
@@ -122,7 +122,7 @@ impl ReplicaManager {
             && !(health.has_metadata && holds_up_metadata)
             && self.are_syncs_spared(cx.state, dir);
         let path = &health.path;
-        let timeout_ms = cx.state.internal.healing.stall_timeout_ms;
+        let timeout_ms = cx.state.settings.healing.stall_timeout_ms;
         if is_tolerated {
             health.stalled_since = None;
             return self.stalls.report_tolerated(cx, &self.hosted, dir, path);

@@ -2,7 +2,6 @@
 
 use crate::error::ErrorCode;
 use crate::event::StorageError;
-use crate::record::producer::Producers;
 use crate::replica::{Follower, Leader};
 use crate::types::{Millis, Offset, ProducerId};
 
@@ -58,16 +57,6 @@ impl State {
             State::Opening | State::Offline(_) => None,
         };
         at.filter(|at| *at < Millis::MAX)
-    }
-
-    /// The log's start and end offsets and its producer state at the end; `None` while an append is in progress.
-    pub(crate) fn quiescent(&self) -> Option<(Offset, Offset, &Producers)> {
-        let (start, appended, end, producers) = match self {
-            State::Online(leader) => (leader.start(), leader.appended(), leader.end(), leader.producers()),
-            State::Following(f) => (f.start(), f.appended(), f.end(), f.producers()),
-            State::Opening | State::Offline(_) => return None,
-        };
-        if end == appended { Some((start, end, producers)) } else { None }
     }
 
     /// The estimated memory of an open log's producers.

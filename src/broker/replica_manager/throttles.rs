@@ -138,7 +138,7 @@ fn healing_rate(cx: &Cx<'_, '_>, hosted: &HostedReplica) -> Option<i64> {
     let is_copying =
         cx.image.healing_move(topic, index)?.to == cx.node && !cx.image.partition(topic, index)?.isr.contains(&cx.node);
     if is_copying {
-        Some(i64::try_from(cx.state.internal.healing.copy_bytes_per_second).unwrap_or(i64::MAX))
+        Some(i64::try_from(cx.state.settings.healing.copy_bytes_per_second).unwrap_or(i64::MAX))
     } else {
         None
     }

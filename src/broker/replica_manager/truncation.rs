@@ -44,9 +44,7 @@ impl ReplicaManager {
                 .image
                 .unverified_epoch(name.topic_id, name.partition)
                 .max(hosted.stopped_in_epoch.map(|epoch| epoch + 1)),
-            is_eligible: is_member
-                && !hosted.integrity.is_damaged()
-                && !self.resignations.is_report_refused(log, follower.epoch),
+            is_eligible: is_member && !hosted.integrity.is_damaged(),
             is_mirrored: hosted.mirror_state.is_some(),
         };
         let new_start = if truncation == Truncation::All(to) { to } else { follower.start() };
@@ -97,8 +95,6 @@ impl ReplicaManager {
         let producers = match snapshot {
             _ if (follower.generation, follower.epoch, follower.end()) != state => return,
             Ok(bytes) => Producers::decode(&bytes).unwrap_or_default(),
-            // The leader runs release 0.4.0 or earlier.
-            Err(ErrorCode::InvalidRequest) => Producers::new(),
             Err(_) => return,
         };
         self.restart_follower_log(cx, log, start, &producers, removal);

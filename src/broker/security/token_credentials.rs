@@ -23,7 +23,7 @@ impl TokenCredentials {
     /// `None` unless the token is valid. `salt` is used if the credential has to be derived.
     pub fn get(&self, state: &NodeState, id: &str, mechanism: Mechanism, salt: &[u8]) -> Option<ScramCredential> {
         let token = valid_token(state, id)?;
-        let settings = state.internal.tokens.as_ref()?;
+        let settings = state.settings.tokens.as_ref()?;
         let mut credentials = self.0.borrow_mut();
         if credentials.len() >= CREDENTIALS_MAX {
             let stored: BTreeSet<String> = DelegationToken::all(&state.image).map(|token| token.id).collect();
@@ -39,6 +39,6 @@ impl TokenCredentials {
 
 /// The token with this id, if a client can log in with it now.
 pub(super) fn valid_token(state: &NodeState, id: &str) -> Option<DelegationToken> {
-    let settings = state.internal.tokens.as_ref()?;
+    let settings = state.settings.tokens.as_ref()?;
     Tokens { image: &state.image, settings, now: state.wall_time() }.valid(id)
 }

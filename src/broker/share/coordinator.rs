@@ -276,9 +276,7 @@ impl ShareCoordinator {
             return Err(ErrorCode::CoordinatorNotAvailable.into());
         }
         match command {
-            StateRequest::Command(StateCommand::Initialize { .. })
-                if cx.image.all_brokers_support(feature::RECONCILE_FEATURE) =>
-            {
+            StateRequest::Command(StateCommand::Initialize { .. }) => {
                 state_cx.partition_epoch =
                     cx.image.partition(key.topic_id, key.partition).map(|known| known.leader_epoch);
             }

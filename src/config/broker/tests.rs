@@ -311,11 +311,7 @@ const EFFECTS_ELSEWHERE: &[&str] = &[
 
 #[test]
 fn every_effective_setting_has_an_effect() {
-    let typed = |text: &str| {
-        let settings = good(text);
-        let internal = crate::config::internal::InternalSettings::of(&settings);
-        (BrokerSettings { static_values: Default::default(), ..settings }, internal)
-    };
+    let typed = |text: &str| BrokerSettings { static_values: Default::default(), ..good(text) };
     let defaults = typed("");
     for (name, value) in EFFECTS {
         assert_ne!(typed(&format!("{name}={value}")), defaults, "{name} changes nothing");
@@ -515,4 +511,11 @@ proptest! {
 fn a_setting_that_does_not_fit_in_a_registration_is_refused() {
     let error = bad(&format!("broker.rack={}", "r".repeat(32_768)));
     assert!(error.contains("broker.rack is longer than 32767 bytes"), "{error}");
+}
+
+#[test]
+fn only_a_node_that_serves_the_registry_has_its_topic() {
+    assert!(!good("").is_registry_topic("_schemas"));
+    let serving = good("schema.registry.listener=127.0.0.1:8081\nschema.registry.topic=s");
+    assert!(serving.is_registry_topic("s") && !serving.is_registry_topic("_schemas"));
 }

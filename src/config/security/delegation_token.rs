@@ -2,7 +2,7 @@
 
 use super::Secret;
 use super::lookup::{Lookup, Source};
-use crate::config::broker::BrokerSettings;
+use crate::config::Values;
 use crate::config::key::declared;
 use crate::types::Millis;
 
@@ -21,8 +21,8 @@ pub(crate) struct TokenSettings {
 
 impl TokenSettings {
     /// `None` without a secret key, which disables tokens.
-    pub fn of(broker: &BrokerSettings) -> Option<TokenSettings> {
-        TokenSettings::read(&Source::new(&broker.static_values).lookup())
+    pub fn of(static_values: &Values) -> Option<TokenSettings> {
+        TokenSettings::read(&Source::new(static_values).lookup())
     }
 
     /// Loading the configuration has reported any invalid number.

@@ -21,7 +21,6 @@ use super::error::ConfigError;
 use super::key::declared;
 use super::nearest::nearest;
 use super::setting::{Kind, Setting};
-pub use crate::compat::renamed::config::table::*;
 use std::sync::LazyLock;
 
 /// The start of `listener.name.<listener>.[<mechanism>.]<setting>`.

@@ -33,7 +33,6 @@ const RECORD_VERSION_MAX: u32 = 4;
 const TABLE_CODE_MAX: i8 = -32;
 
 /// Encodes records as one batch. The log assigns its base offset and leader epoch.
-#[doc(hidden)]
 pub fn encode_records(now: Millis, records: &[MetadataRecord]) -> Vec<u8> {
     let mut builder = Builder::new(Codec::None, None);
     for record in records {
@@ -46,7 +45,6 @@ pub fn encode_records(now: Millis, records: &[MetadataRecord]) -> Vec<u8> {
 ///
 /// # Errors
 /// [`BadRecord`] if a batch is corrupt or this version does not support a record.
-#[doc(hidden)]
 pub fn decode_records(content: &[u8]) -> Result<Vec<MetadataRecord>, BadRecord> {
     let mut all = Vec::new();
     for batch in batch::batches(content) {

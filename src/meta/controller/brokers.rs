@@ -210,10 +210,7 @@ impl Controller {
                 return (Vec::new(), Reply::Refused(Refusal::new(ErrorCode::DuplicateBrokerRegistration, message)));
             }
         }
-        let supported = self.check_feature_support(&registration).and_then(|()| self.check_wait_support(&registration));
-        let supported = supported.and_then(|()| self.check_guard_rails_of(&registration));
-
-        if let Err(refusal) = supported.and_then(|()| self.check_security_support(&registration)) {
+        if let Err(refusal) = self.check_feature_support(&registration) {
             return (Vec::new(), Reply::Refused(refusal));
         }
         let epoch = self.state.last_broker_epoch() + 1;

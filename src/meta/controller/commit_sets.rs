@@ -1,10 +1,10 @@
 //! Applies the changes of [commit sets](crate::meta::commit_set) that leaders propose, and keeps the sets away from nodes
 //! that would ignore them.
 
-use super::command::{ConfigChange, Refusal, Registration};
+use super::command::{ConfigChange, Refusal};
 use super::elect::PartitionChangeBuilder;
 use super::{Context, Controller};
-use crate::config::internal::CommitRule;
+use crate::config::CommitRule;
 use crate::error::ErrorCode;
 use crate::meta::MetadataRecord;
 use crate::meta::commit_set::{COMMIT_SETS_FEATURE, CommitSetChange, FinalEnds, voters_support_record};
@@ -92,19 +92,5 @@ impl Controller {
             self.node_without_commit_sets()?
         );
         Some(Refusal::new(ErrorCode::InvalidConfig, message))
-    }
-
-    /// Refuses a broker that would ignore the commit sets.
-    pub(super) fn check_commit_set_support(&self, registration: &Registration) -> Result<(), Refusal> {
-        if supports_commit_sets(&registration.features) {
-            return Ok(());
-        }
-        let count @ 1.. = self.state.commit_set_count() else { return Ok(()) };
-        let message = format!(
-            "{count} partitions use flush.replicas=all-but-one, which broker {} does not support. Upgrade the broker, or \
-             set log.flush.replicas=all for the cluster and unset flush.replicas of its topics.",
-            registration.id
-        );
-        Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
     }
 }

@@ -2,7 +2,7 @@
 
 use super::Controller;
 use super::command::{DryRun, FeatureUpdate, LevelChange, Refusal, Registration, Reply};
-use crate::config::internal::CommitRule;
+use crate::config::CommitRule;
 use crate::error::ErrorCode;
 use crate::meta::commit_set::default_rule_record;
 use crate::meta::feature::{
@@ -60,8 +60,6 @@ impl Controller {
     /// to `read_committed` consumers, take no markers, and leave its partitions of `__share_group_state` unserved.
     /// Likewise, a broker without streams groups could become their coordinator.
     pub(super) fn check_feature_support(&self, registration: &Registration) -> Result<(), Refusal> {
-        self.check_table_support(registration)?;
-        self.check_commit_set_support(registration)?;
         self.check_recorded_level(TRANSACTION.name, registration)?;
         self.check_recorded_level(SHARE.name, registration)?;
         self.check_recorded_level(STREAMS.name, registration)

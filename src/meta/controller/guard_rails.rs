@@ -6,8 +6,7 @@ use crate::config::guard_rails::is_protected;
 use crate::event::Level;
 use crate::log_message::LogMessage;
 
-use crate::error::ErrorCode;
-use crate::meta::guard_rails::{GUARD_RAILS_FEATURE, violation};
+use crate::meta::guard_rails::violation;
 use crate::meta::{MetadataRecord, Overrides, ResourceType};
 
 impl Controller {
@@ -16,7 +15,6 @@ impl Controller {
         if self.state.topic(&topic.name).is_some() {
             return Ok(());
         }
-        self.state.check_guard_rail_support(self.node, topic.configs.iter().map(|(name, _)| name))?;
         let own: Overrides =
             topic.configs.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))).collect_map();
         if is_protected(&own) {
@@ -60,19 +58,5 @@ impl Controller {
             records.push(MetadataRecord::config(ResourceType::Topic, &topic, name, Some(value)));
         }
         records
-    }
-
-    /// Refuses a broker that would ignore the guard rails.
-    pub(super) fn check_guard_rails_of(&self, registration: &Registration) -> Result<(), Refusal> {
-        let is_supported = registration.features.iter().any(|(name, ..)| name == GUARD_RAILS_FEATURE);
-        if is_supported || self.state.guard_rail_count() == 0 {
-            return Ok(());
-        }
-        let message = format!(
-            "The cluster has topic.policy settings or topics with deletion.protection.enable, which broker {} does \
-             not support. Upgrade the broker, or unset those configs.",
-            registration.id
-        );
-        Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
     }
 }

@@ -2,11 +2,10 @@
 
 use super::mirror_reversal::check_not_reversing;
 use super::{Controller, Refusal, check_topic_name};
-use crate::config::mirror::{MirrorSettings, ROUTINE_TRIMS, check_kept_credentials, check_token_url, source_security};
+use crate::config::mirror::{MirrorSettings, check_kept_credentials, check_token_url, source_security};
 use crate::config::{ConfigError, excerpt};
 use crate::error::ErrorCode;
 use crate::meta::MetadataRecord;
-use crate::meta::feature::SWITCH_FEATURE;
 use crate::meta::image::{Image, Overrides};
 use crate::meta::mirror::{Mirror, MirrorAction, MirrorChange, MirrorSource, MirroredTopic, Promotion, State};
 use crate::types::Millis;
@@ -55,7 +54,7 @@ impl Controller {
             }
             MirrorAction::Promote => promote(&mut mirror, &mut topics, &chosen, is_whole)?,
             MirrorAction::Failover => {
-                let is_alone = !is_whole && mirror.is_running() && image.all_brokers_support(SWITCH_FEATURE);
+                let is_alone = !is_whole && mirror.is_running();
                 chosen.iter().for_each(|at| topics[*at].1.is_stopped_alone = is_alone);
                 fail_over(&mut mirror, &mut topics, &chosen, is_whole, wall_clock);
             }
@@ -90,11 +89,7 @@ impl Controller {
             None if self.state.mirrors().count() >= MIRRORS_MAX => {
                 return Err(refuse(format!("A cluster has at most {MIRRORS_MAX} mirrors. Delete one first.")));
             }
-            None => {
-                // A dry run has no records, and is to be refused too.
-                self.check_brokers_read_tables()?;
-                records.extend(mirror.records(&self.state, name));
-            }
+            None => records.extend(mirror.records(&self.state, name)),
         }
         Ok(records)
     }
@@ -109,11 +104,6 @@ impl Controller {
         let old = mirror.settings.clone();
         set_all(&mut mirror.settings, &change.settings)?;
         let settings = MirrorSettings::read(&mirror.settings).map_err(invalid)?;
-        if mirror.settings.contains_key(ROUTINE_TRIMS) && !self.state.all_brokers_support(SWITCH_FEATURE) {
-            let message =
-                format!("A broker runs a release that lacks {ROUTINE_TRIMS}. Upgrade or unregister it first.");
-            return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
-        }
         if settings.copies_acls && self.settings.security.authorizer.is_none() {
             let message = "ACLs cannot be copied, because this cluster has no authorizer. Set authorizer.class.name.";
             return Err(Refusal::new(ErrorCode::InvalidConfig, message));

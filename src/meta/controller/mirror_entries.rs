@@ -6,7 +6,6 @@ use super::{ConfigChange, Controller};
 use crate::collections::CollectMap;
 use crate::config::mirror::MirrorSettings;
 use crate::config::{excerpt, group_config};
-use crate::meta::feature::SWITCH_FEATURE;
 use crate::meta::mirror::entries::{Base, Entries, EntryKey, EntryKind, Listing, Versions};
 use crate::meta::mirror::{Mirror, MirroredAcls, State};
 use crate::meta::{MetadataRecord, Overrides, Refusal, ResourceType, SecurityChange};
@@ -127,7 +126,7 @@ impl Controller {
         let local_users: BTreeSet<&str> = self.state.scram_users().collect();
         let revocations = Revocations::find(&bases, listing);
         let exemptions = self.revocation_exemptions(name, kind);
-        let records_own_entries = !is_primary && self.state.all_brokers_support(SWITCH_FEATURE);
+        let records_own_entries = !is_primary;
 
         let mut updates = Vec::new();
         for key in keys.into_iter().filter(|key| !listing.unread.contains(&key.resource) && !is_left(key)) {

@@ -5,14 +5,10 @@ use super::mirror_settings::is_local_setting;
 use super::{Controller, Refusal};
 use crate::config::{self, TopicSettings, excerpt};
 use crate::error::ErrorCode;
-use crate::meta::feature::SWITCH_FEATURE;
 use crate::meta::mirror::{Mirror, MirrorAction, MirrorChange, MirroredTopic, State};
 use crate::meta::{MetadataRecord, ResourceType};
 use crate::types::{Millis, Offset, Partition, has_epoch_ranges_left};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The feature with which a broker registers that it knows fenced topics and later epoch ranges.
-pub(super) const REVERSAL_FEATURE: &str = "kq.mirror.reversal";
 
 const COORDINATOR_TOPICS: [&str; 3] = ["__consumer_offsets", "__share_group_state", "__transaction_state"];
 
@@ -25,7 +21,6 @@ impl Controller {
     ) -> Result<Vec<MetadataRecord>, Refusal> {
         let image = &self.state;
         let name = change.name.as_str();
-        self.check_brokers_reverse()?;
         let is_new = stored.as_ref().is_none_or(|stored| stored.state == State::Stopped);
         let mut mirror = match stored {
             Some(stored) if !is_new => stored,
@@ -41,7 +36,7 @@ impl Controller {
             },
             None => {
                 self.create_mirror(at, None, change)?;
-                Mirror { created_at: at, is_reverse: self.records_reversals(), ..Mirror::default() }
+                Mirror { created_at: at, is_reverse: true, ..Mirror::default() }
             }
         };
         let is_stopping =
@@ -96,7 +91,6 @@ impl Controller {
     }
 
     pub(super) fn request_merge(&self, mirror: &mut Mirror) -> Result<(), Refusal> {
-        self.check_brokers_reverse()?;
         if mirror.state != State::Stopped {
             return Err(refuse("The mirror has not stopped. Promote it or fail it over first.".to_owned()));
         }
@@ -143,10 +137,8 @@ impl Controller {
             let is_compacted =
                 TopicSettings::in_force(&self.settings, self.state.overrides(ResourceType::Topic, name)).compact;
             row.is_copied_afresh = change.topics.contains(name) || (is_compacted && offsets != row.ends);
-            if self.state.all_brokers_support(SWITCH_FEATURE) {
-                row.is_replacing = row.is_copied_afresh;
-                row.replaced_at = (!row.is_copied_afresh && offsets != row.ends).then_some(at);
-            }
+            row.is_replacing = row.is_copied_afresh;
+            row.replaced_at = (!row.is_copied_afresh && offsets != row.ends).then_some(at);
             row.state = State::Truncating;
             row.ends = offsets;
             // A log that is kept has been behind since the source's cutover, if the plan has recorded that time.
@@ -159,17 +151,6 @@ impl Controller {
         }
         mirror.state = State::Mirroring;
         Ok(self.adopt_local_entries(&change.name, mirror))
-    }
-
-    /// A broker of an earlier release would accept writes to a fenced topic.
-    fn check_brokers_reverse(&self) -> Result<(), Refusal> {
-        let mut others = self.state.brokers().filter(|broker| broker.id != self.node);
-        let Some(old) = others.find(|broker| broker.features.iter().all(|(name, ..)| name != REVERSAL_FEATURE)) else {
-            return Ok(());
-        };
-        let message =
-            format!("Broker {} runs a release that cannot reverse a mirror. Upgrade or unregister it first.", old.id);
-        Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
     }
 }
 

@@ -10,7 +10,6 @@ use crate::config::describe_topic;
 use crate::config::guard_rails::{PROTECTION, check_retention, is_protected, keeps_fewer};
 use crate::config::key::declared;
 use crate::meta::MetadataRecord;
-use crate::meta::feature::HANDOVER_FEATURE;
 use crate::meta::image::{Image, Overrides, ResourceType};
 use crate::meta::mirror::{Mirror, MirroredTopic, State};
 use crate::types::Millis;
@@ -127,11 +126,6 @@ impl Controller {
         row.records(&self.state, &change.name)
     }
 
-    /// Whether every node keeps the record of what a reversal does to settings.
-    pub(super) fn records_reversals(&self) -> bool {
-        self.state.all_brokers_support(HANDOVER_FEATURE)
-    }
-
     /// The overrides that make a topic here behave as its source does.
     pub(super) fn followed_settings(&self, mirror: &str, source: &SourceTopic) -> Overrides {
         let defaults = self.effective_settings(&Overrides::new());
@@ -234,7 +228,6 @@ impl Controller {
     /// Records which settings a reversal holds because they keep more records, and which defaults it overrides.
     fn adopt_settings(&self, row: &mut MirroredTopic, stored: &Overrides, followed: &Overrides) {
         let here = self.effective_settings(stored);
-        let is_recorded = self.records_reversals();
         let is_primary =
             self.state.tables().mirrors.get(row.mirror.as_str()).is_some_and(|own| own.is_reverse || own.is_primary);
         for name in EFFECTIVE.into_iter().chain(NOTICED) {
@@ -247,9 +240,9 @@ impl Controller {
                 is_primary && name == declared!(Topic, "cleanup.policy") && items(old).contains("delete");
             if keeps_fewer(name, old, new) && !takes_policy {
                 row.own_settings.push(name.to_owned());
-                row.held_settings.extend(is_recorded.then(|| name.to_owned()));
+                row.held_settings.insert(name.to_owned());
             }
-            if is_recorded && is_primary && !stored.contains_key(name) {
+            if is_primary && !stored.contains_key(name) {
                 // The source may spell a list differently.
                 let default = if items(old) == items(new) { new } else { old };
                 row.temporary_settings.insert(name.to_owned(), default.clone());

@@ -8,10 +8,9 @@ use super::{Controller, Refusal};
 use crate::collections::CollectMap;
 use crate::config::excerpt;
 use crate::error::ErrorCode;
-use crate::meta::feature::SWITCH_FEATURE;
+use crate::meta::MetadataRecord;
 use crate::meta::mirror::entries::EntryKey;
 use crate::meta::mirror::{Mirror, MirrorAction, MirrorChange, State};
-use crate::meta::{Image, MetadataRecord};
 use crate::types::{Millis, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,15 +34,6 @@ pub(crate) struct Beginning {
     pub rebuilt_source: Option<String>,
 }
 
-impl Image {
-    pub(crate) fn check_switch_plans(&self) -> Result<(), Refusal> {
-        let message = "A broker runs a release that stores no plan of a switch.";
-        self.all_brokers_support(SWITCH_FEATURE)
-            .then_some(())
-            .ok_or(Refusal::new(ErrorCode::UnsupportedVersion, message))
-    }
-}
-
 impl Controller {
     pub(crate) fn decide_switch_step(
         &self,
@@ -52,7 +42,6 @@ impl Controller {
         step: SwitchStep,
     ) -> Result<Vec<MetadataRecord>, Refusal> {
         let image = &self.state;
-        image.check_switch_plans()?;
         let missing =
             || Refusal::new(ErrorCode::ResourceNotFound, format!("There is no mirror named '{}'.", excerpt(name)));
         let mut mirror = image.mirror(name).ok_or_else(missing)?;

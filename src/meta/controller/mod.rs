@@ -40,7 +40,6 @@ mod replication_policy;
 
 pub(crate) mod restore;
 pub(crate) mod security;
-mod share_waits;
 
 mod tables;
 mod token_expiry;
@@ -59,7 +58,6 @@ pub use command::{
 pub(crate) use commit_sets::VoterSupport;
 pub use replication_policy::static_config_features;
 pub(crate) use replication_policy::{registered_min_isr, selects_page_cache, static_min_isr};
-pub(crate) use tables::broker_without_tables;
 pub use topics::{TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name};
 
 use super::image::{BrokerImage, Image, ResourceType};
@@ -67,7 +65,6 @@ use super::security::InitialCredential;
 use super::{InitialFeatures, MetadataRecord, NO_LEADER};
 use crate::collections::SmallMap;
 use crate::config::key::declared;
-use crate::config::security::TokenSettings;
 use crate::config::{BrokerSettings, TopicSettings};
 use crate::error::ErrorCode;
 use crate::event::Level;
@@ -100,8 +97,6 @@ pub struct Controller {
     pending_replies: Vec<(u64, Reply)>,
     /// The batch in flight.
     in_flight: Option<InFlightBatch>,
-    /// Owns the slice that the released [`Controller::take_batch`] returns. Only that adapter fills it.
-    pub(crate) released_batch: Vec<super::record::Record>,
     /// Seed for topic ids.
     seed: [u64; 2],
     /// Seed for breaking ties in replica placement.
@@ -153,7 +148,6 @@ impl Controller {
             pending_records: Vec::new(),
             pending_replies: Vec::new(),
             in_flight: None,
-            released_batch: Vec::new(),
             seed,
             place_seed: seed[0].rotate_left(29) ^ seed[1],
             healer: heal::Healer::default(),
@@ -205,7 +199,7 @@ impl Controller {
         self.elections.activate(now, &self.settings, ranks);
         self.with_healer(|healer, cx| healer.reset(cx, now));
         let has_tokens = self.state.tables().delegation_tokens.count() > 0;
-        self.token_check_at = (has_tokens || TokenSettings::of(&self.settings).is_some()).then_some(now);
+        self.token_check_at = (has_tokens || self.settings.tokens.is_some()).then_some(now);
         self.apply_initial_features();
         self.initial_users_due =
             !self.settings.security.initial_users.is_empty() || !self.initial_credentials.is_empty();
@@ -381,8 +375,7 @@ impl Controller {
 
     fn decide_configs(&mut self, now: Millis, changes: Vec<ConfigChange>) -> (Vec<MetadataRecord>, Reply) {
         let refusal = self.check_config_size(&changes).or_else(|| self.check_flush_change(&changes));
-        let refusal = refusal.or_else(|| self.check_commit_rule_change(&changes));
-        if let Some(refusal) = refusal.or_else(|| self.check_wait_change(&changes)) {
+        if let Some(refusal) = refusal.or_else(|| self.check_commit_rule_change(&changes)) {
             return (Vec::new(), Reply::Refused(refusal));
         }
         let new_epochs = self.fence_page_cache_followers(&changes);

@@ -5,7 +5,6 @@ use super::Controller;
 use super::cordon::is_fully_cordoned;
 use super::limits::ReplicaBudget;
 use crate::collections::CollectMap;
-use crate::config::internal::HealingSettings;
 use crate::meta::healing::DirReport;
 use crate::meta::{BrokerImage, directory};
 use crate::placement::{Capacity, DiskLimit, Space, UsableBroker, Usage, place_new};
@@ -38,7 +37,7 @@ impl Controller {
         factor: usize,
         budget: &ReplicaBudget,
     ) -> Result<Vec<Vec<NodeId>>, String> {
-        let limit = HealingSettings::of(&self.settings).disk_limit;
+        let limit = self.settings.healing.disk_limit;
         let usable = |broker: &BrokerImage| {
             let report = self.report(broker.id).filter(|_| broker.is_active());
             let capacity = report.and_then(|report| capacity(broker, &report.dirs, limit));

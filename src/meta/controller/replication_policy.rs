@@ -11,11 +11,9 @@ use super::elect::{BrokerLogs, LeaderRanks};
 use crate::config::key::declared;
 use crate::config::{BrokerSettings, TopicSettings};
 use crate::error::ErrorCode;
-use crate::meta::feature::HANDOVER_FEATURE;
 use crate::meta::image::{BrokerImage, Image, ResourceType, TopicImage};
 use crate::meta::retention_defaults::{is_retention_feature, registered_retention};
 use crate::meta::{MetadataRecord, NO_LEADER};
-use crate::planted::Flaw;
 use crate::types::NodeId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -77,8 +75,6 @@ pub(super) struct ReplicationPolicy {
     pub ranks: Arc<LeaderRanks>,
     /// A mirror writes the topic. A reversal truncates it without a new epoch in the log.
     pub has_mirror: bool,
-    /// Every broker supports handovers.
-    pub hands_over: bool,
     /// Each broker's static `min.insync.replicas`. Empty if a dynamic override applies.
     static_min_isr: Vec<(NodeId, usize)>,
     /// Whether the flush setting comes from the brokers' static configs.
@@ -139,7 +135,6 @@ impl Controller {
             logs: self.elections.logs(self),
             ranks: self.elections.ranks(),
             has_mirror: self.state.mirror_state(topic).is_some(),
-            hands_over: self.state.all_brokers_support(HANDOVER_FEATURE) && !Flaw::HandoverSkipped.is_planted(),
             static_min_isr,
             flush_is_static: by_file(&FLUSH),
         }

@@ -74,8 +74,7 @@ impl Controller {
     /// The table records that accompany a topic's deletion. Its row stays until its objects are deleted.
     pub(super) fn records_of_deletion(&self, topic: &TopicImage) -> Vec<MetadataRecord> {
         let mut records = self.state.tables().restored_topics.delete(topic.id);
-        let may_have_objects = self.state.backup_id().is_some()
-            || (RemoteSettings::of(&self.settings).is_some() && self.check_brokers_read_tables().is_ok());
+        let may_have_objects = self.state.backup_id().is_some() || RemoteSettings::of(&self.settings).is_some();
         if may_have_objects && let Some(backup) = TopicBackup::of(&self.state, &self.settings, topic) {
             let row = TopicBackup { deleted_at: Some(self.now), ..backup };
             records.extend(row.into_records(&self.state));

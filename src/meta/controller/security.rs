@@ -5,26 +5,14 @@
 
 use super::Controller;
 use super::command::{Refusal, Registration, Reply};
-use super::mirror_reversal::REVERSAL_FEATURE;
-use super::share_waits::WAITS_FEATURE;
-use super::tables::TABLES_FEATURE;
 use crate::config::BrokerSettings;
 use crate::config::listener::SecurityProtocol;
 use crate::config::security::{InitialUser, Mechanism};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::MetadataRecord;
-use crate::meta::commit_set::COMMIT_SETS_FEATURE;
 use crate::meta::decoy_key::decoy_key_record;
-use crate::meta::feature::{CONFIRMATION_FEATURE, HANDOVER_FEATURE, LAG_TIMES_FEATURE};
-use crate::meta::feature::{
-    IDENTITY_FEATURE, RECONCILE_FEATURE, REPAIR_FEATURE, SLOW_REPLICAS_FEATURE, SWITCH_FEATURE,
-};
-use crate::meta::guard_rails::GUARD_RAILS_FEATURE;
-use crate::meta::image::BrokerImage;
-use crate::meta::owners::OWNERS_FEATURE;
 use crate::meta::security::{InitialCredential, SCRAM_USER_BYTES_MAX, SecurityChange};
-use crate::meta::topic_usage::USAGE_FEATURE;
 use crate::security::sasl::scram::{self, ScramCredential, salted_password};
 use crate::types::Millis;
 use aws_lc_rs::hmac;
@@ -41,14 +29,13 @@ const ENTRIES_MAX: usize = 100_000;
 /// Maximum total size of their names.
 const KEY_BYTES_MAX: usize = 32 << 20;
 
-const RECORDS_FEATURE: &str = "kq.security.records";
 const PROTOCOL_FEATURE_PREFIX: &str = "kq.listener.protocol:";
 
 type Features = [(String, i16, i16)];
 
-/// The features with which a broker registers the records of kq's own that it can read, and its listeners' protocols.
+/// The features with which a broker registers its listeners' protocols.
 pub(crate) fn security_features(file: &BrokerSettings) -> impl Iterator<Item = (String, i16, i16)> {
-    let protocols = file.listeners.iter().filter_map(|listener| {
+    file.listeners.iter().filter_map(|listener| {
         let id = match listener.protocol {
             SecurityProtocol::Plaintext => return None,
             SecurityProtocol::Ssl => 1,
@@ -56,36 +43,13 @@ pub(crate) fn security_features(file: &BrokerSettings) -> impl Iterator<Item = (
             SecurityProtocol::SaslSsl => 3,
         };
         Some((format!("{PROTOCOL_FEATURE_PREFIX}{}", listener.name), id, id))
-    });
-    let own = [
-        RECORDS_FEATURE,
-        TABLES_FEATURE,
-        REVERSAL_FEATURE,
-        REPAIR_FEATURE,
-        WAITS_FEATURE,
-        COMMIT_SETS_FEATURE,
-        SLOW_REPLICAS_FEATURE,
-        IDENTITY_FEATURE,
-        SWITCH_FEATURE,
-        RECONCILE_FEATURE,
-        OWNERS_FEATURE,
-        GUARD_RAILS_FEATURE,
-        USAGE_FEATURE,
-        LAG_TIMES_FEATURE,
-        HANDOVER_FEATURE,
-        CONFIRMATION_FEATURE,
-    ];
-    protocols.chain(own.map(|name| (name.to_owned(), 1, 1)))
+    })
 }
 
 /// Kafka's id of the security protocol of a registered listener. 0 is PLAINTEXT.
 pub(crate) fn listener_protocol(features: &Features, listener: &str) -> i16 {
     let found = features.iter().find(|(name, ..)| name.strip_prefix(PROTOCOL_FEATURE_PREFIX) == Some(listener));
     found.map_or(0, |(.., id)| *id)
-}
-
-fn reads_security_records(features: &Features) -> bool {
-    features.iter().any(|(name, ..)| name == RECORDS_FEATURE)
 }
 
 impl Registration {
@@ -166,35 +130,7 @@ impl Controller {
                  the limits are {ENTRIES_MAX} and {KEY_BYTES_MAX}. Delete some first."
             ));
         }
-        if let Some(broker) = self.outdated_brokers().find(|_| !records.is_empty()) {
-            let message = format!(
-                "Broker {} runs a release without ACLs, quotas and SCRAM credentials. Upgrade or unregister it first.",
-                broker.id
-            );
-            return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
-        }
         Ok(records)
-    }
-
-    /// The brokers that could not read the first security record. There are none to wait for once it is written.
-    fn outdated_brokers(&self) -> impl Iterator<Item = &BrokerImage> {
-        let is_unused = self.state.security().entries == 0;
-        // This node's registration may be from before its upgrade.
-        self.state
-            .brokers()
-            .filter(move |broker| is_unused && broker.id != self.node && !reads_security_records(&broker.features))
-    }
-
-    /// Refuses a broker that cannot read the security records in the log.
-    pub(super) fn check_security_support(&self, registration: &Registration) -> Result<(), Refusal> {
-        if self.state.security().entries == 0 || reads_security_records(&registration.features) {
-            return Ok(());
-        }
-        let message = format!(
-            "The cluster has ACLs, quotas or SCRAM credentials, which broker {} does not support. Upgrade the broker.",
-            registration.id
-        );
-        Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
     }
 
     /// Gives a cluster that has SCRAM users its decoy key, unless it has one.
@@ -207,11 +143,8 @@ impl Controller {
     }
 
     /// Creates the initial users that no controller has seen before, unless they exist.
-    ///
-    /// This waits for brokers of an older release, but not for fenced ones: after their upgrade, they may need one of
-    /// these users to register again.
     pub(super) fn apply_initial_users(&mut self) {
-        if !self.initial_users_due || self.outdated_brokers().any(|broker| !broker.fenced) {
+        if !self.initial_users_due {
             return;
         }
         self.initial_users_due = false;

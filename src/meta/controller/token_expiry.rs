@@ -1,7 +1,6 @@
 //! Deletes expired delegation tokens. That only frees their memory: logins check the expiry themselves.
 
 use super::Controller;
-use crate::config::security::TokenSettings;
 use crate::event::Level;
 use crate::log_message::LogMessage;
 use crate::meta::delegation_token::DelegationToken;
@@ -24,7 +23,7 @@ impl Controller {
         let removals: Vec<_> = expired.take(REMOVALS_MAX).map(|token| token.removal(&self.state)).collect();
         let interval_ms = match removals.len() {
             REMOVALS_MAX => Some(BACKLOG_INTERVAL_MS),
-            _ => TokenSettings::of(&self.settings).map(|settings| settings.check_interval_ms),
+            _ => self.settings.tokens.as_ref().map(|settings| settings.check_interval_ms),
         };
         self.token_check_at = interval_ms.map(|interval_ms| now.saturating_add(interval_ms));
         if !removals.is_empty() {

@@ -3,7 +3,6 @@
 use super::entries::{EntryKey, EntryKind};
 use super::{Mirror, MirrorSettings, MirroredAcls, State};
 use crate::collections::CollectMap;
-use crate::meta::feature::SWITCH_FEATURE;
 use crate::meta::{Image, MetadataRecord};
 use crate::types::TopicId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,7 +49,7 @@ impl Image {
     /// The records that list this cluster's own topics and entries, if the change to `next` stops the mirror `name`.
     pub(crate) fn standby_records(&self, name: &str, next: &Mirror) -> Vec<MetadataRecord> {
         let stops = |stored: &&Mirror| stored.is_running() && next.state == State::Stopped && !stored.is_primary;
-        let stored = self.tables().mirrors.get(name).filter(stops).filter(|_| self.all_brokers_support(SWITCH_FEATURE));
+        let stored = self.tables().mirrors.get(name).filter(stops);
         let Some((stored, Ok(settings))) = stored.map(|stored| (stored, MirrorSettings::read(&stored.settings))) else {
             return Vec::new();
         };

@@ -34,7 +34,6 @@ mod stall;
 mod store;
 mod voters;
 
-pub use crate::compat::renamed::meta::quorum_items::*;
 pub use message::BadMessage;
 pub use raft_log::{JournalRecord, has_zookeeper_marker, zookeeper_marker};
 pub use ready::{Entry, NodeProgress, NotLeader, QuorumConfig, QuorumStatus, Ready, Restored, SnapshotData, Write};

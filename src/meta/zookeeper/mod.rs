@@ -19,7 +19,6 @@ mod continuity;
 mod copy;
 mod election;
 mod log;
-#[doc(hidden)]
 pub mod recovery;
 mod snapshot;
 mod znodes;
@@ -27,7 +26,6 @@ mod znodes;
 #[cfg(test)]
 mod tests;
 
-pub use crate::compat::renamed::meta::zookeeper_items::*;
 pub use znodes::{CLUSTER_ID, Endpoint, broker_address_of, broker_path, cluster_id_node, cluster_id_of};
 
 pub(crate) use continuity::Position;

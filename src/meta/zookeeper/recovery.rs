@@ -1,4 +1,4 @@
-//! Writes a stopped broker's copy of the metadata back to a ZooKeeper that has lost it. This module is no interface.
+//! Writes a stopped broker's copy of the metadata back to a ZooKeeper that has lost it.
 //!
 //! The steps and the recovered records are those of [a quorum's recovery](crate::meta::recovery). The records become
 //! the snapshot of a new formation. A broker drops its copy only once that snapshot is in ZooKeeper.

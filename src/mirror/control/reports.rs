@@ -1,6 +1,6 @@
 //! The latest reports of the brokers for one mirror.
 
-use crate::api::report_mirrors::with_limits::NeededLimit;
+use crate::api::report_mirrors::NeededLimit;
 use crate::api::report_mirrors::{MirrorProgress, MirrorReport, OffsetsPartition, PartitionReport, TopicProgress};
 use crate::broker::NodeState;
 use crate::collections::{CollectMap, SmallMap};

@@ -1,7 +1,7 @@
 //! A copier's progress, for the controller and for metrics.
 
 use super::Copier;
-use crate::api::report_mirrors::with_limits::NeededLimit;
+use crate::api::report_mirrors::NeededLimit;
 use crate::api::report_mirrors::{PartitionReport, TopicReport};
 use crate::broker::{NodeState, ReplicaManager};
 use crate::meta::mirror::State;

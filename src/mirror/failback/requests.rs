@@ -53,8 +53,12 @@ impl Log<'_> {
     pub fn offsets(self, clusters: &mut impl Clusters) -> Result<Range<Offset>, Error> {
         let (leader, current_leader_epoch) = self.leader()?;
         let mut offset = |timestamp| {
-            let partitions =
-                vec![ListOffsetsPartition { partition_index: self.index, current_leader_epoch, timestamp }];
+            let partitions = vec![ListOffsetsPartition {
+                partition_index: self.index,
+                current_leader_epoch,
+                timestamp,
+                ..Default::default()
+            }];
             let topics = vec![ListOffsetsTopic { name: self.topic.name.as_str().into(), partitions }];
             let answer = clusters.call::<ListOffsets>(
                 self.side,

@@ -1,6 +1,4 @@
 //! Converts messages of formats 0 and 1, which precede Kafka 0.11, to batches. kq stores and reads only batches.
-//!
-//! This module is internal to kq's crates, and is not a stable interface.
 
 mod message;
 #[cfg(test)]

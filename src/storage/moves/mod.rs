@@ -13,7 +13,6 @@ pub(super) use promotion::{PromoteJob, Promoted};
 pub(super) use relief::relief_target;
 
 use crate::config::BrokerSettings;
-use crate::config::key::setting;
 use crate::event::{Level, LogName};
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Transfer};
 use crate::step::Input;
@@ -162,7 +161,7 @@ impl<D: Disk> Moves<D> {
     }
 
     pub fn configure(&mut self, settings: &BrokerSettings) {
-        let rate: i64 = setting!(settings, "replica.alter.log.dirs.io.max.bytes.per.second");
+        let rate = settings.log_dir_move_bytes_per_second;
         self.pacer.rate = if rate < i64::MAX { u64::try_from(rate).ok() } else { None };
     }
 

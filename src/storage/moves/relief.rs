@@ -1,7 +1,7 @@
 //! Relieves a file system that is nearly full, by moving logs to the node's other directories.
 
 use super::Moves;
-use crate::config::internal::HealingSettings;
+use crate::config::HealingSettings;
 use crate::event::Level;
 use crate::log::{Disk, DiskSpace};
 use crate::placement::Usage;

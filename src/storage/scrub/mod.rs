@@ -15,7 +15,6 @@ pub(super) use job::ScrubJob;
 use super::LogDir;
 use super::flush::Task;
 use crate::config::BrokerSettings;
-use crate::config::internal::HealingSettings;
 use crate::health::DamagedRange;
 use crate::log::{Disk, DiskError};
 use crate::metrics::{self, Sink};
@@ -71,7 +70,7 @@ pub(super) enum FollowUp {
 
 impl Scrubber {
     pub fn configure(&mut self, dirs: usize, settings: &BrokerSettings) {
-        let healing = HealingSettings::of(settings);
+        let healing = settings.healing;
         self.dirs.resize_with(dirs, DirScrubber::default);
         if self.bytes_per_second != healing.scrub_bytes_per_second {
             self.dirs.iter_mut().for_each(|dir| dir.schedule.resume_at = 0);

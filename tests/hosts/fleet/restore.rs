@@ -5,11 +5,9 @@ use crate::cluster::topology;
 use crate::installed::installed;
 use crate::net::address;
 use crate::programs::kq_path;
-use crate::release::{next, pack_next};
 use crate::rolling::eventually;
 use crate::scale::{file, rows};
 use crate::stage::Stage;
-use crate::upgrade::patch_kqd;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -174,33 +172,6 @@ fn wiped_cluster(stage: &mut Stage) {
     let values: BTreeSet<String> = read(stage, "orders").values().map(|record| record["value"].to_string()).collect();
     assert_eq!((values.len(), values.contains("\"new\"")), (restored.len() + 1, true));
     stage.kq(&["cluster", "health", "-C", "prod", "--exit-when-healthy", "--timeout", "60s"]).exits_with(0);
-    refuse_rollback(stage);
     stage.kq(&["cluster", "destroy", "--yes-name", "prod"]).exits_with(0);
     assert!(stage.machines.iter().all(|machine| !machine.path("/var/lib/kq").exists()), "the cache is removed too");
-}
-
-/// A release that lacks what 0.3.0 lacks is refused, whether the cluster is running, has crashed or is stopped.
-fn refuse_rollback(stage: &mut Stage) {
-    pack_next(stage);
-    stage.run(&format!("install {} --mirror repo", next())).exits_with(0);
-    let release = stage.home.join("kq/releases").join(next());
-    let refused =
-        |stage: &Stage, verb: &str, what: &str| stage.run(&format!("{verb} {}", next())).exits_with(3).prints(what);
-    patch_kqd(&release, "kqd_reversed_topics", "kqd_reversed_absent");
-    refused(stage, "cluster upgrade -y", "tiered topics of another cluster");
-    eventually("the write-ahead log is in use", || {
-        stage.run("produce -C prod orders --file record").exits_with(0);
-        stage.machines[0].read("/var/lib/kq/meta.properties").contains("write-ahead")
-    });
-    stage.machines.iter_mut().for_each(|machine| machine.reboot());
-    stage.close_ssh_connections();
-    for verb in ["cluster upgrade -y --offline", "cluster deploy", "dist --release"] {
-        refused(stage, verb, "tiered topics of another cluster");
-    }
-    patch_kqd(&release, "kqd_reversed_absent", "kqd_reversed_topics");
-    patch_kqd(&release, "kqd_write_ahead_bytes", "kqd_write_ahead_other");
-    refused(stage, "cluster deploy", "was not closed cleanly");
-    stage.run("cluster start").exits_with(0);
-    stage.run("cluster stop").exits_with(0);
-    stage.run(&format!("cluster deploy --dry-run {}", next())).exits_with(0);
 }

@@ -4,9 +4,7 @@ use crate::cluster::{pids, topology};
 use crate::load::Load;
 use crate::net::address;
 use crate::programs::kq_path;
-use crate::release::{next, pack_next};
 use crate::stage::{HANG, Stage};
-use crate::upgrade::patch_kqd;
 use crate::{Story, zookeeper};
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
@@ -96,23 +94,6 @@ fn on_zookeeper(stage: &mut Stage) {
         assert!(!stage.machines[3].path(path).exists(), "{path} was not removed");
     }
     loads.into_iter().for_each(|load| load.check(stage));
-    refuse_rollback_while_stopped(stage);
-}
-
-/// The brokers' copies of the metadata show the features that the cluster uses.
-fn refuse_rollback_while_stopped(stage: &Stage) {
-    pack_next(stage);
-    stage.run(&format!("install {} --mirror repo", next())).exits_with(0);
-    patch_kqd(&stage.home.join("kq/releases").join(next()), "kqd_commit_sets", "kqd_commit_none");
-    stage.run("cluster stop").exits_with(0);
-    let downgrade = format!("cluster upgrade {} --offline --dry-run", next());
-    stage.run(&downgrade).exits_with(3).prints("a partition commits by that rule");
-
-    for machine in &stage.machines[..3] {
-        std::fs::remove_dir_all(machine.path("/var/lib/kq/__cluster_metadata-0")).expect("the copy is removed");
-    }
-    stage.run(&downgrade).exits_with(3).prints("no copy of the metadata").prints("--allow-unchecked");
-    stage.run(&format!("{downgrade} --allow-unchecked")).exits_with(0);
 }
 
 /// Replaces the first host with a fourth. kq is killed in the middle of both commands.

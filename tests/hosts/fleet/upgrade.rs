@@ -2,12 +2,12 @@
 
 use crate::Story;
 use crate::cluster::{pids, topology};
+use crate::faults::on;
 use crate::load::Load;
 use crate::net::address;
 use crate::programs::kq_path;
 use crate::release::{OWN, next, pack, pack_next};
 use crate::stage::{CommandOutput, Stage};
-use aws_lc_rs::digest::{SHA256, digest};
 use std::fs::{self, Permissions};
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;
@@ -18,14 +18,14 @@ pub const STORIES: &[Story] = &[
     ("upgrade_load", 3, load),
     ("upgrade_stops", 3, stops),
     ("upgrade_killed", 3, killed),
-    ("soak_upgrade_from_0_1", 3, from_first_release),
-    ("soak_upgrade_from_0_2", 3, from_second_release),
-    ("soak_upgrade_from_0_3", 3, from_third_release),
-    ("soak_upgrade_from_0_4", 3, from_fourth_release),
-    ("soak_upgrade_from_0_5", 3, from_fifth_release),
-    ("soak_upgrade_from_0_6", 3, from_sixth_release),
-    ("soak_upgrade_from_0_7", 3, from_seventh_release),
-    ("soak_upgrade_from_0_8", 3, from_eighth_release),
+    ("soak_upgrade_from_0_1", 3, |stage| upgrade_offline(stage, "8bd6161", "0.1.0")),
+    ("soak_upgrade_from_0_2", 3, |stage| upgrade_offline(stage, "f8c150d9", "0.1.0")),
+    ("soak_upgrade_from_0_3", 3, |stage| upgrade_offline(stage, "3b140b85", "0.3.0")),
+    ("soak_upgrade_from_0_4", 3, |stage| upgrade_offline(stage, "1dddd6ac", "0.4.0")),
+    ("soak_upgrade_from_0_5", 3, |stage| upgrade_offline(stage, "2703051e", "0.5.0")),
+    ("soak_upgrade_from_0_6", 3, |stage| upgrade_offline(stage, "52c000a6", "0.6.0")),
+    ("soak_upgrade_from_0_7", 3, |stage| upgrade_offline(stage, "81c761be", "0.7.0")),
+    ("soak_upgrade_from_0_8", 3, from_last_release),
 ];
 
 /// Installs two releases locally and starts a cluster with the first.
@@ -62,109 +62,30 @@ fn load(stage: &mut Stage) {
     assert_eq!(versions(stage), [OWN, OWN, OWN]);
     stage.kq(&["cluster", "rollback"]).exits_with(1).prints("no older release is installed on all hosts");
     loads.into_iter().for_each(|load| load.check(stage));
-    transactions(stage);
+    refuses_old_releases(stage);
 }
 
-/// A release without transactions is refused once the cluster has enabled them, even while the cluster is stopped.
-fn transactions(stage: &Stage) {
-    let next = next();
-    let upgrade = ["cluster", "upgrade", &next, "-y"];
-    let rollback = ["cluster", "rollback", &next, "-y"];
-    let with = |command: [&str; 4], flag: &str| stage.kq(&[&command[..], &[flag]].concat());
-    let local = stage.home.join(format!("kq/releases/{next}"));
-    let remote = stage.machines[2].path(&format!("/opt/kq/releases/{next}"));
-    // Without the feature's name, kqd looks like one that predates transactions.
-    let feature = "transaction.version";
-    let other = "transaction.unknown";
-    patch_kqd(&local, feature, other);
-    with(upgrade, "--dry-run").exits_with(0);
+/// This build stands in for release 0.7.0, because kq knows a release by the name of its directory.
+fn refuses_old_releases(stage: &Stage) {
+    let on_all = |script: &str| stage.machines.iter().for_each(|machine| on(stage, &machine.name, script));
+    on_all(&format!("cp -a /opt/kq/releases/{OWN} /opt/kq/releases/0.7.0"));
+    stage.run("cluster rollback -y").exits_with(3).prints("cannot go back to release 0.7.0");
 
-    // Such a build must not overwrite the active release of the same version.
-    let active = stage.home.join(format!("kq/releases/{OWN}"));
-    patch_kqd(&active, feature, other);
-    stage.kq(&["cluster", "upgrade", OWN, "-y"]).exits_with(3).prints("is an older build than the one on kq1");
-    patch_kqd(&active, other, feature);
-
-    // The level is recorded, but the state log does not exist yet.
-    stage.kq(&["feature", "upgrade", "-C", "prod", "transaction.version=2"]).exits_with(0);
+    stage.run("cluster stop").exits_with(0);
+    on_all("ln -sfn releases/0.7.0 /opt/kq/current");
+    stage.run("cluster start").exits_with(0);
     let before = pids(stage);
-    let refusal = format!("release {next} does not support transactions");
-    stage.kq(&upgrade).exits_with(3).prints(&refusal).prints("transaction.version is recorded");
-    with(rollback, "--dry-run").exits_with(0);
-    patch_kqd(&remote, feature, other);
-    stage.kq(&rollback).exits_with(3).prints(&refusal);
+    let upgrade = format!("cluster upgrade {OWN} -y");
+    stage.run(&upgrade).exits_with(3).prints("upgrade to 0.8.0 first").prints("--offline");
+    on_all(&format!("ln -sfn releases/{OWN} /opt/kq/current"));
+    stage.run("cluster restart --rolling").exits_with(3).prints("upgrade to 0.8.0 first");
     assert_eq!(pids(stage), before);
-    patch_kqd(&local, other, feature);
-    with(upgrade, "--dry-run").exits_with(0);
-
-    // The same check covers share groups and security records.
-    patch_kqd(&local, "share.version", "share.unknown");
-    stage.kq(&["feature", "upgrade", "-C", "prod", "share.version=1"]).exits_with(0);
-    stage.kq(&upgrade).exits_with(3).prints("does not support share groups");
-    patch_kqd(&local, "share.unknown", "share.version");
-    patch_kqd(&local, "kq.security.records", "kq.security.unknown");
-    patch_kqd(&local, "kqd_security_entries", "kqd_security_unknown");
-    stage.kq(&upgrade).exits_with(3).prints("does not support ACLs, quotas and SCRAM users");
-
-    stage.write("record", "one\n");
-    let produce = ["console-producer", "-C", "prod", "-t", "java", "--file", "record", "--transactional-id", "t"];
-    stage.kq(&produce).exits_with(0);
-    stage.kq(&["cluster", "stop"]).exits_with(0);
-    with(rollback, "--offline").exits_with(3).prints(&refusal).prints("__transaction_state-");
-    assert_eq!(pids(stage), [0, 0, 0]);
+    stage.run(&format!("{upgrade} --offline")).exits_with(0);
+    assert!(pids(stage).iter().zip(before).all(|(now, before)| *now != before));
 }
 
-/// The version that the first two releases report.
-const RELEASED: &str = "0.1.0";
-
-fn from_first_release(stage: &mut Stage) {
-    upgrade_released(stage, "8bd6161", RELEASED);
-    let said = stage.kq(&["cluster", "rollback", "-y"]).exits_with(3);
-    said.prints(&format!("release {RELEASED} does not support transactions"));
-    assert_eq!(versions(stage), [OWN; 3]);
-}
-
-/// This release has transactions, although it reports the same version as the first.
-fn from_second_release(stage: &mut Stage) {
-    upgrade_released(stage, "f8c150d9", RELEASED);
-    stage.kq(&["cluster", "rollback", "-y"]).exits_with(0);
-    assert_eq!(versions(stage), [RELEASED; 3]);
-    let consume = ["console-consumer", "-C", "prod", "-t", "paid", "--from-beginning", "-e"];
-    let said = stage.kq(&[&consume[..], &["--isolation-level", "read_committed"]].concat()).exits_with(0);
-    assert_eq!(said.stdout, "one\n");
-}
-
-/// The hosts get their first revision of the topology from the upgrade.
-fn from_third_release(stage: &mut Stage) {
-    upgrade_released(stage, "3b140b85", "0.3.0");
-    stage.run("cluster pull kq1 --topology pulled.toml").exits_with(0).prints("revision 1,");
-}
-
-fn from_fourth_release(stage: &mut Stage) {
-    upgrade_released(stage, "1dddd6ac", "0.4.0");
-}
-
-fn from_fifth_release(stage: &mut Stage) {
-    upgrade_released(stage, "2703051e", "0.5.0");
-}
-
-fn from_sixth_release(stage: &mut Stage) {
-    upgrade_released(stage, "52c000a6", "0.6.0");
-}
-
-/// This release creates a cluster with commit sets. It can read them, so they do not prevent the rollback.
-fn from_seventh_release(stage: &mut Stage) {
-    upgrade_released(stage, "81c761be", "0.7.0");
-    stage.run("topic describe -C prod java").exits_with(0).prints("on disk on all in-sync replicas but one");
-}
-
-fn from_eighth_release(stage: &mut Stage) {
-    upgrade_released(stage, "8f3909f0", "0.8.0");
-}
-
-/// Deploys with the real kq and kqd of a release. Under load, this build then upgrades the cluster, rolls it back,
-/// manages the old kqd and upgrades again. Last, it commits a transaction.
-fn upgrade_released(stage: &Stage, commit: &str, version: &str) {
+/// Deploys with the real kq and kqd of a release.
+fn deploy_released(stage: &Stage, commit: &str, version: &str) {
     let cache = std::env::var("KQ_CACHE").expect("KQ_CACHE is not set: use tests/run soak fleet, which sets it");
     let kq = format!("{cache}/release-{commit}/kq");
     assert!(Path::new(&kq).exists(), "{kq} is missing: use tests/run soak fleet, which builds it");
@@ -181,6 +102,29 @@ fn upgrade_released(stage: &Stage, commit: &str, version: &str) {
 
     pack(stage);
     stage.kq(&["install", OWN, "--mirror", "repo", "--use"]).exits_with(0);
+}
+
+/// A cluster of an earlier release is upgraded with downtime, and cannot go back.
+fn upgrade_offline(stage: &Stage, commit: &str, version: &str) {
+    deploy_released(stage, commit, version);
+    stage.write("record", "one\n");
+    let client = format!("-b {}:9092", address(1));
+    stage.run(&format!("topic create paid --wait {client}")).exits_with(0);
+    stage.run(&format!("produce paid --file record {client}")).exits_with(0);
+
+    stage.run(&format!("cluster upgrade {OWN} -y")).exits_with(3).prints("--offline");
+    stage.run(&format!("cluster upgrade {OWN} -y --offline")).exits_with(0);
+    stage.run("cluster rollback -y").exits_with(3).prints("cannot go back");
+    assert_eq!(versions(stage), [OWN; 3]);
+    let said = stage.run(&format!("console-consumer -t paid --from-beginning -e {client}")).exits_with(0);
+    assert_eq!(said.stdout, "one\n");
+}
+
+/// Under load, this build upgrades a cluster of the last release, rolls it back, manages the old kqd and upgrades again.
+/// Last, it commits a transaction.
+fn from_last_release(stage: &mut Stage) {
+    let version = "0.8.0";
+    deploy_released(stage, "8f3909f0", version);
     let bootstrap: Vec<String> = (1..=3).map(|id| format!("{}:9092", address(id))).collect();
     let loads = Load::start(stage, &bootstrap.join(","));
     let upgrade = || {
@@ -201,21 +145,6 @@ fn upgrade_released(stage: &Stage, commit: &str, version: &str) {
     stage
         .kq(&["console-producer", "-C", "prod", "-t", "paid", "--file", "record", "--transactional-id", "t"])
         .exits_with(0);
-}
-
-/// Replaces text in the kqd of an installed release, and updates the manifest so that the release stays intact.
-pub fn patch_kqd(release: &Path, from: &str, to: &str) {
-    let program = release.join("bin/kqd");
-    let manifest = release.join("MANIFEST");
-    let script = format!("s/{}/{to}/g", from.replace('.', "\\."));
-    assert!(
-        Command::new("sed").env("LC_ALL", "C").args(["-i", &script]).arg(&program).status().expect("sed").success()
-    );
-    let text = fs::read_to_string(&manifest).expect("a manifest");
-    let before = text.lines().find_map(|line| line.strip_suffix("  bin/kqd")).expect("kqd's checksum");
-    let after = digest(&SHA256, &fs::read(&program).expect("a program"));
-    let after = after.as_ref().iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat();
-    fs::write(&manifest, text.replace(before, &after)).expect("a manifest");
 }
 
 /// The upgrade stops at the first host that does not come back.

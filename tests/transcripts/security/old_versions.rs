@@ -1,10 +1,10 @@
 //! ACLs apply to the versions that Kafka 4 removed (KIP-896), on the controller and through a forwarding broker.
 
 use super::{AUTHORIZER, allow, call, connect_as, create_topic, new_topic, start};
-use kq::api::list_offsets::ListOffsetsFromV0;
-use kq::api::list_offsets::from_v0::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
-use kq::api::offset_commit::OffsetCommitFromV1;
-use kq::api::offset_commit::from_v1::{OffsetCommitRequest, OffsetCommitRequestTopic};
+use kq::api::list_offsets::ListOffsets;
+use kq::api::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use kq::api::offset_commit::OffsetCommit;
+use kq::api::offset_commit::{OffsetCommitRequest, OffsetCommitRequestTopic};
 use kq::api::{create_acls::*, create_topics::*, delete_acls::*, delete_topics::*, describe_configs::*};
 use kq::security::acl::ResourceKind::Topic;
 use kq::security::acl::{Operation, PatternType, Permission};
@@ -80,7 +80,7 @@ fn a_partly_denied_request_keeps_the_fields_of_its_version() {
     let latest = ListOffsetsPartition { timestamp: -1, ..Default::default() };
     let topics = names.map(|name| ListOffsetsTopic { name: name.into(), partitions: vec![latest.clone()] });
     let request = ListOffsetsRequest { replica_id: -1, topics: topics.into(), ..Default::default() };
-    let topics = call::<ListOffsetsFromV0>(&mut world, alice, 0, &request).topics;
+    let topics = call::<ListOffsets>(&mut world, alice, 0, &request).topics;
     assert_eq!(topics[0].partitions[0].error_code, TOPIC_DENIED);
     assert!(topics[0].partitions[0].old_style_offsets.is_empty());
     assert_eq!(topics[1].partitions[0].old_style_offsets, [0]);
@@ -98,6 +98,6 @@ fn a_partly_denied_request_keeps_the_fields_of_its_version() {
     let topic =
         OffsetCommitRequestTopic { name: "a".into(), partitions: vec![Default::default()], ..Default::default() };
     let request = OffsetCommitRequest { group_id: "g".into(), topics: vec![topic], ..Default::default() };
-    let response = call::<OffsetCommitFromV1>(&mut world, alice, 1, &request);
+    let response = call::<OffsetCommit>(&mut world, alice, 1, &request);
     assert_eq!(response.topics[0].partitions[0].error_code, GROUP_DENIED);
 }

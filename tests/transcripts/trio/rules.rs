@@ -16,7 +16,8 @@ impl World {
 
     fn offset(&mut self, at: NodeId, topic: &str, epoch: Epoch, timestamp: i64) -> Result<Offset, ErrorCode> {
         let conn = self.connect(at);
-        let partition = ListOffsetsPartition { partition_index: 0, current_leader_epoch: epoch, timestamp };
+        let partition =
+            ListOffsetsPartition { partition_index: 0, current_leader_epoch: epoch, timestamp, ..Default::default() };
         let topics = vec![ListOffsetsTopic { name: topic.to_owned().into(), partitions: vec![partition] }];
         let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
         self.ask(conn, 7, &request, |body| {

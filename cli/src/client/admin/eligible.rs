@@ -2,7 +2,7 @@
 
 use crate::client::connection::{Kafka, To, TopicPartition};
 use crate::failure::Failure;
-use kq::api::describe_topic_partitions::awaited::DescribeWithAwaited;
+use kq::api::describe_topic_partitions::DescribeTopicPartitions;
 use kq::api::describe_topic_partitions::{Cursor, DescribeTopicPartitionsRequest, TopicRequest};
 use kq::collections::CollectMap;
 use std::collections::BTreeMap;
@@ -29,7 +29,7 @@ pub struct Eligible {
 /// See [`Kafka::call`].
 pub fn fetch_eligible(kafka: &mut Kafka, topics: &[String]) -> Result<BTreeMap<TopicPartition, Eligible>, Failure> {
     let mut found = BTreeMap::new();
-    let supported = kafka.link(To::Any)?.connection().version_of::<DescribeWithAwaited>().is_ok();
+    let supported = kafka.link(To::Any)?.connection().version_of::<DescribeTopicPartitions>().is_ok();
     for topics in topics.chunks(REQUEST_TOPICS_MAX).filter(|_| supported) {
         let mut from: Option<(String, i32)> = None;
         loop {
@@ -37,7 +37,7 @@ pub fn fetch_eligible(kafka: &mut Kafka, topics: &[String]) -> Result<BTreeMap<T
             let cursor =
                 from.take().map(|(topic, partition_index)| Cursor { topic_name: topic.into(), partition_index });
             let request = DescribeTopicPartitionsRequest { topics, response_partition_limit: PAGE, cursor };
-            let answer = kafka.call::<DescribeWithAwaited>(To::Any, &request)?;
+            let answer = kafka.call::<DescribeTopicPartitions>(To::Any, &request)?;
             let response = answer.read()?;
             let awaited =
                 response.kq_awaited.iter().map(|it| ((it.topic_id, it.partition_index), it.broker_ids.clone()));

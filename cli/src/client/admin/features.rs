@@ -2,8 +2,8 @@
 
 use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
-use kq::api::api_versions::ApiVersionsV5;
-use kq::api::api_versions::v5::ApiVersionsRequest;
+use kq::api::api_versions::ApiVersions;
+use kq::api::api_versions::ApiVersionsRequest;
 use kq::api::update_features::{FeatureUpdateKey, UpdateFeatures, UpdateFeaturesRequest};
 use kq::collections::SharedSort;
 use kq::error::ErrorCode;
@@ -29,7 +29,7 @@ pub fn fetch_features(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
         ..Default::default()
     };
     // v5 only adds the expected cluster and node.
-    let answer = kafka.call_up_to::<ApiVersionsV5>(To::Any, &request, 4)?;
+    let answer = kafka.call_up_to::<ApiVersions>(To::Any, &request, 4)?;
     let response = answer.read()?;
     let code = ErrorCode::from_code(response.error_code);
     if !code.is_none() {

@@ -4,7 +4,7 @@ use super::UNREACHABLE;
 use crate::failure::{Failure, Kind};
 use kq::config::security::{KerberosLogin, ZooKeeperSecurity};
 use kq::config::{BrokerSettings, Entry, ZooKeeperSettings, excerpt};
-use kqd::internal::{ZOOKEEPER_TOO_OLD, ZOOKEEPER_UPGRADE_HINT};
+use kqd::{ZOOKEEPER_TOO_OLD, ZOOKEEPER_UPGRADE_HINT};
 use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;

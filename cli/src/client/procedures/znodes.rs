@@ -43,7 +43,7 @@ pub fn owner(connect: &str, security: &ZooKeeperSecurity, timeout: Duration) -> 
     let ensemble = parse_connect(connect)?;
     let chroot = ensemble.chroot.as_str();
     with_session(&ensemble, security, timeout, "read the cluster id from", async |client: &Client| {
-        kqd::internal::check_zookeeper_version(client).await?;
+        kqd::check_zookeeper_version(client).await?;
         let owner = read_owner(client, chroot).await?;
         // As in kqd, Kafka's marker does not matter once kq's own metadata exists.
         if owner == Owner::Kafka && client.check_stat(&format!("{chroot}{}", CHUNK_PARENTS[0])).await?.is_some() {

@@ -99,6 +99,7 @@ pub fn commit_topics(offsets: &Offsets) -> Vec<OffsetCommitRequestTopic<'_>> {
             committed_offset: committed.offset,
             committed_leader_epoch: committed.leader_epoch,
             committed_metadata: Some(committed.metadata.as_str().into()),
+            ..Default::default()
         });
     }
     topics

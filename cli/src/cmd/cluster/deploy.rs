@@ -5,9 +5,9 @@ use super::start::{self, StartArgs};
 use crate::args::DeployLossArgs;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::fleet::downgrade::check_features;
 use crate::fleet::plan::Plan;
 use crate::fleet::release::Release;
+use crate::fleet::release_change::check_release;
 use crate::fleet::step::certificate::check_other_hosts;
 use crate::fleet::step::{Check, CheckSecurity, IssueCertificate, Prepare, PushConfig, PushRelease, Service, Switch};
 use crate::output::Ui;
@@ -43,7 +43,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     // A node that joins a running cluster gets the release that the other nodes run.
     let of_others = if named.is_none() { args.fleet.release_of_others(&topology, &nodes) } else { None };
     let release = Release::find(named.or(of_others.as_deref()))?;
-    check_features(&args.fleet.hosts, &topology, &release)?;
+    check_release(&args.fleet.hosts, &topology, &release.version.parse()?)?;
     let version = release.version.clone();
     let title =
         format!("deploy {version} to cluster {}{}", topology.name, if args.start { ", and start it" } else { "" });

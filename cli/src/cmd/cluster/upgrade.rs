@@ -4,9 +4,9 @@ use super::fleet::{FleetArgs, WaitArgs};
 use crate::args::{DeployLossArgs, UncheckedArgs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::fleet::downgrade::{check_installed_release, check_local_release};
 use crate::fleet::plan::Plan;
 use crate::fleet::release::{Release, Version};
+use crate::fleet::release_change::{check_release, check_rolling};
 use crate::fleet::rolling::Turn;
 use crate::fleet::step::{Hooks, PushRelease, VerifyRelease};
 use crate::fleet::topology::{Node, Topology};
@@ -28,15 +28,15 @@ and the remaining hosts keep their release. Ctrl-C finishes the current host; `k
 With --by-rack, one host goes first, and the others follow a rack at a time. A rack is stopped only if every \
 partition keeps min.insync.replicas and the quorum keeps its majority without it.
 
-A release is refused if it lacks a feature that the cluster has used, such as transactions, share groups or \
-ACLs. The error names the feature.
+A cluster that runs a release before 0.8.0 must upgrade to that release first, or use --offline. No cluster can go \
+back to such a release.
 
 Exit codes: 0 success, 3 the release is incomplete or refused, or the cluster cannot do without a rack, 4 a host is \
 unreachable, 5 kqd exited, 124 a step took longer than --wait, 130 interrupted.
 
 Examples:
-  kq cluster upgrade 0.5.0
-  kq cluster upgrade 0.5.0 --canary 3 --dry-run"
+  kq cluster upgrade 0.9.0
+  kq cluster upgrade 0.9.0 --canary 3 --dry-run"
 )]
 pub struct UpgradeArgs {
     /// Release to upgrade to
@@ -49,7 +49,7 @@ pub struct UpgradeArgs {
 /// Roll the cluster back to a release that is still on its hosts, one host at a time
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Works like `kq cluster upgrade`, but copies nothing. It can also undo an unfinished \
-         upgrade.\n\nExamples:\n  kq cluster rollback\n  kq cluster rollback 0.3.1")]
+         upgrade.\n\nExamples:\n  kq cluster rollback\n  kq cluster rollback 0.8.0")]
 pub struct RollbackArgs {
     /// Release to roll back to [default: the newest release on all hosts that is older than the running one]
     #[arg(value_name = "VERSION")]
@@ -94,7 +94,7 @@ pub fn upgrade(ui: &mut Ui, ctx: &Ctx, args: &UpgradeArgs) -> Result<(), Failure
     let release = Release::find(Some(version.as_str()))?;
     let topology = roll.fleet.topology(ui)?;
     let mut seen = fetch_hosts(ui, &roll.fleet.hosts, &topology)?;
-    check_local_release(&roll.fleet.hosts, &topology, &release)?.enforce(ui, roll.unchecked.as_override())?;
+    check_release(&roll.fleet.hosts, &topology, version)?;
     topology.warnings.iter().for_each(|warning| ui.warn(warning));
     let push = PushRelease::new(release, &topology, seen.len())?;
     let (plan, turns) = roll.begin(ui, ctx, &topology, &mut seen, "upgrade", version)?;
@@ -110,7 +110,7 @@ pub fn rollback(ui: &mut Ui, ctx: &Ctx, args: &RollbackArgs) -> Result<(), Failu
         Failure::new("NO_RELEASE", "no older release is installed on all hosts")
             .hint("use `kq cluster upgrade VERSION` to switch to any release installed on this machine")
     })?;
-    check_installed_release(&roll.fleet.hosts, &topology, &version)?.enforce(ui, roll.unchecked.as_override())?;
+    check_release(&roll.fleet.hosts, &topology, &version)?;
     let (plan, turns) = roll.begin(ui, ctx, &topology, &mut seen, "roll back", &version)?;
     let mut plan = plan.all(VerifyRelease(version.clone()));
     if args.version.is_none() {
@@ -132,6 +132,12 @@ impl RollArgs {
         verb: &str,
         version: &Version,
     ) -> Result<(Plan, Vec<Turn<'a>>), Failure> {
+        if !self.offline && topology.nodes.len() > 1 {
+            for host in seen.iter() {
+                let Some(running) = host.running_version() else { continue };
+                check_rolling(&host.node.host, &running, version)?;
+            }
+        }
         let leader = self.fleet.cluster_state(topology).and_then(|picture| picture.health.controller);
         order(seen, self.canary, leader)?;
         let from = other_releases(seen, version);

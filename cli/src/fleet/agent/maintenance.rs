@@ -3,11 +3,9 @@
 use super::{AgentRequest, Link};
 use crate::client::admin::heal::heal;
 use crate::failure::Failure;
-use crate::fleet::release::has_self_healing;
 use crate::fleet::topology::BrokerAccess;
 use kq::api::heal_cluster::{HealClusterRequest, MARK_MAINTENANCE};
 use serde::{Deserialize, Serialize};
-use std::path::PathBuf;
 use std::thread;
 use std::time::Duration;
 
@@ -20,8 +18,6 @@ pub struct MarkMaintenance {
     pub access: BrokerAccess,
     pub broker: i32,
     pub duration: Duration,
-    /// The directories of the releases between which the cluster is switching, if it is.
-    pub releases: Vec<PathBuf>,
 }
 
 impl AgentRequest for MarkMaintenance {
@@ -32,10 +28,7 @@ impl AgentRequest for MarkMaintenance {
         let duration_ms = i64::try_from(self.duration.as_millis()).unwrap_or(i64::MAX);
         let request = HealClusterRequest { action: MARK_MAINTENANCE, broker_id: self.broker, duration_ms };
         let _ = thread::Builder::new().spawn(move || {
-            // An older controller would close the connection that also carries the forwarding broker's heartbeats.
-            if self.releases.iter().all(|dir| has_self_healing(dir)) {
-                let _ = self.access.client(TIMEOUT).and_then(|mut kafka| heal(&mut kafka, &request));
-            }
+            let _ = self.access.client(TIMEOUT).and_then(|mut kafka| heal(&mut kafka, &request));
         });
         Ok(())
     }

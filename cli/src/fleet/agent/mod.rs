@@ -10,7 +10,6 @@ pub mod daemons;
 pub mod diagnostics;
 pub mod election;
 pub mod facts;
-pub mod features;
 pub mod health;
 pub mod inspect;
 pub mod link;
@@ -145,8 +144,6 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
         membership::CheckHiddenReplicas::NAME => one::<membership::CheckHiddenReplicas>(question, link),
         rebalance::RaiseInternalTopics::NAME => one::<rebalance::RaiseInternalTopics>(question, link),
         rebalance::Rebalance::NAME => one::<rebalance::Rebalance>(question, link),
-        features::FeaturesInUse::NAME => one::<features::FeaturesInUse>(question, link),
-        features::MissingFeatures::NAME => one::<features::MissingFeatures>(question, link),
         service::InspectData::NAME => one::<service::InspectData>(question, link),
         service::AssessLoss::NAME => one::<service::AssessLoss>(question, link),
         service::ExportMetadata::NAME => one::<service::ExportMetadata>(question, link),

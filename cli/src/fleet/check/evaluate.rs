@@ -164,7 +164,7 @@ fn disks(report: &mut HostReport<'_>, seen: &HostFacts, node: &Node, cluster: Op
         if !disk.is_for_logs {
             continue;
         }
-        let setting = if node.data_dirs.contains(&disk.path) { "data_dirs" } else { kqd::internal::METADATA_LOG_DIR };
+        let setting = if node.data_dirs.contains(&disk.path) { "data_dirs" } else { kqd::METADATA_LOG_DIR };
         let verdict = match disk.kind.as_str() {
             "ext4" | "xfs" | "btrfs" | "zfs" => Pass,
             kind if kind.starts_with("nfs") || kind == "cifs" || kind == "9p" => Fail,

@@ -7,7 +7,7 @@ use crate::client::connection::zookeeper::TOO_OLD;
 use crate::client::procedures::znodes::Owner;
 use crate::fleet::agent::zookeeper::OWN_CHROOT_HINT;
 use crate::fleet::topology::Node;
-use kqd::internal::ZOOKEEPER_UPGRADE_HINT;
+use kqd::ZOOKEEPER_UPGRADE_HINT;
 
 /// Adds the checks of the ensemble, if there is one. `cluster` is the cluster id in the hosts' data directories.
 pub(super) fn evaluate(report: &mut HostReport<'_>, facts: &HostFacts, node: &Node, cluster: Option<&str>) {

@@ -4,10 +4,10 @@ use super::{Copied, Row, with_progress};
 use crate::failure::{Failure, Kind, UNIT_ERROR};
 use crate::fleet::agent::service::{CONFIG_MODE, KeepClusterId};
 use crate::fleet::config_change::{hide_secrets, losses};
-use crate::fleet::downgrade::check_features;
 use crate::fleet::host::split_results;
 use crate::fleet::plan::{HostContext, Plan, PlanReporter, Record, RunOptions, Step, with_hosts};
 use crate::fleet::release::{Home, Release};
+use crate::fleet::release_change::check_release;
 use crate::fleet::revision::{Edits, Publisher};
 use crate::fleet::step::{CheckSecurity, IssueCertificate, Prepare, PushConfig, Service, Switch};
 use crate::fleet::sync::{Options, Outcome, Source, put_with};
@@ -76,7 +76,7 @@ impl<'a> ClusterFiles<'a> {
     ) -> Result<Copied, Failure> {
         self.topology.require_secrets()?;
         if let Some(release) = &self.release {
-            check_features(run.hosts, self.topology, release)?;
+            check_release(run.hosts, self.topology, &release.version.parse()?)?;
         }
         let scan = |release: &Release| release.scan(&self.topology.global.deploy_dir, options, nodes.len());
         let sources = self.release.as_ref().map(scan).transpose()?.unwrap_or_default();

@@ -81,11 +81,6 @@ impl Release {
         Ok(Release { version: version.to_string(), builds, _assembled: None })
     }
 
-    /// The directory of one build, for questions that do not depend on the platform.
-    pub fn any_dir(&self) -> &Path {
-        &self.builds[0].dir
-    }
-
     /// Scans each build for copying into `deploy_dir` on `hosts` hosts.
     ///
     /// # Errors

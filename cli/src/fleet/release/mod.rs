@@ -8,12 +8,10 @@
 //! unpack                   extracts an archive, writing nothing before the signature is verified
 //! home                     the layout on a machine: `releases/VERSION`, `current`
 //! choice                   selects the release to deploy
-//! features                 what a release's kqd supports
 //! ```
 
 mod choice;
 mod download;
-mod features;
 mod home;
 pub mod keys;
 pub mod links;
@@ -27,7 +25,6 @@ mod unpack;
 mod version;
 
 pub use choice::Release;
-pub use features::{StoredFeature, has_self_healing, missing_features};
 pub use home::{Home, damaged};
 pub use keys::{Key, Keys};
 pub use manifest::Manifest;

@@ -1,7 +1,6 @@
 //! Packs kq, the kqd next to it and the supporting files into a signed archive. The output is reproducible: it has no
 //! owner names or timestamps, and a fixed file order.
 
-use super::features::contains;
 use super::keys::hex;
 use super::{Keys, Manifest, Version, links, manifest, repository, scripts};
 use crate::failure::Failure;
@@ -97,7 +96,8 @@ fn check_version(name: &str, path: &Path, program: &[u8], target: &str) -> Resul
         let output = String::from_utf8_lossy(&output.stdout).trim().to_owned();
         (output != format!("{name} {version}")).then(|| format!("reports version `{output}`"))
     } else {
-        (!contains(program, &format!("kqd {version}"))).then(|| "has another version".to_owned())
+        let banner = regex::bytes::Regex::new(&regex::escape(&format!("kqd {version}"))).expect("an escaped text");
+        (!banner.is_match(program)).then(|| "has another version".to_owned())
     };
     let Some(found) = found else { return Ok(()) };
     let message = format!("{} {found}, but this is kq {version}", path.display());

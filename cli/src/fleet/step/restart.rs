@@ -10,7 +10,8 @@ use crate::fleet::agent::inspect::TryConnect;
 use crate::fleet::agent::maintenance::MarkMaintenance;
 use crate::fleet::agent::service::{BAD_CONFIG, Deployment, LastLines, Probe, Ready, Running, Stop};
 use crate::fleet::plan::{HostContext, Step};
-use crate::fleet::release::{Home, Version};
+use crate::fleet::release::Version;
+use crate::fleet::release_change::check_rolling;
 use crate::fleet::topology::{Node, Role};
 use serde_json::Value;
 use std::thread::sleep;
@@ -174,8 +175,23 @@ impl Restart {
         Ok(())
     }
 
+    /// The release may have been deployed by an earlier run.
+    fn check_release(&self, site: &mut HostContext<'_>) -> Result<(), Failure> {
+        if self.needs_all_hosts() || site.cluster.nodes.len() == 1 {
+            return Ok(());
+        }
+        let state = site.state()?;
+        let version = |name: Option<String>| name?.parse::<Version>().ok();
+        let running = version(state.running.and_then(|running| running.release));
+        match running.zip(version(self.release.clone().or(state.release))) {
+            Some((running, next)) => check_rolling(&site.node.host, &running, &next),
+            None => Ok(()),
+        }
+    }
+
     /// Waits until the running kqd is safe to stop, runs the pre-hook and stops kqd.
     pub(super) fn stop(&self, site: &mut HostContext<'_>) -> Result<(), Failure> {
+        self.check_release(site)?;
         let mut report = self.probe_before(site, OnInterrupt::Stop)?;
         site.check_interrupt()?;
         if self.hooks.has_before() {
@@ -262,9 +278,9 @@ impl Step for Restart {
             self.hooks.after(site)?;
             return Ok(format!("already restarted (pid {})", running.pid));
         }
-        if let Some(running) = &running {
+        if running.is_some() {
             self.stop(site)?;
-            self.mark_maintenance(site, running);
+            self.mark_maintenance(site);
         }
         if let Some(version) = &self.release {
             switch(site, version)?;
@@ -275,15 +291,11 @@ impl Step for Restart {
 
 impl Restart {
     /// Follows the stop, so that the mark reaches the next controller if this node was the active one.
-    fn mark_maintenance(&self, site: &mut HostContext<'_>, stopped: &Running) {
+    fn mark_maintenance(&self, site: &mut HostContext<'_>) {
         if site.node.is(Role::Broker) && site.cluster.nodes.len() > 1 && !self.needs_all_hosts() {
             let access = site.cluster.access(site.node);
             let duration = self.within.saturating_add(MAINTENANCE_MARGIN);
-            let home = Home::at(&site.deployment.deploy_dir);
-            let versions = self.release.iter().chain(&stopped.release).filter(|_| self.release.is_some());
-            let versions = versions.filter_map(|version| version.parse::<Version>().ok());
-            let releases = versions.map(|version| home.release(&version)).collect();
-            let _ = site.agent.call(&MarkMaintenance { access, broker: site.node.id, duration, releases });
+            let _ = site.agent.call(&MarkMaintenance { access, broker: site.node.id, duration });
         }
     }
 

@@ -5,7 +5,7 @@ use super::protect::{is_data_dir, stored_node_id};
 use crate::failure::Failure;
 use crate::fleet::agent::{AgentRequest, Link};
 use kq::config::{Entry, excerpt, parse_toml};
-use kqd::internal::{METADATA_LOG_DIR, has_metadata_log};
+use kqd::{METADATA_LOG_DIR, has_metadata_log};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 

@@ -191,7 +191,7 @@ impl Node {
 
 /// The value of `metadata.log.dir` in a node's configuration.
 pub fn metadata_dir_of(entries: &[Entry]) -> Option<&Path> {
-    let dir = entries.iter().rfind(|entry| entry.key == kqd::internal::METADATA_LOG_DIR)?.value.trim();
+    let dir = entries.iter().rfind(|entry| entry.key == kqd::METADATA_LOG_DIR)?.value.trim();
     (!dir.is_empty()).then(|| Path::new(dir))
 }
 
@@ -268,8 +268,7 @@ impl Topology {
     /// A warning if a node keeps its data where the system deletes old files.
     pub fn temporary_data_warning(&self) -> Option<String> {
         let data = self.nodes.iter().flat_map(|node| &node.data_dirs).map(|dir| (dir.as_path(), "data_dirs"));
-        let metadata =
-            self.nodes.iter().filter_map(Node::metadata_dir).map(|dir| (dir, kqd::internal::METADATA_LOG_DIR));
+        let metadata = self.nodes.iter().filter_map(Node::metadata_dir).map(|dir| (dir, kqd::METADATA_LOG_DIR));
         let (dir, setting) =
             data.chain(metadata).find(|(dir, _)| dir.starts_with("/tmp") || dir.starts_with("/var/tmp"))?;
         let dir = dir.display();

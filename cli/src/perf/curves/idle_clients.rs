@@ -5,7 +5,7 @@ use super::super::outbox::Outbox;
 use crate::client::connection::PRODUCE_VERSION_MAX;
 use crate::failure::Failure;
 use kq::api::Api;
-use kq::api::api_versions::ApiVersionsV5;
+use kq::api::api_versions::ApiVersions;
 use kq::client::frame_length;
 use kq::error::ErrorCode;
 use kq::record::{Builder, Codec};
@@ -53,12 +53,8 @@ fn read_response(stream: &mut TcpStream) -> Result<Vec<u8>, Failure> {
 /// # Errors
 /// Fails if the system or the broker does not allow that many connections.
 pub fn open_idle_connections(address: SocketAddr, count: u32) -> Result<Vec<TcpStream>, Failure> {
-    let header = RequestHeader {
-        api_key: ApiVersionsV5::KEY,
-        api_version: 0,
-        correlation_id: 1,
-        client_id: Some("idle".into()),
-    };
+    let header =
+        RequestHeader { api_key: ApiVersions::KEY, api_version: 0, correlation_id: 1, client_id: Some("idle".into()) };
     let mut writer = Writer::new();
     writer.u32(0);
     header.encode(&mut writer, false);

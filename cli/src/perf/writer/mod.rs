@@ -12,7 +12,7 @@ use super::payload::Values;
 use super::stats::{Errors, Reporter, Stats, summarize_errors};
 use crate::failure::Failure;
 use kq::api::Api;
-use kq::api::api_versions::ApiVersionsV5;
+use kq::api::api_versions::ApiVersions;
 use kq::api::produce::{Produce, ProduceResponse};
 use kq::client::ClientError;
 use kq::error::ErrorCode;
@@ -224,7 +224,7 @@ impl ProduceLoad {
         let state = &mut self.connections[connection];
         state.correlation_id = state.correlation_id.wrapping_add(1);
         let header = RequestHeader {
-            api_key: ApiVersionsV5::KEY,
+            api_key: ApiVersions::KEY,
             api_version: 0,
             correlation_id: state.correlation_id,
             client_id: Some(self.plan.fixed.client_id.as_str().into()),

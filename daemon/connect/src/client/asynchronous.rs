@@ -78,7 +78,6 @@ impl AsyncStream {
     }
 
     /// Like [`AsyncStream::exchange`]. `on_progress` is called whenever a part of the response has arrived.
-    #[doc(hidden)]
     pub async fn exchange_reporting(&mut self, frame: &[u8], on_progress: impl FnMut()) -> Result<Vec<u8>, String> {
         // A TLS alert explains more than a failed write.
         let written = self.send(frame).await;

@@ -13,8 +13,7 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The client id of a node's login requests.
-pub const NODE_CLIENT_ID: &str = "kqd";
+pub use kq::api::old_peers::NODE_CLIENT_ID;
 
 /// The stores and credentials for connections to one kind of listener.
 pub struct Connector {

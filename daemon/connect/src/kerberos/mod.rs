@@ -22,12 +22,9 @@ mod tests;
 mod ticket_cache;
 mod zookeeper;
 
-#[doc(hidden)]
 pub use acceptor::Acceptor;
-#[doc(hidden)]
 pub use initiator::poll_login;
 pub use initiator::{client_principal, inline_options, start_login};
-#[doc(hidden)]
 pub use zookeeper::has_zookeeper_login;
 pub use zookeeper::{set_zookeeper_login, zookeeper_failure};
 

@@ -11,9 +11,6 @@ mod validator;
 
 pub use client::{fetch_token, fetch_token_with};
 
-#[doc(hidden)]
 pub use client::Tokens;
-#[doc(hidden)]
 pub use endpoint::{async_http_client, with_causes};
-#[doc(hidden)]
 pub use validator::start_validator;

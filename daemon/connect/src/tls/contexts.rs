@@ -102,7 +102,6 @@ impl Contexts {
     }
 
     /// The earliest expiry for each subject, among the certificates in use and their issuers. It reads no file.
-    #[doc(hidden)]
     pub fn expiries(&self) -> Vec<CertificateExpiry> {
         let mut earliest: Vec<CertificateExpiry> = Vec::new();
         for context in &self.contexts {

@@ -25,12 +25,8 @@ pub use config::client_config;
 pub use error::{TlsError, explain};
 pub use verifier::verify_server_certificate;
 
-#[doc(hidden)]
 pub use config::webpki_client_config;
-#[doc(hidden)]
 pub use contexts::{Contexts, Target};
-#[doc(hidden)]
 pub use session::{Received, Session, failed_handshakes};
-#[doc(hidden)]
 pub use store::webpki_roots;
 pub use store::{check_cert_file_size, load_identity, load_trusted};

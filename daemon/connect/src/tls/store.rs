@@ -139,7 +139,6 @@ pub(super) fn system_certificates() -> Result<Vec<CertificateDer<'static>>, TlsE
 
 /// Refuses an oversized `SSL_CERT_FILE` before an HTTP library reads all of it. A pipe passes, because it can be read
 /// only once.
-#[doc(hidden)]
 pub fn check_cert_file_size() -> Result<(), String> {
     let file = std::env::var_os("SSL_CERT_FILE").unwrap_or_default();
     let path = Path::new(&file);

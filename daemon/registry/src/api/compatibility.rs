@@ -53,17 +53,14 @@ impl Level {
         Level::ALL.into_iter().find(|level| level.name().eq_ignore_ascii_case(name))
     }
 
-    #[doc(hidden)]
     pub fn is_transitive(self) -> bool {
         matches!(self, Level::BackwardTransitive | Level::ForwardTransitive | Level::FullTransitive)
     }
 
-    #[doc(hidden)]
     pub fn is_backward(self) -> bool {
         !matches!(self, Level::None | Level::Forward | Level::ForwardTransitive)
     }
 
-    #[doc(hidden)]
     pub fn is_forward(self) -> bool {
         !matches!(self, Level::None | Level::Backward | Level::BackwardTransitive)
     }

@@ -182,7 +182,6 @@ impl Operation {
     }
 
     /// Like [`Operation::execute`], but parses no further schema once `is_late` returns true.
-    #[doc(hidden)]
     pub fn execute_until(
         &self,
         registry: &Registry,

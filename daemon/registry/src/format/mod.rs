@@ -181,7 +181,6 @@ impl Parsed {
     }
 
     /// Like [`Parsed::decode`], as compact JSON text in which numbers keep their digits.
-    #[doc(hidden)]
     pub fn decode_text(&self, framed: &Framed<'_>) -> Result<String, String> {
         match &self.0 {
             Format::Avro(avro) => avro.decode(framed.payload).map(|value| value.to_string()),
@@ -191,7 +190,6 @@ impl Parsed {
     }
 
     /// Like [`Parsed::encode`], from JSON text.
-    #[doc(hidden)]
     pub fn encode_text(&self, id: i32, message: Option<&str>, text: &str) -> Result<Vec<u8>, String> {
         let mut out = frame::prefix(id);
         match &self.0 {
@@ -205,7 +203,6 @@ impl Parsed {
     }
 
     /// A small value of this schema.
-    #[doc(hidden)]
     pub fn sample(&self, message: Option<&str>) -> Result<Value, String> {
         match &self.0 {
             Format::Avro(avro) => avro.sample(),
@@ -215,19 +212,16 @@ impl Parsed {
     }
 
     /// The full names of a Protobuf schema's messages.
-    #[doc(hidden)]
     pub fn messages(&self) -> Vec<String> {
         if let Format::Protobuf(protobuf) = &self.0 { protobuf.messages() } else { Vec::new() }
     }
 
     /// The full name of a record's Protobuf message, unless that is the schema's only one at the top level.
-    #[doc(hidden)]
     pub fn message_of(&self, framed: &Framed<'_>) -> Option<String> {
         if let Format::Protobuf(protobuf) = &self.0 { protobuf.message_of(framed) } else { None }
     }
 
     /// A text that is equal for equivalent schemas.
-    #[doc(hidden)]
     pub fn meaning(&self) -> String {
         if let Format::Avro(avro) = &self.0 { avro.meaning() } else { self.reprint(true) }
     }

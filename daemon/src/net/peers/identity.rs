@@ -1,7 +1,7 @@
 //! Asks a broker whether it is the expected node of this cluster (KIP-1242). Another one may have taken over its address.
 
 use kq::api::Api;
-use kq::api::api_versions::{ApiVersionsV5, v5::ApiVersionsRequest};
+use kq::api::api_versions::{ApiVersions, ApiVersionsRequest};
 use kq::error::ErrorCode;
 use kq::types::NodeId;
 use kq::wire::header::RequestHeader;
@@ -14,7 +14,7 @@ const VERSION: i16 = 5;
 pub fn request(cluster_id: &str, node_id: NodeId) -> Vec<u8> {
     let mut writer = Writer::new();
     let client_id = Some(NODE_CLIENT_ID.into());
-    RequestHeader { api_key: ApiVersionsV5::KEY, api_version: VERSION, correlation_id: 0, client_id }
+    RequestHeader { api_key: ApiVersions::KEY, api_version: VERSION, correlation_id: 0, client_id }
         .encode(&mut writer, true);
     let request = ApiVersionsRequest {
         client_software_name: "kqd".into(),

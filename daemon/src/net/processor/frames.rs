@@ -7,7 +7,7 @@ use crate::net::buffer_pool::BUFFER_BYTES;
 use crate::net::inbound::NextFrame;
 use crate::net::peers::{LOGIN_RESPONSE_BYTES_MAX, NODE_FRAME_BYTES_MAX, NOT_KAFKA};
 use crate::runtime::clock::since_boot_us;
-use kq::api::api_versions::ApiVersionsV5;
+use kq::api::api_versions::ApiVersions;
 use kq::api::produce::summarize;
 use kq::api::sasl_authenticate::SaslAuthenticate;
 use kq::api::sasl_handshake::SaslHandshake;
@@ -125,7 +125,7 @@ fn check(role: Role, frame: &[u8], budget: &mut usize) -> (Check, u64) {
 /// must not appear in metrics.
 fn api_key(frame: &[u8], is_logging_in: bool) -> i16 {
     let key = frame.first_chunk::<2>().map_or(-1, |key| i16::from_be_bytes(*key));
-    if is_logging_in && key != ApiVersionsV5::KEY && key != SaslHandshake::KEY { SaslAuthenticate::KEY } else { key }
+    if is_logging_in && key != ApiVersions::KEY && key != SaslHandshake::KEY { SaslAuthenticate::KEY } else { key }
 }
 
 /// Whether a Produce request has `acks=0`, or `None` for any other frame.

@@ -10,7 +10,6 @@ use crate::collections::SmallMap;
 use crate::config::key::declared;
 use crate::error::ErrorCode;
 use crate::meta::backup_state::{BackupField, keep_longer, set};
-use crate::meta::feature::HANDOVER_FEATURE;
 use crate::meta::{Controller, Image, MetadataRecord, NO_LEADER, Refusal, ResourceType};
 use crate::pacing::Backoff;
 use crate::remote::{Store, StoreResult};
@@ -69,7 +68,7 @@ struct Attempt {
     /// The same time by the wall clock.
     taken_at: Millis,
     /// `None` while a broker runs a release that stores none.
-    epochs: Option<Epochs>,
+    epochs: Epochs,
 }
 
 #[derive(Debug)]
@@ -163,7 +162,7 @@ impl Tracker {
         let is_silent =
             |id: &&NodeId| cx.now - self.reports.get(id).map_or(0, |(at, _)| *at).max(round.began_at) > silence_ms;
         match round.brokers.iter().find(|id| is_silent(id) || is_fenced(id)) {
-            Some(id) => Err(failure(format!("broker {id} is down, has no remote store, or runs an older release"))),
+            Some(id) => Err(failure(format!("broker {id} is down, or has no remote store"))),
             None => Ok(round.phase == Phase::Uploaded),
         }
     }
@@ -396,7 +395,7 @@ impl PointController {
         }
         self.known.round = Some(Round { number, phase: Phase::Prepare, began_at: cx.now, brokers: nodes.clone() });
         self.known.has_new_phase = true;
-        let epochs = cx.image.all_brokers_support(HANDOVER_FEATURE).then(|| history::epochs_of(cx.image));
+        let epochs = history::epochs_of(cx.image);
         let attempt = Attempt { backup, number, nodes, began_at: cx.now, taken_at: cx.state.wall_time(), epochs };
         self.check_round(cx, parts, metadata, attempt)
     }

@@ -95,23 +95,21 @@ pub(super) async fn complete(
     backup: Uuid,
     (number, taken_at): (i64, Millis),
     nodes: Vec<NodeId>,
-    epochs: Option<Epochs>,
+    epochs: Epochs,
     kept: usize,
 ) -> StoreResult<()> {
     let keys = store.list(&prefix(backup)).await?;
     if let Some(node) = nodes.iter().find(|node| !keys.contains(&key_of(backup, number, node))) {
         return Err(StoreError::new(StoreErrorKind::NotFound, format!("broker {node} uses another remote store")));
     }
-    if let Some(epochs) = epochs {
-        let bytes = seal(EPOCHS_MAGIC, |w| {
-            write_list(w, epochs.iter(), |w, ((topic, partition), epoch)| {
-                w.put(&topic.0);
-                w.i32(*partition);
-                w.i32(*epoch);
-            });
+    let bytes = seal(EPOCHS_MAGIC, |w| {
+        write_list(w, epochs.iter(), |w, ((topic, partition), epoch)| {
+            w.put(&topic.0);
+            w.i32(*partition);
+            w.i32(*epoch);
         });
-        store.put(&key_of(backup, number, EPOCHS), bytes, PutMode::Overwrite).await?;
-    }
+    });
+    store.put(&key_of(backup, number, EPOCHS), bytes, PutMode::Overwrite).await?;
     let bytes = seal(COMPLETE_MAGIC, |w| {
         w.i64(taken_at);
         write_list(w, nodes.iter(), |w, node| w.i32(*node));

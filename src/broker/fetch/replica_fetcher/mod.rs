@@ -82,10 +82,8 @@ struct LeaderFetchState {
     persist_deadline: Option<Millis>,
     /// The last response was small.
     awaits_syncs: bool,
-    /// The leader has confirmed in this session that it reads the synced offsets.
+    /// The leader has confirmed in this session that it reads the synced offsets, also from sync reports.
     reads_synced: bool,
-    /// The leader has confirmed in this session that it takes sync reports.
-    takes_reports: bool,
     /// Logs that may have synced more than their position in `positions` says.
     synced: BTreeSet<LogId>,
     /// Number of unpersisted logs that have already used up the delay.
@@ -231,7 +229,6 @@ impl LeaderFetchState {
         self.session = (NO_SESSION_ID, 0);
         self.positions = LookupMap::default();
         self.reads_synced = false;
-        self.takes_reports = false;
     }
 
     /// The syncs that the leader has yet to learn of. Sending the positions again would make their responses stale.
@@ -346,15 +343,6 @@ impl ReplicaFetcher {
         {
             state.session = (id, 1);
             state.reads_synced = reads_synced;
-        }
-    }
-
-    /// Records that a leader takes sync reports in the session that `sent` has begun.
-    pub(crate) fn allow_reports(&mut self, node: NodeId, sent: &SentFetch) {
-        if sent.session.0 == NO_SESSION_ID
-            && let Some(state) = self.leaders.get_mut(node)
-        {
-            state.takes_reports = true;
         }
     }
 

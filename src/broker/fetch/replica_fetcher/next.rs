@@ -73,7 +73,7 @@ impl ReplicaFetcher {
         let syncs = if state.synced.is_empty() { Vec::new() } else { state.take_syncs(replicas) };
 
         let is_fetching = !state.sent.is_empty();
-        if state.takes_reports && is_fetching && parts.is_empty() && !syncs.is_empty() {
+        if state.reads_synced && is_fetching && parts.is_empty() && !syncs.is_empty() {
             self.reports.push(SyncReport { leader, session_id: state.session.0, syncs });
             return None;
         }

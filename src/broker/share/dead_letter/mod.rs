@@ -409,7 +409,7 @@ fn create_topic(state: &NodeState, name: String) -> Command {
     ];
     let configs = configs.map(|(config, value)| (config.to_owned(), Some(value.to_owned()))).into();
     let mut topic = NewTopic { name, partitions: -1, replication_factor: -1, assignments: Vec::new(), configs };
-    let limits = state.internal.topic_limits;
+    let limits = state.settings.topic_limits;
     let defaults = &state.settings;
     if !limits.is_off() {
         let factor = limits.fewest_replicas().max(defaults.default_replication_factor as usize);

@@ -10,7 +10,6 @@ use crate::broker::share::dead_letter::{DeadLetterCause, DeadLetters};
 use crate::config::{ShareGroupSettings, ShareOffsetReset};
 use crate::event::StorageQuery;
 use crate::meta::Image;
-use crate::meta::feature::RECONCILE_FEATURE;
 use crate::meta::mirror::State;
 use crate::planted::Flaw;
 use crate::replica::Leader;
@@ -395,9 +394,7 @@ impl CachedPartition {
             {
                 self.retry_at = cx.now.saturating_add(HANDOVER_WAIT_MS / 10);
             }
-            Phase::Unloaded
-                if cx.image.all_brokers_support(RECONCILE_FEATURE) && !Flaw::ShareStateAheadOfLog.is_planted() =>
-            {
+            Phase::Unloaded if !Flaw::ShareStateAheadOfLog.is_planted() => {
                 self.phase = Phase::Loading;
                 self.leader_epoch = leader.epoch;
                 let log = LogEpochs {

@@ -14,6 +14,7 @@ use crate::meta::controller::observer::Observer;
 use crate::meta::healing::isr_size_without_slow;
 use crate::meta::image::PartitionImage;
 use crate::meta::{MetadataRecord, NO_LEADER, directory};
+use crate::planted::Flaw;
 use crate::types::{Millis, NodeId, Partition, TopicId, Uuid};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -189,7 +190,7 @@ impl Elections {
                 let sound = change.isr.iter().filter(|id| !is_slow(id) && rank(**id) < Rank::Damaged && can_lead(id));
                 if sound.count() >= isr_size_without_slow(partition.effective_min_isr(rules.min_isr_for(NO_LEADER))) {
                     // A slow leader leaves at the first review after its handover.
-                    change.isr.retain(|id| !is_slow(id) || (*id == leader && rules.hands_over));
+                    change.isr.retain(|id| !is_slow(id) || (*id == leader && !Flaw::HandoverSkipped.is_planted()));
                 }
                 // An ISR member can lead, so the election is clean.
                 let built = change.build(&|id, directory| cx.may_serve(id, directory));

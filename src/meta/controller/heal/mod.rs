@@ -16,7 +16,7 @@ mod tests;
 pub(crate) use status::HealingStatus;
 
 use crate::collections::SmallMap;
-use crate::config::internal::HealingSettings;
+use crate::config::HealingSettings;
 use crate::meta::MetadataRecord;
 use crate::meta::controller::context::Context;
 use crate::meta::healing_move::{Cause, HealingMove};
@@ -71,7 +71,7 @@ impl Healer {
 
     /// Asks for a pass. A cluster without self-healing gets no timer.
     pub fn wake(&mut self, cx: &dyn Context, now: Millis) {
-        if self.due_at.is_some() || HealingSettings::of(cx.settings()).is_enabled || has_rows_to_remove(cx) {
+        if self.due_at.is_some() || cx.settings().healing.is_enabled || has_rows_to_remove(cx) {
             self.is_outdated = true;
             self.due_at = Some(self.due_at.map_or(now, |at| at.min(now)));
         }
@@ -108,7 +108,7 @@ impl Healer {
     /// Runs one slice of a pass if it is due. Returns the amount of work.
     pub fn tick(&mut self, cx: &mut dyn Context, now: Millis) -> usize {
         let Some(due_at) = self.due_at.filter(|at| *at <= now) else { return 0 };
-        let settings = HealingSettings::of(cx.settings());
+        let settings = cx.settings().healing;
         let cluster = &cx.settings().cluster;
         let session_ms = cluster.broker_session_timeout_ms;
         let interval_ms = (settings.delay_ms / 4).min(session_ms).max(cluster.broker_heartbeat_interval_ms).max(1);

@@ -5,7 +5,7 @@ use super::marks::maintenance;
 use super::racks::record_spread;
 use super::report_lag_ms;
 use super::survey::{fault_of, reported_dir};
-use crate::config::internal::HealingSettings;
+use crate::config::HealingSettings;
 use crate::event::Level;
 use crate::log_message::LogMessage;
 use crate::meta::controller::context::Context;

@@ -11,7 +11,7 @@ use super::status::{Obstacle, Waits};
 use super::survey::Survey;
 use super::survey::{fault_of, outage, reported_dir};
 use crate::collections::{CollectMap, SharedSort};
-use crate::config::internal::HealingSettings;
+use crate::config::HealingSettings;
 use crate::meta::controller::context::Context;
 use crate::meta::controller::place::usage_of;
 use crate::meta::healing_move::{Cause, HealingMove};

@@ -3,7 +3,6 @@
 use super::Healer;
 use super::marks::stored_healing_state;
 use crate::collections::SmallMap;
-use crate::config::internal::HealingSettings;
 use crate::health::Problem;
 use crate::meta::controller::context::Context;
 use crate::meta::healing_move::{Cause, HealingMove};
@@ -121,7 +120,7 @@ impl Healer {
             Wait { node, cause, replicas, reason, detail, hint }
         });
         HealingStatus {
-            is_enabled: HealingSettings::of(cx.settings()).is_enabled,
+            is_enabled: cx.settings().healing.is_enabled,
             is_paused: stored_healing_state(cx).is_paused,
             moves,
             waits: waits.collect(),

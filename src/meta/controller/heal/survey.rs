@@ -5,7 +5,7 @@ use super::Healer;
 use super::marks::{maintenance, stored_healing_state};
 use super::status::Obstacle;
 use crate::collections::SmallMap;
-use crate::config::internal::HealingSettings;
+use crate::config::HealingSettings;
 use crate::meta::controller::context::Context;
 use crate::meta::controller::cordon::is_fully_cordoned;
 use crate::meta::controller::place::{usable_file_systems, usage_of};

@@ -8,7 +8,6 @@ use crate::event::Level;
 use crate::health::Problem;
 use crate::log_message::LogMessage;
 
-use crate::meta::feature::SLOW_REPLICAS_FEATURE;
 use crate::meta::healing::{Demotion, DemotionField};
 use crate::meta::rows::TableRow;
 use crate::types::NodeId;
@@ -39,7 +38,7 @@ pub(in crate::meta::controller) fn operator_marks(image: &Image, id: NodeId, is_
 /// ended. `None` if nothing changes.
 pub(in crate::meta::controller) fn slow_mark(image: &Image, id: NodeId, is_slow: bool) -> Option<MetadataRecord> {
     let mark = image.tables().demotions.get(&id)?;
-    let wanted = mark.cause.is_some() && (mark.is_slow || is_slow) && image.all_brokers_support(SLOW_REPLICAS_FEATURE);
+    let wanted = mark.cause.is_some() && (mark.is_slow || is_slow);
     (wanted != mark.is_slow).then(|| Demotion::record(id, DemotionField::Slow(wanted)))
 }
 

@@ -1,7 +1,6 @@
 //! What the controller does about the health reports of three brokers, with default settings.
 
 use crate::config::BrokerSettings;
-use crate::meta::feature::SLOW_REPLICAS_FEATURE;
 use crate::meta::healing::{DirReport, HealthReport};
 use crate::meta::{Controller, Image, MetadataRecord, Registration};
 use crate::types::{Millis, NodeId, Uuid};
@@ -17,10 +16,7 @@ fn trio() -> Controller {
 fn trios(count: NodeId) -> Controller {
     let mut image = Image::default();
     for id in 1..=3 * count {
-        image.apply(&MetadataRecord::register(
-            &Registration { id, features: vec![(SLOW_REPLICAS_FEATURE.to_owned(), 1, 1)], ..Registration::default() },
-            1,
-        ));
+        image.apply(&MetadataRecord::register(&Registration { id, ..Registration::default() }, 1));
         image.apply(&MetadataRecord::unfence(id, 1));
     }
     image.apply(&MetadataRecord::topic("t", TOPIC));
@@ -271,7 +267,6 @@ fn leadership_returns_after_a_good_period_that_doubles() {
     for period in [120, 240] {
         assert_eq!(run(controller, 2, &[1], waits_for_own_disk).0, 1);
         assert_eq!(run(controller, 10, &[1], waits_for_own_disk).0, 2);
-        assert!(controller.state().tables().is_empty(), "a mark keeps no older broker out");
         assert_eq!(run(controller, period - 5, &[], waits_for_own_disk).0, 2);
         assert_eq!(run(controller, 10, &[], waits_for_own_disk).0, 1);
         assert!(controller.state().tables().demotions.get(&1).is_none());

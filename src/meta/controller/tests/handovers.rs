@@ -1,7 +1,6 @@
 //! Rule 34: a planned change of leader waits until the leader offers the partition.
 
 use crate::config::BrokerSettings;
-use crate::meta::feature::{HANDOVER_FEATURE, SLOW_REPLICAS_FEATURE};
 use crate::meta::handover::{Offer, OfferKind};
 use crate::meta::healing::{DirReport, HealthReport};
 use crate::meta::image::PartitionImage;
@@ -17,17 +16,9 @@ const TOPIC: Uuid = Uuid([7; 16]);
 
 /// Four brokers and one partition, which its first replica leads.
 pub(super) fn cluster(replicas: &[NodeId]) -> Controller {
-    cluster_with_old_broker(replicas, None)
-}
-
-fn cluster_with_old_broker(replicas: &[NodeId], old_broker: Option<NodeId>) -> Controller {
     let mut image = Image::default();
     for id in BROKERS {
-        let mut features = vec![(SLOW_REPLICAS_FEATURE.to_owned(), 1, 1)];
-        if old_broker != Some(id) {
-            features.push((HANDOVER_FEATURE.to_owned(), 1, 1));
-        }
-        image.apply(&MetadataRecord::register(&Registration { id, features, ..Registration::default() }, BROKER_EPOCH));
+        image.apply(&MetadataRecord::register(&Registration { id, ..Registration::default() }, BROKER_EPOCH));
         image.apply(&MetadataRecord::unfence(id, BROKER_EPOCH));
     }
     image.apply(&MetadataRecord::topic("t", TOPIC));
@@ -256,15 +247,4 @@ fn a_stalled_leader_is_replaced_without_an_offer() {
 
     assert_eq!(leader_and_successor(controller), (2, None));
     assert_eq!(unverified_epoch(controller), Some(1));
-}
-
-#[test]
-fn nothing_waits_while_a_broker_lacks_the_feature() {
-    let controller = &mut cluster_with_old_broker(&[1, 2, 3], Some(4));
-    set_leader(controller, 2);
-    elect_preferred(controller);
-    assert_eq!(leader_and_successor(controller), (1, None));
-
-    controller.set_demoted(1, true).unwrap();
-    assert_eq!(leader_and_successor(controller), (2, None));
 }

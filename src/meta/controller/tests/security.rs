@@ -7,8 +7,8 @@ use crate::error::ErrorCode;
 use crate::meta::controller::security::security_features;
 use crate::meta::record::ConfigRecord;
 use crate::meta::{
-    Command, ConfigChange, Controller, Image, MetadataRecord, Registration, Reply, ResourceType, SecurityChange,
-    decode_records, encode_records,
+    Controller, Image, MetadataRecord, Registration, Reply, ResourceType, SecurityChange, decode_records,
+    encode_records,
 };
 use crate::security::acl::{Acl, Operation, PatternType, Permission, ResourceKind};
 use crate::security::quota_config::{QuotaEntity, QuotaKind};
@@ -137,48 +137,13 @@ fn an_initial_user_is_created_once() {
 }
 
 #[test]
-fn security_records_and_older_brokers_exclude_each_other() {
-    let old = Registration { id: 1, ..Registration::default() };
+fn a_stored_registration_of_an_earlier_release_delays_nothing() {
     let mut image = Image::default();
-    image.apply(&MetadataRecord::register(&old, 1));
-    let fenced = start(image.clone(), &["admin"], 1);
-    assert_eq!(fenced.state().scram_users().count(), 1, "a fenced broker does not delay the initial users");
-
+    image.apply(&MetadataRecord::register(&Registration { id: 1, ..Registration::default() }, 1));
     image.apply(&MetadataRecord::unfence(1, 1));
     let mut controller = start(image, &["admin"], 1);
-    assert_eq!(change(&mut controller, vec![SecurityChange::AddAcl(acl("a"))]), Err(ErrorCode::UnsupportedVersion));
-    assert_eq!(controller.state().scram_users().count(), 0);
-    controller.submit(0, 1, Command::UnregisterBroker(1));
-    assert!(commit(&mut controller).is_ok());
     assert_eq!(controller.state().scram_users().count(), 1);
-
-    controller.submit(0, 1, Command::RegisterBroker(old.clone()));
-    assert_eq!(commit(&mut controller), Err(ErrorCode::UnsupportedVersion));
-    let features = security_features(&BrokerSettings::default()).collect();
-    controller.submit(0, 1, Command::RegisterBroker(Registration { features, ..old }));
-    assert_eq!(commit(&mut controller), Ok(1));
-}
-
-#[test]
-fn waiting_share_groups_and_older_brokers_exclude_each_other() {
-    let old = Registration { id: 1, ..Registration::default() };
-    let mut image = Image::default();
-    image.apply(&MetadataRecord::register(&old, 1));
-    let mut controller = start(image, &[], 1);
-    let mut run = |command: Command| {
-        controller.submit(0, 1, command);
-        commit(&mut controller).err()
-    };
-    let set = |value: Option<&str>| {
-        let values = vec![("share.ordering".to_owned(), value.map(str::to_owned))];
-        Command::SetConfigs(vec![ConfigChange { resource: ResourceType::Group, name: "g".to_owned(), values }])
-    };
-    assert_eq!(run(set(Some("key"))), Some(ErrorCode::InvalidConfig));
-    assert_eq!(run(Command::UnregisterBroker(1)), None);
-    assert_eq!(run(set(Some("key"))), None);
-    assert_eq!(run(Command::RegisterBroker(old.clone())), Some(ErrorCode::UnsupportedVersion));
-    assert_eq!(run(set(None)), None);
-    assert_eq!(run(Command::RegisterBroker(old)), None);
+    assert!(change(&mut controller, vec![SecurityChange::AddAcl(acl("a"))]).is_ok());
 }
 
 #[test]

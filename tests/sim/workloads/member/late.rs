@@ -56,6 +56,7 @@ impl Member {
             committed_offset: earlier.at + 1,
             committed_leader_epoch: 0,
             committed_metadata: Some(text_of(earlier.at + 1).into()),
+            ..Default::default()
         };
         let topic = OffsetCommitRequestTopic {
             name: earlier.part.0.clone().into(),

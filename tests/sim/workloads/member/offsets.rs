@@ -148,6 +148,7 @@ impl Member {
                 committed_offset: *offset,
                 committed_leader_epoch: 0,
                 committed_metadata: Some(text_of(*offset).into()),
+                ..Default::default()
             };
             topics.entry(part.0.clone()).or_default().push(partition);
         }

@@ -180,7 +180,11 @@ impl TxnWriter {
             Request::CommitOffset => {
                 let partition =
                     TxnOffsetCommitRequestPartition { committed_offset: number as Offset, ..Default::default() };
-                let topic = TxnOffsetCommitRequestTopic { name: OFFSETS_OF_TOPIC.into(), partitions: vec![partition] };
+                let topic = TxnOffsetCommitRequestTopic {
+                    name: OFFSETS_OF_TOPIC.into(),
+                    partitions: vec![partition],
+                    ..Default::default()
+                };
                 let request = TxnOffsetCommitRequest {
                     group_id: transactional_id.clone(),
                     transactional_id,

@@ -43,6 +43,7 @@ fn an_offset_keeps_its_metadata_and_loses_its_leader_epoch() {
         committed_offset: 1,
         committed_leader_epoch: 50,
         committed_metadata: Some("stream time".into()),
+        ..Default::default()
     }];
     let topics = vec![OffsetCommitRequestTopic { name: "t".into(), partitions, ..Default::default() }];
     let request = OffsetCommitRequest { group_id: "g".into(), topics, ..Default::default() };

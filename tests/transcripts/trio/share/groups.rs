@@ -58,7 +58,11 @@ fn list_groups(world: &mut World, node: NodeId) -> Vec<String> {
 #[test]
 fn level_2_is_published_and_version_0_is_not_served() {
     let (mut world, group) = one_node("");
-    let request = ApiVersionsRequest { client_software_name: "test".into(), client_software_version: "1".into() };
+    let request = ApiVersionsRequest {
+        client_software_name: "test".into(),
+        client_software_version: "1".into(),
+        ..Default::default()
+    };
     let features = call_at::<ApiVersions>(&mut world, 1, 4, &request).finalized_features;
     let level = features.iter().find(|feature| feature.name == "share.version").map(|found| found.max_version_level);
     assert_eq!(level, Some(2));

@@ -22,7 +22,11 @@ fn the_first_use_enables_transactions_on_a_node_without_configuration() {
     producer.write_first(&mut world, (1, "a"), "v");
     producer.commit(&mut world);
     assert_eq!(values(&mut world, (1, "a")), ["v"]);
-    let request = ApiVersionsRequest { client_software_name: "test".into(), client_software_version: "1".into() };
+    let request = ApiVersionsRequest {
+        client_software_name: "test".into(),
+        client_software_version: "1".into(),
+        ..Default::default()
+    };
     let conn = world.connect(1);
     let level = world.ask(conn, 4, &request, |body| {
         let features = ApiVersionsResponse::read(body, 4).expect("a response").finalized_features;

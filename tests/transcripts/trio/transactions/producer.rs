@@ -163,7 +163,7 @@ impl Producer {
             group_id: group.into(),
             producer_id: self.id,
             producer_epoch: self.epoch,
-            topics: vec![TxnOffsetCommitRequestTopic { name: "a".into(), partitions }],
+            topics: vec![TxnOffsetCommitRequestTopic { name: "a".into(), partitions, ..Default::default() }],
             ..Default::default()
         };
         let group_coordinator = world.coordinator(1, group);

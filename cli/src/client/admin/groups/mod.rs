@@ -16,8 +16,8 @@ use crate::client::admin::state_enum::state_enum;
 use crate::client::connection::coordinator::{GroupError, GroupResults, explain};
 use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
-use kq::api::delete_groups::DeleteGroupsV3;
-use kq::api::delete_groups::v3::DeleteGroupsRequest;
+use kq::api::delete_groups::DeleteGroups;
+use kq::api::delete_groups::DeleteGroupsRequest;
 use kq::api::list_groups::{ListGroups, ListGroupsRequest};
 use kq::collections::SharedSort;
 use kq::error::ErrorCode;
@@ -143,7 +143,7 @@ pub fn delete_groups(kafka: &mut Kafka, groups: &[String]) -> Result<BTreeMap<St
     kafka.call_coordinators(groups, |kafka, id, groups| {
         let groups_names = groups.iter().map(|group| group.as_str().into()).collect();
         // v3 only adds error messages, which are not shown.
-        let answer = kafka.call_up_to::<DeleteGroupsV3>(To::Broker(id), &DeleteGroupsRequest { groups_names }, 2)?;
+        let answer = kafka.call_up_to::<DeleteGroups>(To::Broker(id), &DeleteGroupsRequest { groups_names }, 2)?;
         let results = answer.read()?.results;
         let one = |code: i16| match ErrorCode::from_code(code) {
             ErrorCode::None => Ok(()),

@@ -3,7 +3,8 @@
 use super::Entry;
 use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
-use kq::api::erase_records::list::{ErasedItem, ListErasure, UNKNOWN};
+use kq::api::erase_records::list::UNKNOWN;
+use kq::api::erase_records::{EraseRecords, ErasedItem};
 use kq::api::erase_records::{EraseRecordsRequest, LIST, LIST_AT_CONTROLLER};
 use kq::error::ErrorCode;
 use kq::types::{NodeId, TopicId};
@@ -101,7 +102,7 @@ pub(super) fn list(kafka: &mut Kafka, brokers: &[NodeId], topic: &str, deleted_i
 
 fn call(kafka: &mut Kafka, id: NodeId, request: &EraseRecordsRequest<'_>) -> Result<Vec<Item>, Failure> {
     kafka.reset_deadline();
-    let answer = kafka.call::<ListErasure>(To::Broker(id), request)?;
+    let answer = kafka.call::<EraseRecords>(To::Broker(id), request)?;
     let response = answer.read()?;
 
     let node = if request.step == LIST { format!("broker {id}") } else { format!("broker {id} or the controller") };

@@ -49,8 +49,7 @@ fn formed_cluster(deployment: &Deployment) -> Option<String> {
     let placeholder = http::settings(deployment).ok()?.cluster.new_cluster_id().map(|id| id.to_text());
     log_dirs(deployment).iter().map(Path::new).find_map(|dir| {
         let id = identity(dir)?.cluster_id;
-        let is_formed =
-            has_partitions(dir) || (kqd::internal::has_metadata_log(dir) && Some(&id) != placeholder.as_ref());
+        let is_formed = has_partitions(dir) || (kqd::has_metadata_log(dir) && Some(&id) != placeholder.as_ref());
         is_formed.then_some(id)
     })
 }

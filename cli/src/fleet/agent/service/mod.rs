@@ -42,7 +42,6 @@ pub use start::{AcceptsLostLogs, Start, StartAcceptingLostLogs};
 pub(super) use state::kqd;
 pub use state::{CONFIG_CHANGED, Config, Running, ServiceStatus, State};
 pub use stop::{Stop, StopOutcome};
-pub(super) use stored::log_dirs;
 pub use stored::{AssessLoss, ExportMetadata, InspectData, MetadataCopy, PartitionSample, StoredData};
 pub use unit::{Boot, Install};
 
@@ -96,7 +95,7 @@ impl Deployment {
 
     /// The file with the cluster's ID, which kqd finds beside its configuration.
     fn cluster_id_file(&self) -> PathBuf {
-        self.config().with_file_name(::kqd::internal::CLUSTER_ID_FILE)
+        self.config().with_file_name(::kqd::CLUSTER_ID_FILE)
     }
 
     /// Whether a node is deployed in this directory of this machine.
@@ -121,7 +120,7 @@ impl Deployment {
 
     /// The directories in which kqd stores logs on this machine, beginning with that of the metadata log.
     pub(super) fn storage_dirs(&self) -> Vec<PathBuf> {
-        ::kqd::internal::with_metadata_dir(&self.data_dirs, self.metadata_dir.as_deref())
+        ::kqd::with_metadata_dir(&self.data_dirs, self.metadata_dir.as_deref())
     }
 
     /// The directories with records and logs.

@@ -41,7 +41,7 @@ impl AgentRequest for Prepare {
     fn handle(self, _: &mut Link) -> Result<Vec<String>, Failure> {
         let Prepare { place: deployment, dry_run } = self;
         if let Some(left) = dropped_data_dir(&deployment) {
-            let is_metadata = ::kqd::internal::has_metadata_log(&left) && !super::stored::has_partitions(&left);
+            let is_metadata = ::kqd::has_metadata_log(&left) && !super::stored::has_partitions(&left);
             let contents = if is_metadata { "the metadata log" } else { "partitions" };
             let message = format!("{} contains {contents} but is no longer listed in cluster.toml", left.display());
             return Err(Failure { kind: Kind::Preflight, ..Failure::new("DATA", message) }.hint(
@@ -125,7 +125,7 @@ pub(super) fn log_dirs(deployment: &Deployment) -> Vec<PathBuf> {
     let dirs: Vec<PathBuf> =
         dirs.into_iter().flat_map(|dirs| kq::config::setting::list(&dirs.value)).map(PathBuf::from).collect();
     let metadata_dir = crate::fleet::topology::metadata_dir_of(&entries).map(|dir| deployment.deploy_dir.join(dir));
-    ::kqd::internal::with_metadata_dir(&dirs, metadata_dir.as_deref())
+    ::kqd::with_metadata_dir(&dirs, metadata_dir.as_deref())
 }
 
 /// Finds a data directory that contains partitions and is in the deployed configuration but not in the new one.

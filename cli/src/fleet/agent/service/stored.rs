@@ -79,8 +79,8 @@ impl AgentRequest for InspectData {
             (summary, _) => summary,
         };
         let identities: Vec<MetaProperties> = dirs.iter().filter_map(|dir| identity(dir)).collect();
-        let has_lost_metadata = dirs.iter().any(|dir| dir.join(kqd::internal::LOCATION_FILE).exists())
-            && !dirs.iter().any(|dir| kqd::internal::has_metadata_log(dir));
+        let has_lost_metadata = dirs.iter().any(|dir| dir.join(kqd::LOCATION_FILE).exists())
+            && !dirs.iter().any(|dir| kqd::has_metadata_log(dir));
         let has_partitions = dirs.iter().any(|dir| has_partitions(dir));
         let cluster_id = match &summary {
             Ok(Some(summary)) => Some(summary.cluster_id.to_text()),

@@ -106,6 +106,7 @@ fn leaders_answer(kafka: &mut Kafka) -> Result<bool, Failure> {
             partition_index: partition.index,
             current_leader_epoch: partition.leader_epoch,
             timestamp: LATEST,
+            ..Default::default()
         });
     }
     for (leader, partitions) in wanted {

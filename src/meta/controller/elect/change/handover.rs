@@ -2,6 +2,7 @@
 
 use super::{ElectionResult, PartitionChangeBuilder};
 use crate::meta::handover::{Offer, OfferKind};
+use crate::planted::Flaw;
 use crate::types::{NodeId, Partition, TopicId, Uuid};
 
 impl PartitionChangeBuilder<'_> {
@@ -12,7 +13,7 @@ impl PartitionChangeBuilder<'_> {
     /// Whether the leader has to offer the partition before it is replaced.
     pub fn has_working_leader(&self, may_lead: &dyn Fn(NodeId, Uuid) -> bool) -> bool {
         let leader = self.current.leader;
-        self.policy.hands_over
+        !Flaw::HandoverSkipped.is_planted()
             && self.isr.contains(&leader)
             && may_lead(leader, self.directory(leader))
             && self.rank(leader).takes_writes()
@@ -57,7 +58,9 @@ impl PartitionChangeBuilder<'_> {
                 self.current.isr.iter().chain([&elected]).any(|id| *id != leader && !offer.successors.contains(id))
             }
             Some(offer) => !offer.successors.contains(&elected),
-            None => self.policy.hands_over && self.leaving != Some(leader) && !self.rank(leader).takes_writes(),
+            None => {
+                !Flaw::HandoverSkipped.is_planted() && self.leaving != Some(leader) && !self.rank(leader).takes_writes()
+            }
         }
     }
 }

@@ -1,111 +1,16 @@
-//! The complete BrokerHeartbeat request. The health report is a tagged field, which older controllers skip.
+//! Converts the health report of a heartbeat to and from its form on the wire.
 
-use super::LogEnd;
+use super::{
+    CommitSetProposal, DamagedReplica, Dir, FinalLogEnd, HandoverOffer, Health, ReplicaSize, ReplicaStart, RoundTrip,
+};
 use crate::collections::CollectMap;
 use crate::log::DiskSpace;
-use crate::message;
 use crate::meta::commit_set::{CommitSetChange, FinalEnd};
 use crate::meta::comparison::ReportedStart;
 use crate::meta::handover::{Offer, OfferKind};
 use crate::meta::healing::{DirReport, HealthReport, MovedBytes, REPORTED_REPLICAS_MAX};
 use crate::meta::topic_history::ShortenedStart;
 use crate::meta::topic_usage::REPORTED_TOPICS_MAX;
-use crate::types::Uuid;
-use crate::wire::Str;
-
-message! {
-    BrokerHeartbeatRequest<'a>: key 63, versions 0..=2, flexible 0;
-    struct BrokerHeartbeatRequest<'a> {
-        broker_id: i32 [0..],
-        broker_epoch: i64 [0.., default -1],
-        current_metadata_offset: i64 [0..],
-        want_fence: bool [0..],
-        want_shut_down: bool [0..],
-        offline_log_dirs: Vec<Uuid> [1.., tag 0],
-        cordoned_log_dirs: Option<Vec<Uuid>> [2.., null 2.., tag 1],
-        kq_log_ends: Vec<LogEnd> [0.., tag 27505],
-        kq_health: Health<'a> [0.., tag 27506],
-    }
-    struct Health<'a> {
-        dirs: Vec<Dir<'a>> [0..],
-        unreachable_leaders: Vec<i32> [0..],
-        reachable_leaders: Vec<i32> [0..],
-        damaged: Vec<DamagedReplica> [0..],
-        sizes: Vec<ReplicaSize> [0..],
-        // -1 if this report has no sizes.
-        other_bytes_max: i64 [0.., default -1],
-        round_trips: Vec<RoundTrip> [0.., tag 0],
-        used_topics: Vec<Uuid> [0.., tag 1],
-        written_bytes: i64 [0.., tag 2],
-        sent_bytes: i64 [0.., tag 3],
-        disk_bytes: i64 [0.., tag 4],
-        offers: Vec<HandoverOffer> [0.., tag 5],
-        shortened_starts: Vec<ReplicaStart> [0.., tag 6],
-        commit_sets: Vec<CommitSetProposal> [0.., tag 7],
-        final_ends: Vec<FinalLogEnd> [0.., tag 8],
-        // -1 if it is unknown.
-        own_wait_ms: i64 [0.., tag 9, default -1],
-        sync_wait_ms: i64 [0.., tag 10],
-    }
-    struct CommitSetProposal {
-        topic_id: Uuid [0..],
-        partition_index: i32 [0..],
-        partition_epoch: i32 [0..],
-        takes_isr: bool [0..],
-    }
-    struct FinalLogEnd {
-        topic_id: Uuid [0..],
-        partition_index: i32 [0..],
-        leader_epoch: i32 [0..],
-        last_epoch: i32 [0..],
-        end_offset: i64 [0..],
-        // -1 if it is unknown.
-        start_offset: i64 [0.., tag 0, default -1],
-        is_start_requested: bool [0.., tag 1],
-    }
-    struct ReplicaStart {
-        topic_id: Uuid [0..],
-        partition_index: i32 [0..],
-        // -1 if the replica is not shortened.
-        offset: i64 [0..],
-    }
-    struct HandoverOffer {
-        topic_id: Uuid [0..],
-        partition_index: i32 [0..],
-        partition_epoch: i32 [0..],
-        kind: i8 [0..],
-        successors: Vec<i32> [0..],
-    }
-    struct RoundTrip {
-        follower_id: i32 [0..],
-        ms: i64 [0..],
-    }
-    struct Dir<'a> {
-        id: Uuid [0..],
-        path: Str<'a> [0..],
-        is_stalled: bool [0..],
-        is_full: bool [0..],
-        is_cordoned: bool [0..],
-        has_metadata: bool [0..],
-        probe_ms: i64 [0..],
-        // Both are -1 if they are unknown.
-        total_bytes: i64 [0..],
-        usable_bytes: i64 [0..],
-        file_system: i64 [0..],
-        epoch: i64 [0.., tag 0, default -1],
-        has_outdated_logs: bool [0.., tag 1],
-        is_lagging: bool [0.., tag 2],
-    }
-    struct DamagedReplica {
-        topic_id: Uuid [0..],
-        partition_index: i32 [0..],
-    }
-    struct ReplicaSize {
-        topic_id: Uuid [0..],
-        partition_index: i32 [0..],
-        size_bytes: i64 [0..],
-    }
-}
 
 impl<'a> Health<'a> {
     pub(crate) fn of(report: &'a HealthReport) -> Self {

@@ -1,11 +1,4 @@
-//! Items for kq's own crates. They are no interface, and may change in any release.
-
-pub use crate::cluster_id_file::CLUSTER_ID_FILE;
-pub use crate::disk::metadata_dir::{
-    LOCATION_FILE, METADATA_LOG_DIR, has_metadata_log, storage_dirs, with_metadata_dir,
-};
-pub use crate::disk::standalone::write_standalone_quorum;
-pub use crate::zookeeper::{ZOOKEEPER_TOO_OLD, ZOOKEEPER_UPGRADE_HINT, check_zookeeper_version};
+//! What each program that runs a broker does at its start.
 
 /// The warning of a build without optimization.
 pub fn unoptimized_warning() -> Option<&'static str> {
