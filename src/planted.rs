@@ -46,7 +46,7 @@ flaws! {
     /// Records are committed while the ISR is below `min.insync.replicas` (as before KIP-966).
     TooFewCommit,
     /// A replica that has lost flushed records is not reported, and is still considered complete.
-    DamageUntold,
+    DamageUnreported,
     /// A broker that acknowledged from its page cache stays eligible to lead after a crash (as before KIP-966).
     UncleanStopTrusted,
     /// The recovery point checkpoint covers records that are not synced yet.

@@ -67,7 +67,7 @@ pub(crate) fn dispatch_frame<'a>(broker: &mut Broker, now: Millis, frame: Frame<
         let Frame { conn, slot, .. } = frame;
         if is_enveloped(broker, frame) {
             // Other clients' requests share the connection, so only the Envelope fails.
-            out.push(Effect::Note { level: Level::Warn, message: format!("rejected a forwarded request: {reason}") });
+            out.push(Effect::Log { level: Level::Warn, message: format!("rejected a forwarded request: {reason}") });
             out.push(Effect::Reply { conn, slot, chunks: Vec::new(), throttle_ms: 0 });
         } else {
             out.push(Effect::close_invalid(conn, reason));

@@ -68,7 +68,12 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: EnvelopeRequ
     match origin_of(&request) {
         Ok(origin) => {
             broker.security.insert_forwarded(conn, slot, Forwarded { origin, envelope: Some(cx.to) });
-            out.push(Effect::Again { conn, slot, peer: cx.peer.clone(), bytes: request.request_data.into_owned() });
+            out.push(Effect::Redispatch {
+                conn,
+                slot,
+                peer: cx.peer.clone(),
+                bytes: request.request_data.into_owned(),
+            });
         }
         Err(code) => cx.to.reply(&refusal(code), out),
     }

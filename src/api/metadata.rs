@@ -173,7 +173,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
                     refused.push((name, refusal.code));
                 } else if refusal.code != ErrorCode::TopicAlreadyExists {
                     let message = format!("cannot auto-create topic {name}: {}", refusal.message);
-                    out.push(Effect::Note { level: Level::Debug, message });
+                    out.push(Effect::Log { level: Level::Debug, message });
                 }
             }
         }

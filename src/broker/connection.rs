@@ -48,7 +48,7 @@ impl DeferredRequest {
     /// The effect that dispatches the request again.
     pub(crate) fn redispatch(self) -> Effect<'static> {
         let DeferredRequest { conn, slot, peer, bytes } = self;
-        Effect::Again { conn, slot, peer, bytes }
+        Effect::Redispatch { conn, slot, peer, bytes }
     }
 }
 
@@ -150,7 +150,7 @@ impl Connections {
         }
     }
 
-    /// Defers the request and returns true if another one is active. It is dispatched again by [`Effect::Again`].
+    /// Defers the request and returns true if another one is active. It is dispatched again by [`Effect::Redispatch`].
     pub fn defer_if_blocked(
         &mut self,
         class: OrderingClass,
@@ -302,7 +302,8 @@ mod tests {
         assert_eq!((connections.is_overloaded(), connections.bytes()), (true, 110 * ORPHANED_CONNS_MAX));
         conns.for_each(|conn| (0..4).for_each(|slot| connections.release(conn, slot, &mut out)));
         assert!(
-            out.len() == ORPHANED_CONNS_MAX && out.iter().all(|effect| matches!(effect, Effect::Again { slot: 1, .. }))
+            out.len() == ORPHANED_CONNS_MAX
+                && out.iter().all(|effect| matches!(effect, Effect::Redispatch { slot: 1, .. }))
         );
         assert_eq!((connections.is_overloaded(), connections.has_appends(), connections.bytes()), (false, false, 0));
         assert!(connections.by_id.is_empty());

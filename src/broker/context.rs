@@ -107,7 +107,7 @@ impl NodeState {
     #[inline]
     pub(crate) fn flush_changes(&mut self, due: Millis, out: &mut Vec<Effect<'_>>) {
         for (level, message) in self.changes.get_mut().take(due) {
-            out.push(Effect::Note { level, message });
+            out.push(Effect::Log { level, message });
         }
     }
 
@@ -383,7 +383,7 @@ impl<'s, 'a> Cx<'s, 'a> {
     }
 
     pub fn log(&mut self, level: Level, message: String) {
-        self.out.push(Effect::Note { level, message });
+        self.out.push(Effect::Log { level, message });
     }
 
     /// Continues an operation with `result`, after the current component returns.
@@ -457,7 +457,7 @@ impl<'s, 'a> Cx<'s, 'a> {
 
     pub fn query_storage_then(&mut self, question: StorageQuery, operation: Callback<QueryResult>) {
         let token = self.purgatory.put(Waiting::Storage(operation), None);
-        self.out.push(Effect::Ask { token, question });
+        self.out.push(Effect::Query { token, question });
     }
 
     /// Runs a job on a worker thread.

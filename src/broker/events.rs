@@ -221,7 +221,7 @@ impl Broker {
         out: &mut Vec<Effect<'_>>,
     ) {
         let token = self.purgatory.put(Waiting::Storage(operation), None);
-        out.push(Effect::Ask { token, question });
+        out.push(Effect::Query { token, question });
     }
 
     /// Submits a command to the local controller.
@@ -280,7 +280,7 @@ impl Broker {
         out: &mut Vec<Effect<'_>>,
     ) {
         let message = format!("invalid response from node {node} ({reason}); reconnecting");
-        out.push(Effect::Note { level: Level::Warn, message });
+        out.push(Effect::Log { level: Level::Warn, message });
         self.reset_channel(node, channel, out);
     }
 

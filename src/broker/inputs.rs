@@ -34,7 +34,9 @@ impl Broker {
             Input::Appended { log, generation, result } => replicas.appended(cx, log, generation, result),
             Input::Synced { log, generation, result } => replicas.synced(cx, log, generation, result),
             Input::Trimmed { log, generation, result } => replicas.trimmed(cx, log, generation, result),
-            Input::Carried { log, generation, dir } => replicas.on_future_log_caught_up(cx, log, generation, dir),
+            Input::FutureLogCaughtUp { log, generation, dir } => {
+                replicas.on_future_log_caught_up(cx, log, generation, dir)
+            }
             Input::AbortsRemoved { log, generation, markers } => replicas.aborts_removed(log, generation, &markers),
             Input::CheckpointDue { log, generation } => replicas.on_checkpoint_due(cx, log, generation),
             Input::Recovered { log, generation, findings } => replicas.set_findings(log, generation, findings),
@@ -65,7 +67,7 @@ impl Broker {
             Input::FoundRecord { token, result } => {
                 self.lag_searches.on_found(cx, (replicas, &self.share_partitions), token, result);
             }
-            Input::Ensemble(event) => metadata.on_zookeeper_event(cx, event),
+            Input::ZooKeeper(event) => metadata.on_zookeeper_event(cx, event),
             Input::Drain => replicas.drain(cx.now),
             Input::Stop => {
                 if self.share_partitions.prepare_stop(cx, replicas) {

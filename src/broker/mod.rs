@@ -193,7 +193,7 @@ pub struct Broker {
     pub(crate) mirror_inbox: mirror_inbox::MirrorInbox,
     pub(crate) telemetry: telemetry::ClientMetricsManager,
     /// `Some` while the metadata log is being driven: whether it must be driven once more.
-    drive_again: Option<bool>,
+    needs_redrive: Option<bool>,
 }
 
 impl Broker {
@@ -250,7 +250,7 @@ impl Broker {
             end_offset_waiters: coordinator::EndOffsetWaiters::default(),
             mirror_inbox: mirror_inbox::MirrorInbox::default(),
             telemetry: telemetry::ClientMetricsManager::new([seed[0].rotate_left(37), seed[1].rotate_left(59)]),
-            drive_again: None,
+            needs_redrive: None,
             state: NodeState {
                 now: 0,
                 version: 0,

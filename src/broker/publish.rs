@@ -23,10 +23,10 @@ impl Broker {
             self.replicas.mark_metadata_dir_outdated();
         }
         // An event may ask for this while an entry is half applied. The call in progress then does the work.
-        if self.drive_again.replace(true).is_some() {
+        if self.needs_redrive.replace(true).is_some() {
             return;
         }
-        while self.drive_again.replace(false) == Some(true) {
+        while self.needs_redrive.replace(false) == Some(true) {
             self.apply_committed(out);
             while let Some(confirmed) = self.metadata.poll(cx!(self, out)) {
                 self.route(out);
@@ -37,7 +37,7 @@ impl Broker {
             self.metadata.finish_polling(cx!(self, out));
             self.route(out);
         }
-        self.drive_again = None;
+        self.needs_redrive = None;
     }
 
     /// Installs the initial image and opens the logs that it lists.
@@ -168,7 +168,7 @@ impl Broker {
             let text = id.to_text();
             if text != self.state.cluster_id {
                 let message = LogMessage::new("the cluster has its id").field("cluster", &text).finish();
-                out.push(Effect::Note { level: Level::Info, message });
+                out.push(Effect::Log { level: Level::Info, message });
             }
             self.state.cluster_id = text;
         }
@@ -185,7 +185,7 @@ impl Broker {
     /// Replaces the image with a newer snapshot.
     fn install_snapshot(&mut self, image: Image, out: &mut Vec<Effect<'_>>) {
         let message = LogMessage::new("metadata snapshot installed").field("offset", self.metadata.metadata_end() - 1);
-        out.push(Effect::Note { level: Level::Info, message: message.finish() });
+        out.push(Effect::Log { level: Level::Info, message: message.finish() });
         self.state.departures.observe_snapshot(self.state.now);
         let ids = self.state.image.topics().map(|topic| topic.id);
         for id in ids.filter(|id| image.topic_by_id(*id).is_none()).collect::<Vec<TopicId>>() {
@@ -274,7 +274,7 @@ impl Broker {
         let (settings, refused) = state.file_settings.with_valid_dynamic(cluster_wide, own);
         if let Some(error) = refused {
             let message = format!("a dynamic broker setting is ignored: {error}");
-            out.push(Effect::Note { level: Level::Error, message });
+            out.push(Effect::Log { level: Level::Error, message });
         }
         let Some(settings) = settings else { return };
         let rates = |of: &BrokerSettings| {

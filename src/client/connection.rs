@@ -30,7 +30,7 @@ pub enum Handshake {
     Ready,
     /// The broker needs an older version: send this frame and pass the response to [`Connection::negotiated`]
     /// (KIP-511).
-    Again(Vec<u8>),
+    Resend(Vec<u8>),
 }
 
 /// An in-flight request.
@@ -142,7 +142,7 @@ impl Connection {
             }
             ErrorCode::UnsupportedVersion if request_version > 0 => {
                 let highest = versions.get(&ApiVersions::KEY).map_or(0, |range| range.1);
-                Ok(Handshake::Again(self.negotiate_at(highest.clamp(0, request_version - 1))))
+                Ok(Handshake::Resend(self.negotiate_at(highest.clamp(0, request_version - 1))))
             }
             code => Err(ClientError::Refused(code)),
         }

@@ -12,7 +12,7 @@ pub enum Verdict {
     /// The request succeeded.
     Done,
     /// Retry on the same broker.
-    Again,
+    Resend,
     /// Refresh metadata, then retry on the current leader.
     Elsewhere,
     /// The error is not retriable.
@@ -35,7 +35,7 @@ pub fn verdict(code: ErrorCode) -> Verdict {
         | ErrorCode::KafkaStorageError
         | ErrorCode::NetworkException
         | ErrorCode::InconsistentTopicId => Verdict::Elsewhere,
-        code if code.is_retriable() => Verdict::Again,
+        code if code.is_retriable() => Verdict::Resend,
         _ => Verdict::Fail,
     }
 }

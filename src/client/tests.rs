@@ -67,7 +67,7 @@ fn api_versions_is_retried_at_an_old_brokers_version() {
     let mut frame = Writer::new();
     encode_response(&mut frame, 18, 0, false);
     refusal.write(&mut frame, 0);
-    let Handshake::Again(again) = connection.negotiated(frame.into_bytes()).unwrap() else {
+    let Handshake::Resend(again) = connection.negotiated(frame.into_bytes()).unwrap() else {
         panic!("expected a retry")
     };
     assert_eq!(RequestHeader::peek(&again[4..]), Ok((18, 2, 1)));
@@ -87,7 +87,7 @@ fn negotiation_fails_if_the_broker_rejects_every_version() {
         frame.i32(0);
         frame.into_bytes()
     };
-    assert!(matches!(connection.negotiated(refusal(0)), Ok(Handshake::Again(_))));
+    assert!(matches!(connection.negotiated(refusal(0)), Ok(Handshake::Resend(_))));
     assert_eq!(connection.negotiated(refusal(1)), Err(ClientError::Refused(ErrorCode::UnsupportedVersion)));
 }
 
@@ -186,6 +186,6 @@ fn retry_backoff_grows_until_the_deadline() {
     assert_eq!(retry.pause_ms(20), Some(40));
     assert_eq!(retry.pause_ms(60), None);
     assert_eq!(verdict(ErrorCode::NotLeaderOrFollower), Verdict::Elsewhere);
-    assert_eq!(verdict(ErrorCode::RequestTimedOut), Verdict::Again);
+    assert_eq!(verdict(ErrorCode::RequestTimedOut), Verdict::Resend);
     assert_eq!(verdict(ErrorCode::TopicAlreadyExists), Verdict::Fail);
 }

@@ -177,7 +177,7 @@ impl Pace {
 
         // Other leaders throttle too. A producer that waits for them seems slower here, so the estimate must not fall.
         // One that does not wait for them takes their share during later probes, so only half of that sample counts.
-        let is_giving_way = self.scope == Scope::All || self.is_probing(now, tuning);
+        let is_throttling = self.scope == Scope::All || self.is_probing(now, tuning);
         let is_later_probe = self.waits.is_some_and(|(first_at, _)| now - first_at >= tuning.memory_ms);
         self.offered.add(
             if is_later_probe { found.released / 2 } else { found.released },
@@ -185,7 +185,7 @@ impl Pace {
             tuning.period_ms,
             tuning,
         );
-        if is_giving_way {
+        if is_throttling {
             self.offered.bytes = self.offered.bytes.max(before);
         }
     }
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_gives_way_if_that_is_needless_or_in_vain() {
+    fn producers_are_not_throttled_if_that_is_needless_or_futile() {
         // Only half of the rate counts for a producer that starts during the catch-up.
         for (broker_rate, heavy_scan) in [(0, 0), (3, 0), (8, 0), (70, 0), (0, 50), (4, 50), (70, 50)] {
             let (rate, _) = run(broker_rate, 10_000 * MB, heavy_scan);
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn producers_give_way_to_a_broker_that_returns_however_long_it_was_down() {
+    fn producers_are_throttled_for_a_broker_that_returns_however_long_it_was_down() {
         let mut pace = Pace { offered: Rate { bytes: 30 * MB }, ..Pace::default() };
         let down = Replicated { released: 4_500_000, stored: 0, lag: 500 * MB, is_late: true, is_catching_up: true };
         (1..100).for_each(|scan| pace.update(scan * TUNING.queue_ms, down, TUNING));

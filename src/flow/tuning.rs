@@ -48,7 +48,7 @@ pub struct Tuning {
     /// The highest disk throughput, in percent of a peer's, at which two brokers' loads count as comparable. Replicas
     /// store the same bytes, so the margin only allows for reports from different times. A broker that is catching up
     /// exceeds it, and counts as busy instead of slow.
-    pub like_load_percent: u64,
+    pub comparable_load_percent: u64,
     /// A consumer that lags by more than this reads old records. While replication is late, such consumers take turns,
     /// and this caps their responses unless twice their limit per partition is more.
     pub old_read_bytes: u64,
@@ -140,7 +140,7 @@ impl Tuning {
         page_cache_sync_bytes: 160 << 10,
         wait_samples: 5,
         slow_factor: 5,
-        like_load_percent: 125,
+        comparable_load_percent: 125,
         old_read_bytes: 3_200 << 10,
         consumers_per_turn: 8,
         turn_ms: 300,

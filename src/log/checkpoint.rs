@@ -237,7 +237,7 @@ impl MetaProperties {
     /// # Errors
     /// Any disk error.
     pub fn write<D: Disk>(&self, disk: &D) -> DiskResult<()> {
-        let mark = if has_write_ahead_mark(disk)? { WRITE_AHEAD_LINE } else { "" };
+        let mark = if has_write_ahead_marker(disk)? { WRITE_AHEAD_LINE } else { "" };
         replace_file(disk, "", META_PROPERTIES, (self.format() + mark).as_bytes())
     }
 }
@@ -246,18 +246,18 @@ fn meta_text<D: Disk>(disk: &D) -> DiskResult<Option<String>> {
     Ok(read_optional(disk, META_PROPERTIES, META_BYTES_MAX)?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
 }
 
-pub(crate) fn has_write_ahead_mark<D: Disk>(disk: &D) -> DiskResult<bool> {
+pub(crate) fn has_write_ahead_marker<D: Disk>(disk: &D) -> DiskResult<bool> {
     Ok(meta_text(disk)?.is_some_and(|text| text.contains(WRITE_AHEAD_LINE.trim())))
 }
 
 /// Makes earlier releases refuse the directory.
-pub(crate) fn add_write_ahead_mark<D: Disk>(disk: &D) -> DiskResult<()> {
+pub(crate) fn add_write_ahead_marker<D: Disk>(disk: &D) -> DiskResult<()> {
     let Some(text) = meta_text(disk)? else { return Ok(()) };
     let marked = format!("{}\n{WRITE_AHEAD_LINE}", text.replace(WRITE_AHEAD_LINE, "").trim_end());
     replace_file(disk, "", META_PROPERTIES, marked.as_bytes())
 }
 
-pub(crate) fn remove_write_ahead_mark<D: Disk>(disk: &D) -> DiskResult<()> {
+pub(crate) fn remove_write_ahead_marker<D: Disk>(disk: &D) -> DiskResult<()> {
     let Some(text) = meta_text(disk)? else { return Ok(()) };
     if !text.contains(WRITE_AHEAD_LINE.trim()) {
         // An earlier process may have removed it only in the page cache.
@@ -308,11 +308,11 @@ mod tests {
         for is_full in [false, true] {
             let disk = crate::log::memory::MemoryDisk::new();
             meta.write(&disk).unwrap();
-            add_write_ahead_mark(&disk).unwrap();
+            add_write_ahead_marker(&disk).unwrap();
             let marked = disk.open(META_PROPERTIES).unwrap();
             let length = meta.format().len() as u64;
             disk.set_capacity(is_full.then_some(0));
-            remove_write_ahead_mark(&disk).unwrap();
+            remove_write_ahead_marker(&disk).unwrap();
             assert_eq!(marked.len().unwrap() == length, is_full);
             assert_eq!(meta_text(&disk).unwrap(), Some(meta.format()));
         }

@@ -46,7 +46,8 @@ impl<D: Disk> Log<D> {
             let size = u64::from(self.segments[i].size);
             let from_segment: u64 = self.segments[i..].iter().map(|segment| u64::from(segment.size)).sum();
             let file = self.segment_file(base)?;
-            let mut walk = BatchScanner::new(&file, position, size, HEADER_SCAN_BYTES).skipping(self.marks_of(base));
+            let mut walk =
+                BatchScanner::new(&file, position, size, HEADER_SCAN_BYTES).skipping(self.damaged_regions_of(base));
             while let Some((at, head)) = walk.next()? {
                 if head.base_offset >= upto {
                     return Ok(None);

@@ -52,7 +52,7 @@ pub(crate) fn restart_with<D: Disk>(
         let opening = Opening { clean: false, recovery_point: 0, log_start: starts.get(&key).copied().unwrap_or(0) };
         let checks = super::Checks { sets_aside: Some(crate::removal::Cause::DamagedMetadata), ..Default::default() };
         super::synced_end::remove(disk, &name.dir_name())?;
-        Log::open_with_marks(disk.clone(), name, Arc::new(config), opening, now, None, checks)?.0
+        Log::open_with_damaged_regions(disk.clone(), name, Arc::new(config), opening, now, None, checks)?.0
     } else {
         Log::create(disk.clone(), name, Arc::new(config), now)?
     };

@@ -200,7 +200,7 @@ impl<D: Disk> Log<D> {
             let file = self.segment_file(self.segments[i].base)?;
             let size = self.segments[i].size;
             let mut walk = BatchScanner::new(&file, u64::from(position), u64::from(size), HEADER_SCAN_BYTES)
-                .skipping(self.marks_of(self.segments[i].base));
+                .skipping(self.damaged_regions_of(self.segments[i].base));
             while let Some((at, head)) = walk.next()? {
                 // The record may be among the damaged ones.
                 self.check_readable(from.max(self.segments[i].base)..head.base_offset.min(upto))?;
@@ -259,7 +259,7 @@ impl<D: Disk> Log<D> {
         let file = self.segment_file(self.segments[i].base)?;
         let size = self.segments[i].size;
         let mut walk = BatchScanner::new(&file, u64::from(position), u64::from(size), HEADER_SCAN_BYTES)
-            .skipping(self.marks_of(self.segments[i].base));
+            .skipping(self.damaged_regions_of(self.segments[i].base));
         let mut best = None;
         while let Some((at, head)) = walk.next()? {
             if head.base_offset >= upto {
@@ -346,7 +346,7 @@ impl<D: Disk> Log<D> {
         };
         let size = self.segments[i].size;
         let file = self.segment_file(self.segments[i].base)?;
-        let marks = self.marks_of(self.segments[i].base);
+        let marks = self.damaged_regions_of(self.segments[i].base);
         let mut walk = BatchScanner::new(&file, u64::from(position), u64::from(size), chunk).skipping(marks);
         while let Some((at, head)) = walk.next()? {
             if head.last_offset >= offset {

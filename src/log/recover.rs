@@ -112,12 +112,12 @@ impl<D: Disk> Log<D> {
         opening: Opening,
         now: Millis,
     ) -> DiskResult<(Log<D>, Recovered)> {
-        Log::open_with_marks(disk, name, config, opening, now, None, Checks::default())
+        Log::open_with_damaged_regions(disk, name, config, opening, now, None, Checks::default())
     }
 
     /// Like [`Log::open_unsynced`]. With `suspects`, the segments to check besides the marked ones, damage that is marked
     /// or lies below the recovery point is kept if batches follow it.
-    pub(crate) fn open_with_marks(
+    pub(crate) fn open_with_damaged_regions(
         disk: D,
         name: &LogName,
         config: Arc<LogConfig>,
@@ -144,7 +144,7 @@ impl<D: Disk> Log<D> {
         log.preallocated = log.config.preallocate;
         let mut checkpointed = None;
         if let Some(suspects) = suspects {
-            log.load_marks(suspects, end, opening.recovery_point)?;
+            log.load_damaged_regions(suspects, end, opening.recovery_point)?;
             checkpointed = log.load_checkpoint(opening.recovery_point, now)?;
         } else if name.topic_id.is_zero() && log.start < opening.log_start {
             // The metadata log stores no marks, and the damage that a snapshot has replaced must not end it.
@@ -159,7 +159,7 @@ impl<D: Disk> Log<D> {
                 log.scan(opening.recovery_point, checkpointed, checks, now, &mut found)?;
             }
         }
-        log.prune_marks(log.end);
+        log.prune_damaged_regions(log.end);
         for range in log.damaged_ranges() {
             found.notes.push(format!("{dir}: offsets {} to {} are damaged", range.start, range.end - 1));
             // Nothing records where the log ended at the crash, so the same fault may have taken its end unnoticed.
@@ -313,8 +313,8 @@ impl<D: Disk> Log<D> {
         let base = segment.base;
         let start = u64::from(segment.size);
         let length = file.len()?.min(SEGMENT_BYTES_MAX);
-        let mut walk = BatchScanner::new(file, start, length, SCAN_BYTES).skipping(self.marks_of(base));
-        self.end = self.pass_marks(&mut segment, Offset::MAX).unwrap_or(base);
+        let mut walk = BatchScanner::new(file, start, length, SCAN_BYTES).skipping(self.damaged_regions_of(base));
+        self.end = self.skip_damaged_regions(&mut segment, Offset::MAX).unwrap_or(base);
         while let Some((at, head)) = walk.next()? {
             if at == start && start > 0 {
                 // The checkpoint's fingerprint covers this header.
@@ -326,7 +326,7 @@ impl<D: Disk> Log<D> {
             }
             // The CRC does not cover the base offset. Accept a gap (from compaction) only if the next batch or segment
             // is consistent with it.
-            if head.base_offset > self.end && self.mark_at(base, walk.position()).is_none() {
+            if head.base_offset > self.end && self.damaged_region_at(base, walk.position()).is_none() {
                 let next = BatchScanner::new(file, walk.position(), length, HEADER_SCAN_BYTES)
                     .next()?
                     .map(|(_, next)| next.base_offset);
@@ -340,7 +340,7 @@ impl<D: Disk> Log<D> {
                 // The crash may have taken every other trace of the log's first transactions.
                 self.transactions.get_or_insert_default();
             }
-            self.end = self.pass_marks(&mut segment, Offset::MAX).unwrap_or(head.last_offset + 1);
+            self.end = self.skip_damaged_regions(&mut segment, Offset::MAX).unwrap_or(head.last_offset + 1);
             note_epoch(&mut found.epochs, head.epoch, head.base_offset);
         }
         found.scanned_bytes += u64::from(segment.size) - start;
@@ -383,7 +383,7 @@ impl<D: Disk> Log<D> {
         self.sizes_bytes = 0;
         self.preallocated = self.config.preallocate;
         self.open_files.clear();
-        self.prune_marks(-1);
+        self.prune_damaged_regions(-1);
         Ok(())
     }
 
@@ -410,8 +410,8 @@ impl<D: Disk> Log<D> {
         for i in 0..self.segments.len() {
             let file = self.segment_file(self.segments[i].base)?;
             let size = u64::from(self.segments[i].size);
-            let mut walk =
-                BatchScanner::new(&file, 0, size, HEADER_SCAN_BYTES).skipping(self.marks_of(self.segments[i].base));
+            let mut walk = BatchScanner::new(&file, 0, size, HEADER_SCAN_BYTES)
+                .skipping(self.damaged_regions_of(self.segments[i].base));
             while let Some((_, head)) = walk.next()? {
                 note_epoch(&mut epochs, head.epoch, head.base_offset);
             }

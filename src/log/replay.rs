@@ -97,12 +97,12 @@ impl<D: Disk> Log<D> {
             let file = self.segment_file(self.segments[i].base)?;
             let size = u64::from(self.segments[i].size);
             let mut walk = BatchScanner::new(&file, std::mem::take(&mut position), size, HEADER_SCAN_BYTES)
-                .salvaging(self.marks_of(self.segments[i].base));
+                .salvaging(self.damaged_regions_of(self.segments[i].base));
             let mut next = self.segments[i].base;
             let mut is_suspect = false;
             while let Some((at, head)) = walk.next()? {
                 let after = head.last_offset.saturating_add(1);
-                self.replay_marks(next..after, from, &mut found.producers);
+                self.replay_damaged_regions(next..after, from, &mut found.producers);
                 next = after;
                 found.replayed_batches += u64::from(head.base_offset >= from);
                 if let Some(offset) = promoted_at.take_if(|offset| head.last_offset >= *offset) {
@@ -126,7 +126,7 @@ impl<D: Disk> Log<D> {
             if is_suspect && self.mark_for_replay(i)? {
                 return Ok(None);
             }
-            self.replay_marks(next..self.segment_end(i), from, &mut found.producers);
+            self.replay_damaged_regions(next..self.segment_end(i), from, &mut found.producers);
         }
         // Expired producers are kept here: the broker expires them, because it must know which they are.
         found.producers.remember_earlier(&older);
@@ -139,7 +139,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// `from` is the offset of the snapshot.
-    fn replay_marks(&mut self, offsets: Range<Offset>, from: Offset, producers: &mut Producers) {
+    fn replay_damaged_regions(&mut self, offsets: Range<Offset>, from: Offset, producers: &mut Producers) {
         self.note_missed_retries(offsets.start..offsets.end.min(from));
         if self.note_state_gap(offsets.start.max(from)..offsets.end, |offset| producers.last_stable_offset(offset)) {
             // Their markers may be in the damage. The replay reopens those that have batches left.

@@ -1,6 +1,6 @@
 //! `BatchScanner`: iterates over the batch headers of a segment file with minimal reads.
 
-use super::damage::Mark;
+use super::damage::DamagedRegion;
 use super::disk::read_or_zeros;
 use super::disk::{DiskFile, DiskResult};
 use crate::collections::resize_with_zeros;
@@ -85,7 +85,7 @@ pub(super) struct BatchScanner<'a, F> {
     /// Read size for the next header.
     stride: usize,
     /// The damage ahead. The nearest is last.
-    marks: Vec<Mark>,
+    marks: Vec<DamagedRegion>,
     salvages: bool,
 }
 
@@ -106,21 +106,21 @@ impl<'a, F: DiskFile> BatchScanner<'a, F> {
     }
 
     /// Passes over these ascending marks.
-    pub(super) fn skipping(mut self, mut marks: Vec<Mark>) -> Self {
+    pub(super) fn skipping(mut self, mut marks: Vec<DamagedRegion>) -> Self {
         marks.reverse();
         self.marks = marks;
         self
     }
 
     /// Like `skipping`, but returns a marked batch whose header fits its mark, because producer state needs every batch.
-    pub(super) fn salvaging(mut self, marks: Vec<Mark>) -> Self {
+    pub(super) fn salvaging(mut self, marks: Vec<DamagedRegion>) -> Self {
         self.salvages = true;
         self.skipping(marks)
     }
 
     /// The header of a mark that is one batch. In a batch as small as a marker, the checksum also locates a flipped bit,
     /// which is corrected in the buffer.
-    fn salvage(&mut self, mark: &Mark) -> DiskResult<Option<BatchSummary>> {
+    fn salvage(&mut self, mark: &DamagedRegion) -> DiskResult<Option<BatchSummary>> {
         let at = mark.bytes.start;
         let size = mark.bytes.end - mark.bytes.start;
         let len = size.min(MARKER_BYTES_MAX) as usize;

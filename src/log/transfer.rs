@@ -22,7 +22,7 @@ fn is_replaced(name: &str) -> bool {
         || name == METADATA_FILE
         || is_snapshot
         || is_txn_file(name)
-        || name == super::damage::MARKS_FILE
+        || name == super::damage::DAMAGE_FILE
         || name == super::resume::CHECKPOINT_FILE
 }
 

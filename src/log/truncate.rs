@@ -53,7 +53,7 @@ impl<D: Disk> Log<D> {
         if end < to && self.damage.is_kept && self.mark_segment(i, Some(self.end), &|found| found.end <= to)? {
             (segment, end) = self.index_batches(i, to)?;
         }
-        self.prune_marks(end);
+        self.prune_damaged_regions(end);
         // Compaction may have left a gap before `to`, so the log ends after its last batch.
         let end = end.max(self.start);
         self.recovery_point = self.recovery_point.min(end);

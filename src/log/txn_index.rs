@@ -253,7 +253,8 @@ impl<D: Disk> Log<D> {
             let base = self.segments[i].base;
             let size = u64::from(self.segments[i].size);
             let file = self.segment_file(base)?;
-            let mut walk = BatchScanner::new(&file, 0, size, HEADER_SCAN_BYTES).salvaging(self.marks_of(base));
+            let mut walk =
+                BatchScanner::new(&file, 0, size, HEADER_SCAN_BYTES).salvaging(self.damaged_regions_of(base));
             let mut next = base;
             let mut is_suspect = false;
             while let Some((at, head)) = walk.next()? {

@@ -96,7 +96,7 @@ impl Link {
                 self.phase = Phase::Idle;
                 self.until = cx.now + IDLE_MS_MAX;
             }
-            Ok(Handshake::Again(frame)) => cx.request(SourceRequest::Send { id: self.id, frame }),
+            Ok(Handshake::Resend(frame)) => cx.request(SourceRequest::Send { id: self.id, frame }),
             Err(error) => self.fail(cx, &error.to_string()),
         }
     }

@@ -387,7 +387,7 @@ impl Isr {
             // The change may have been applied, so it still counts. Sending it again reveals the outcome.
             _ => {
                 pending.send = true;
-                Refused::Again
+                Refused::Resend
             }
         }
     }
@@ -416,5 +416,5 @@ pub enum Refused {
     /// The proposal stays pending until newer metadata arrives.
     Waits,
     /// The proposal must be sent again.
-    Again,
+    Resend,
 }

@@ -33,7 +33,7 @@ pub enum Effect<'a> {
         reason: String,
     },
     /// Redispatch this request as `Input::Frame`, after all other pending effects are performed.
-    Again {
+    Redispatch {
         conn: ConnId,
         /// The request's sequence number on its connection.
         slot: u64,
@@ -55,22 +55,22 @@ pub enum Effect<'a> {
         /// Fail if the log is missing, instead of creating it.
         must_exist: bool,
     },
-    /// Copy a live log to a future log in another directory (KIP-113). Completed by `Input::Carried`, or never if it
+    /// Copy a live log to a future log in another directory (KIP-113). Completed by `Input::FutureLogCaughtUp`, or never if it
     /// fails.
-    Carry {
+    CopyToFutureLog {
         log: LogId,
         generation: u32,
         /// The index of the destination directory.
         dir: usize,
     },
-    /// Start a move as `Carry` does, if this directory's disk is nearly full and another has space.
+    /// Start a move as `CopyToFutureLog` does, if this directory's disk is nearly full and another has space.
     RelieveDir {
         dir: usize,
     },
     /// Copy the rest and promote the future log. On failure the log stays in its directory. Completed by
     /// `Input::Opened`, unless the move is cancelled or the log is reopened first. With its current generation, the
     /// log remains usable: its other effects are only delayed.
-    Settle {
+    PromoteFutureLog {
         log: LogId,
         /// The generation that later completions must carry.
         generation: u32,
@@ -200,10 +200,10 @@ pub enum Effect<'a> {
         /// The request frame, without the length prefix.
         frame: Vec<u8>,
     },
-    /// A request to the ZooKeeper ensemble that stores the metadata. Completed by `Input::Ensemble`.
-    Ensemble(ZkRequest),
+    /// A request to the ZooKeeper ensemble that stores the metadata. Completed by `Input::ZooKeeper`.
+    ZooKeeper(ZkRequest),
     /// Query storage or validate batches. Completed by `Input::Answer` with the same token.
-    Ask {
+    Query {
         /// Identifies the query.
         token: u64,
         /// The query.
@@ -245,7 +245,7 @@ pub enum Effect<'a> {
         count: u64,
     },
     /// Write a log message to `server.log`.
-    Note {
+    Log {
         level: Level,
         message: String,
     },

@@ -50,7 +50,7 @@ pub enum Input<'a> {
     Disconnected {
         conn: ConnId,
     },
-    /// Completes `Effect::Open`, `Effect::Truncate`, `Effect::Restart` or `Effect::Settle`.
+    /// Completes `Effect::Open`, `Effect::Truncate`, `Effect::Restart` or `Effect::PromoteFutureLog`.
     Opened {
         log: LogId,
         /// The generation from the effect.
@@ -85,7 +85,7 @@ pub enum Input<'a> {
         /// The first offset not known to be on disk, or the error.
         result: Result<Offset, StorageError>,
     },
-    /// Completes `Effect::Ask` with the query result.
+    /// Completes `Effect::Query` with the query result.
     Answer {
         /// The token from the effect.
         token: u64,
@@ -142,9 +142,9 @@ pub enum Input<'a> {
         loss: DisconnectReason,
     },
     /// An event from the ZooKeeper ensemble that stores the metadata.
-    Ensemble(ZkEvent),
-    /// Completes `Effect::Carry`: the future log has nearly caught up, and `Effect::Settle` may follow.
-    Carried {
+    ZooKeeper(ZkEvent),
+    /// Completes `Effect::CopyToFutureLog`: the future log has nearly caught up, and `Effect::PromoteFutureLog` may follow.
+    FutureLogCaughtUp {
         log: LogId,
         /// The generation of the log that was copied.
         generation: u32,

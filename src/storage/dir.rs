@@ -72,7 +72,7 @@ pub struct LogDir<D: Disk> {
     pub(super) is_writing_starts: bool,
     /// Checkpoint updates that failed on a full disk.
     pub(super) failed: DueCheckpoints,
-    pub(super) in_use: Arc<InUseMark>,
+    pub(super) in_use: Arc<InUseMarker>,
     /// Locked by the running flush job.
     pub(super) flusher: Arc<Mutex<Flusher<D>>>,
 }
@@ -99,12 +99,12 @@ impl DueCheckpoints {
 
 /// The first write to a directory: `meta.properties` if the directory is new, and a sync that makes the removal of the
 /// clean-shutdown file durable. The flusher normally does it long before the event loop needs it.
-pub(super) struct InUseMark {
+pub(super) struct InUseMarker {
     meta: Option<MetaProperties>,
     result: OnceLock<DiskResult<()>>,
 }
 
-impl InUseMark {
+impl InUseMarker {
     /// Writes the mark, or waits for the thread that is writing it.
     pub fn ensure<D: Disk>(&self, disk: &D) -> DiskResult<()> {
         let write = || self.meta.as_ref().map_or(Ok(()), |meta| meta.write(disk)).and_then(|()| disk.sync_dir(""));
@@ -189,7 +189,7 @@ impl<D: Disk> LogDir<D> {
             due: DueCheckpoints::default(),
             is_writing_starts: false,
             failed: DueCheckpoints::default(),
-            in_use: Arc::new(InUseMark { meta: new_meta, result: OnceLock::new() }),
+            in_use: Arc::new(InUseMarker { meta: new_meta, result: OnceLock::new() }),
             flusher: Arc::new(Mutex::new(Flusher::new())),
             last_run,
             // Last, because from here on the next startup sees a crash.

@@ -8,7 +8,7 @@
 
 mod round;
 
-use super::dir::InUseMark;
+use super::dir::InUseMarker;
 use super::job::SharedJob;
 use super::probe::Probe;
 use super::recover::OpenJob;
@@ -142,7 +142,7 @@ impl<D: Disk> Flusher<D> {
 pub(super) struct FlushJob<D: Disk> {
     pub dir: usize,
     pub disk: D,
-    pub in_use: Arc<InUseMark>,
+    pub in_use: Arc<InUseMarker>,
     pub flusher: Arc<Mutex<Flusher<D>>>,
     pub wal_limits: Limits,
     pub bypass: BypassTuning,

@@ -206,10 +206,12 @@ impl<D: Disk> StorageManager<D> {
                 (log, Effect::Restart { log, generation, start, seed, removal })
             }
             // A move may have the generation of an effect that is held.
-            Effect::Carry { log, generation, dir } if self.uses_writers => {
-                (log, Effect::Carry { log, generation, dir })
+            Effect::CopyToFutureLog { log, generation, dir } if self.uses_writers => {
+                (log, Effect::CopyToFutureLog { log, generation, dir })
             }
-            Effect::Settle { log, generation } if self.uses_writers => (log, Effect::Settle { log, generation }),
+            Effect::PromoteFutureLog { log, generation } if self.uses_writers => {
+                (log, Effect::PromoteFutureLog { log, generation })
+            }
             _ => return self.change_log(now, effect),
         };
         self.run_or_hold(now, log, Held::Effect(Box::new(effect)));

@@ -234,7 +234,7 @@ impl<D: Disk> StorageManager<D> {
         let found = found.map_err(|error| {
             // Known damage is the likely cause, and has been reported.
             if error.kind == DiskErrorKind::Damaged {
-                if snapshot.log.has_marks() {
+                if snapshot.log.has_damaged_regions() {
                     return storage_error(&error);
                 }
                 self.scrubber.suspect_damage(cx!(self), snapshot.id, snapshot.log.start()..query.upto);

@@ -314,7 +314,7 @@ impl<D: Disk> StorageManager<D> {
             }
             Effect::SetAside(command) => self.on_set_aside_command(now, *command),
             Effect::Process { token, job } => self.spawn(Worker::Validator, job::Work::Process { token, job }),
-            Effect::Ask { token, question } => self.query(now, token, question),
+            Effect::Query { token, question } => self.query(now, token, question),
             Effect::FindRecord { token, log, search } => self.find_record(token, log, *search),
             Effect::Retain { log, generation, cleanup, tombstones }
                 if self.postpone_cleanup(log, generation, cleanup, tombstones) => {}
@@ -338,11 +338,11 @@ impl<D: Disk> StorageManager<D> {
             | Effect::AwaitSent { .. }
             | Effect::Admit { .. }
             | Effect::Close { .. }
-            | Effect::Again { .. }
+            | Effect::Redispatch { .. }
             | Effect::Peer { .. }
             | Effect::Send { .. }
-            | Effect::Ensemble(_)
-            | Effect::Note { .. }
+            | Effect::ZooKeeper(_)
+            | Effect::Log { .. }
             | Effect::Fatal { .. }
             | Effect::Stopped => return Some(effect),
             _ => {
@@ -364,9 +364,9 @@ impl<D: Disk> StorageManager<D> {
                     OpenRequest { log, generation, name, dir, config, replay, must_exist, searched: Vec::new() },
                 );
             }
-            Effect::Carry { log, generation, dir } => self.moves.start(cx!(self), log, generation, dir),
+            Effect::CopyToFutureLog { log, generation, dir } => self.moves.start(cx!(self), log, generation, dir),
             Effect::RelieveDir { dir } => self.moves.relieve_dir(cx!(self), now, dir),
-            Effect::Settle { log, generation } => self.moves.promote_future_log(cx!(self), log, generation),
+            Effect::PromoteFutureLog { log, generation } => self.moves.promote_future_log(cx!(self), log, generation),
             Effect::Configure { log, config } => self.moves.configure_log(cx!(self), log, config),
             Effect::Trim { log, generation, trim } => self.advance_log_start(log, generation, trim),
             Effect::KeepLoss { log } => self.keep_loss(log),

@@ -173,7 +173,7 @@ impl<D: Disk> OpenJob<D> {
         }
         // A replay needs every batch.
         let suspects = if request.log != META_LOG && !request.replay { Some(BTreeSet::new()) } else { None };
-        let (mut log, mut found) = Log::open_with_marks(
+        let (mut log, mut found) = Log::open_with_damaged_regions(
             disk,
             name,
             Arc::clone(&request.config),

@@ -91,7 +91,7 @@ impl Bench {
                     let end = self.ends[&log];
                     self.step(Input::Synced { log, generation, result: Ok(end) });
                 }
-                Effect::Ask { token, question: StorageQuery::Locate { reads, .. } } => {
+                Effect::Query { token, question: StorageQuery::Locate { reads, .. } } => {
                     let range = |log| FileRange { log, segment: 0, position: 0, len: 170, more: false };
                     let answer = QueryResult::Located(reads.iter().map(|read| Ok(Some(range(read.log)))).collect());
                     self.step(Input::Answer { token, answer });

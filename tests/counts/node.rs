@@ -153,7 +153,7 @@ impl Node {
             Effect::Send { node, channel, frame } => Output::Request { node, channel, frame },
             Effect::Peer { node, channel, address: Some((_, port)) } => Output::Address { node, channel, port },
             Effect::Reply { conn, slot, chunks, .. } => Output::Response { conn, slot, frame: self.join(chunks) },
-            Effect::Again { conn, slot, peer, bytes } => return self.deferred.push((conn, slot, peer, bytes)),
+            Effect::Redispatch { conn, slot, peer, bytes } => return self.deferred.push((conn, slot, peer, bytes)),
             Effect::Close { .. } | Effect::Fatal { .. } => panic!("unexpected: {effect:?}"),
             _ => return,
         };

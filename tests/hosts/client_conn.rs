@@ -33,7 +33,7 @@ impl ClientConn {
             let frame = link.frame()?;
             match link.connection.negotiated(frame).map_err(|error| error.to_string())? {
                 Handshake::Ready => return Ok(link),
-                Handshake::Again(older) => hello = older,
+                Handshake::Resend(older) => hello = older,
             }
         }
     }

@@ -73,7 +73,7 @@ flaws! {
     flaw_failed_calls_ignored: FailedCallsIgnored, "one-way-firewall";
     flaw_offsets_unconfirmed: OffsetsUnconfirmed, "deposed-coordinator";
     flaw_start_offset_unchecked: StartOffsetUnchecked, "lost-jobs";
-    flaw_damage_untold: DamageUntold, "lost-synced-data";
+    flaw_damage_unreported: DamageUnreported, "lost-synced-data";
     flaw_unclean_stop_trusted: UncleanStopTrusted, "lost-page-cache";
     flaw_leader_start_obeyed: LeaderStartObeyed, "unexplained-start";
     flaw_lost_start_not_repaired: LostStartNotRepaired, "deleted-old-files";

@@ -30,20 +30,20 @@ const VOTERS_MIN: usize = 3;
 struct Disk {
     id: Uuid,
     synced: Vec<Vec<u8>>,
-    /// Unsynced writes in order: mark, batch, and whether it replaces all earlier ones.
+    /// Unsynced writes in order: write_id, batch, and whether it replaces all earlier ones.
     written: Vec<(u64, Vec<u8>, bool)>,
 }
 
 impl Disk {
-    /// Syncs the first `count` writes; returns the last one's mark.
+    /// Syncs the first `count` writes; returns the last one's write_id.
     fn sync(&mut self, count: usize) -> Option<u64> {
         let mut last = None;
-        for (mark, batch, replaces_all) in self.written.drain(..count) {
+        for (write_id, batch, replaces_all) in self.written.drain(..count) {
             if replaces_all {
                 self.synced.clear();
             }
             self.synced.push(batch);
-            last = Some(mark);
+            last = Some(write_id);
         }
         last
     }
@@ -328,8 +328,8 @@ impl World {
             if written > 0 && self.rng.one_in(3) {
                 let synced = 1 + self.rng.below(written as i64) as usize;
                 let node = &mut self.nodes[id as usize];
-                if let (Some(mark), Some(quorum)) = (node.disk.sync(synced), &mut node.quorum) {
-                    quorum.persisted(mark);
+                if let (Some(write_id), Some(quorum)) = (node.disk.sync(synced), &mut node.quorum) {
+                    quorum.persisted(write_id);
                 }
                 self.drive(id)?;
             }
@@ -382,7 +382,7 @@ impl World {
         let State { index, chain } = node.state;
         let Some(quorum) = node.quorum.as_mut().filter(|quorum| quorum.applied() == index) else { return Ok(()) };
         if let Some(write) = quorum.compact(self.now, index, || chain.to_be_bytes().to_vec()) {
-            node.disk.written.push((write.mark, write.batch, write.replaces_all));
+            node.disk.written.push((write.write_id, write.batch, write.replaces_all));
             self.trace(|| format!("node {id} makes a snapshot at {index}"));
             return self.drive(id);
         }
@@ -406,7 +406,7 @@ impl World {
             };
             let Ready { journal, messages, asks, answers, snapshot, committed, confirmed } = ready;
             if let Some(write) = journal {
-                node.disk.written.push((write.mark, write.batch, write.replaces_all));
+                node.disk.written.push((write.write_id, write.batch, write.replaces_all));
             }
             let answers = answers.into_iter().filter_map(|(peer, bytes): (Peer, _)| Some((node_of(peer)?, bytes)));
             let connecting = self.connecting.filter(|(_, until)| self.now < *until).map(|(node, _)| node);

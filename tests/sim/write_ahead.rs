@@ -160,13 +160,13 @@ impl Driver {
             let key = match &input {
                 Input::Synced { log, generation, .. }
                 | Input::Opened { log, generation, .. }
-                | Input::Carried { log, generation, .. } => (log.0, *generation),
+                | Input::FutureLogCaughtUp { log, generation, .. } => (log.0, *generation),
                 _ => continue,
             };
             let Some(model) = self.logs.iter_mut().find(|model| (model.id, model.generation) == key) else { continue };
             match input {
                 Input::Synced { result: Ok(end), .. } => model.synced = model.synced.max(end as usize),
-                Input::Carried { .. } => model.is_copied = true,
+                Input::FutureLogCaughtUp { .. } => model.is_copied = true,
                 Input::Opened { result: Ok(opened), .. } => {
                     if let Some(end) = model.next_end.take() {
                         assert_eq!(opened.end, end as Offset, "{:?}", self.fault);
@@ -383,11 +383,11 @@ impl Driver {
             return;
         }
         let (log, generation) = self.handle(partition);
-        self.submit([Effect::Carry { log, generation, dir }]);
+        self.submit([Effect::CopyToFutureLog { log, generation, dir }]);
         self.wait_for(partition, |model| model.is_copied);
         self.round();
         if std::mem::take(&mut self.logs[partition].is_copied) {
-            self.submit([Effect::Settle { log, generation }]);
+            self.submit([Effect::PromoteFutureLog { log, generation }]);
             self.wait_for(partition, |model| model.dir == dir);
         }
         self.drain();

@@ -272,7 +272,7 @@ impl ScriptRunner {
                     let text = self.reply(slot, &chunks);
                     writeln!(self.out, "reply {slot}: {text}").unwrap();
                 }
-                Effect::Ask { token, question } => {
+                Effect::Query { token, question } => {
                     writeln!(self.out, "ask {}", ask(&question, &self.logs)).unwrap();
                     self.question = Some((token, question));
                 }
@@ -288,8 +288,8 @@ impl ScriptRunner {
                 Effect::Delete { log, .. } => writeln!(self.out, "delete {}", self.logs[&log].name).unwrap(),
                 Effect::Close { reason, .. } => writeln!(self.out, "close: {reason}").unwrap(),
                 // The cluster tests check the messages about state changes.
-                Effect::Note { level: Level::Info, .. } => {}
-                Effect::Note { level, message } => writeln!(self.out, "{level:?}: {message}").unwrap(),
+                Effect::Log { level: Level::Info, .. } => {}
+                Effect::Log { level, message } => writeln!(self.out, "{level:?}: {message}").unwrap(),
                 Effect::Configure { log, .. } => writeln!(self.out, "configure {}", self.logs[&log].name).unwrap(),
                 other => writeln!(self.out, "{other:?}").unwrap(),
             }

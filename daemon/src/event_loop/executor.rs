@@ -64,7 +64,7 @@ pub struct EffectExecutor {
     /// Results that wait for [`EffectExecutor::perform`], so that no compaction is installed between locating a file
     /// range and opening its file.
     cold_fetches: Vec<JobResult<RealDisk>>,
-    /// The requests of [`Effect::Again`], with the next one last.
+    /// The requests of [`Effect::Redispatch`], with the next one last.
     redispatched: Vec<(ConnId, u64, Peer, Vec<u8>)>,
     spare_effects: Vec<Effect<'static>>,
     pub(super) shared_ranges: SharedRanges,
@@ -197,11 +197,11 @@ impl EffectExecutor {
                         }
                         self.close(conn);
                     }
-                    Effect::Again { conn, slot, peer, bytes } => self.redispatched.push((conn, slot, peer, bytes)),
-                    Effect::Note { level, message } => logging::emit(level, &message),
+                    Effect::Redispatch { conn, slot, peer, bytes } => self.redispatched.push((conn, slot, peer, bytes)),
+                    Effect::Log { level, message } => logging::emit(level, &message),
                     Effect::Peer { node, channel, address } => self.peers.set_address(self.now, node, channel, address),
                     Effect::Send { node, channel, frame } => self.peers.send(self.now, node, channel, frame),
-                    Effect::Ensemble(request) => {
+                    Effect::ZooKeeper(request) => {
                         if let Some(Err(reason)) = self.zookeeper.as_mut().map(|zookeeper| zookeeper.request(request)) {
                             self.fatal = Some(reason);
                         }
@@ -295,7 +295,7 @@ impl EffectExecutor {
             Completion::Network(event) => return self.network.on_event(event),
             Completion::Login(result) => self.peers.continue_login(self.now, result),
             Completion::Source(result) => self.sources.results.push(result),
-            Completion::ZooKeeper(event) => inputs.push(Input::Ensemble(event)),
+            Completion::ZooKeeper(event) => inputs.push(Input::ZooKeeper(event)),
             Completion::Config(read) => self.config_reader.complete(read),
             Completion::Metrics(response) => self.metrics_response = Some(response),
             Completion::Call(call) => self.calls.push(call),

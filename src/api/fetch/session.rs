@@ -101,8 +101,8 @@ fn part(wanted: &FetchPartition) -> SessionPart {
         max_bytes: wanted.partition_max_bytes,
         current_epoch: wanted.current_leader_epoch,
         last_fetched_epoch: wanted.last_fetched_epoch,
-        told_high_watermark: -1,
-        told_start: -1,
+        sent_high_watermark: -1,
+        sent_log_start: -1,
         turn: 0,
     }
 }

@@ -105,7 +105,7 @@ pub(super) fn reply(broker: &mut Broker, now: Millis, node: NodeId, bytes: &[u8]
         ErrorCode::ClusterAuthorizationFailed => complete(broker, now, node, pending, Ok(DecodedReply::Denied), out),
         _ => {
             let message = format!("the controller, node {node}, rejected a forwarded request: {code}");
-            out.push(Effect::Note { level: Level::Warn, message });
+            out.push(Effect::Log { level: Level::Warn, message });
             broker.cluster.channel.fail_controller_request(cx!(broker, out), &pending);
         }
     }

@@ -445,7 +445,7 @@ impl BrokerLifecycle {
                  unacknowledged records"
             }
         };
-        cx.out.push(Effect::Note { level: Level::Warn, message: message.to_owned() });
+        cx.out.push(Effect::Log { level: Level::Warn, message: message.to_owned() });
     }
 
     fn send_heartbeat(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>) {

@@ -30,9 +30,9 @@ pub struct SessionPart {
     /// The epoch of the consumer's last fetched record; -1 if unknown.
     pub last_fetched_epoch: Epoch,
     /// The high watermark last sent; -1 before the first response.
-    pub told_high_watermark: Offset,
+    pub sent_high_watermark: Offset,
     /// The log start offset last sent; -1 before the first response.
-    pub told_start: Offset,
+    pub sent_log_start: Offset,
     /// Position in the read order. Partitions that returned data move to the back.
     pub turn: u64,
 }
@@ -191,8 +191,8 @@ impl PartitionSet {
         let mut by_key = BTreeMap::new();
         for (index, member) in self.members.iter_mut().flatten().enumerate() {
             by_key.insert(member.key.clone(), index);
-            member.wanted.told_high_watermark = member.offsets.high_watermark;
-            member.wanted.told_start = member.offsets.log_start;
+            member.wanted.sent_high_watermark = member.offsets.high_watermark;
+            member.wanted.sent_log_start = member.offsets.log_start;
         }
         self.by_key = Some(by_key);
     }
@@ -214,8 +214,8 @@ impl PartitionSet {
         };
         self.smallest_max_bytes = self.smallest_max_bytes.min(wanted.max_bytes.max(0) as u64);
         let known = &mut self.member_mut(index).wanted;
-        let SessionPart { told_high_watermark, told_start, turn, .. } = *known;
-        *known = SessionPart { told_high_watermark, told_start, turn, ..wanted };
+        let SessionPart { sent_high_watermark, sent_log_start, turn, .. } = *known;
+        *known = SessionPart { sent_high_watermark, sent_log_start, turn, ..wanted };
         self.mark_due(index);
     }
 
@@ -309,13 +309,13 @@ impl PartitionSet {
         }
         let Some(Offsets { high_watermark, log_start, .. }) = offsets else {
             // The offsets are sent again once the error clears.
-            known.told_high_watermark = -1;
+            known.sent_high_watermark = -1;
             return true;
         };
-        let told = (known.told_high_watermark, known.told_start);
-        known.told_high_watermark = high_watermark;
-        known.told_start = log_start;
-        told != (high_watermark, log_start)
+        let last_sent = (known.sent_high_watermark, known.sent_log_start);
+        known.sent_high_watermark = high_watermark;
+        known.sent_log_start = log_start;
+        last_sent != (high_watermark, log_start)
     }
 
     /// Ends an attempt. It has found nothing but these offsets in the `quiet` partitions.
@@ -324,8 +324,8 @@ impl PartitionSet {
         for (index, offsets) in quiet {
             let member = self.member_mut(index);
             member.offsets = offsets;
-            let told = (member.wanted.told_high_watermark, member.wanted.told_start);
-            let has_news = is_session && told != (offsets.high_watermark, offsets.log_start);
+            let last_sent = (member.wanted.sent_high_watermark, member.wanted.sent_log_start);
+            let has_news = is_session && last_sent != (offsets.high_watermark, offsets.log_start);
             if member.due == Due::Checked && !has_news {
                 member.due = Due::No;
             }
@@ -362,8 +362,8 @@ pub(super) mod tests {
             max_bytes: 1_000,
             current_epoch: -1,
             last_fetched_epoch: -1,
-            told_high_watermark: -1,
-            told_start: -1,
+            sent_high_watermark: -1,
+            sent_log_start: -1,
             turn: 0,
         };
         let key = |partition| PartitionKey { topic: "t".into(), topic_id: TopicId::default(), partition };

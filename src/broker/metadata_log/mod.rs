@@ -69,7 +69,7 @@ pub struct MetadataLog {
     snapshot_not_before: Millis,
     /// The last snapshot backoff; reset to 0 by a successful snapshot.
     snapshot_backoff_ms: Millis,
-    /// The mark and offset of the snapshot being written. The log is then trimmed to that offset.
+    /// The write_id and offset of the snapshot being written. The log is then trimmed to that offset.
     snapshot: Option<(u64, Offset)>,
     /// The latest trim to a snapshot, which allows the deletion of the segments before it.
     last_trim: Option<Trim>,
@@ -279,7 +279,7 @@ impl MetadataLog {
         }
         self.tick_copy(cx);
         let notes = self.controller.take_notes();
-        cx.out.extend(notes.into_iter().map(|(level, message)| Effect::Note { level, message }));
+        cx.out.extend(notes.into_iter().map(|(level, message)| Effect::Log { level, message }));
         let waits = self.voter_changes.deadline().is_some_and(|at| at <= cx.now);
         let Some(log) = &mut self.log else { return };
         if waits || log.deadline().is_some_and(|at| at <= cx.now) {

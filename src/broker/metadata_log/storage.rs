@@ -178,10 +178,10 @@ impl MetadataLog {
     pub(super) fn write_raft_log(&mut self, cx: &mut Cx<'_, '_>, write: Write) {
         let base_offset = self.end;
         self.end += write.count;
-        self.writing.push_back((self.end, write.mark));
+        self.writing.push_back((self.end, write.write_id));
         if write.replaces_all {
             self.bytes = 0;
-            self.snapshot = Some((write.mark, base_offset));
+            self.snapshot = Some((write.write_id, base_offset));
         } else {
             self.bytes += write.batch.len() as i64;
         }
@@ -217,11 +217,11 @@ impl MetadataLog {
             Err(_) if cx.settings.cluster.zookeeper.is_some() => return,
             Err(fault) => return self.metadata_failed(cx, fault),
         };
-        while let Some((_, mark)) = self.writing.pop_front_if(|(until, _)| *until <= end) {
+        while let Some((_, write_id)) = self.writing.pop_front_if(|(until, _)| *until <= end) {
             if let Some(quorum) = self.log.as_mut().and_then(MetaLog::quorum) {
-                quorum.persisted(mark);
+                quorum.persisted(write_id);
             }
-            if let Some((_, start)) = self.snapshot.take_if(|(snapshot, _)| *snapshot <= mark) {
+            if let Some((_, start)) = self.snapshot.take_if(|(snapshot, _)| *snapshot <= write_id) {
                 self.snapshot_backoff_ms = 0;
                 if let Some(trim) = Trim::of_snapshot(start, end) {
                     self.last_trim = Some(trim);

@@ -57,7 +57,7 @@ impl MetadataLog {
             backend.watch_brokers(cx.image.brokers().filter(|broker| !broker.fenced).map(|broker| broker.id));
         }
         let disconnected = backend.take_gone();
-        cx.out.extend(backend.take_requests().into_iter().map(Effect::Ensemble));
+        cx.out.extend(backend.take_requests().into_iter().map(Effect::ZooKeeper));
         if let Some(discontinuity) = backend.discontinuity().filter(|_| !cx.status.is_ready()) {
             let reason = format!("{} (hint: {})", discontinuity.cause(), discontinuity.hint());
             return cx.out.push(Effect::Fatal { reason });

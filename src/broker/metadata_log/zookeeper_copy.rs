@@ -76,8 +76,8 @@ impl MetadataLog {
             }
         };
 
-        let mark = self.end as u64 + 1;
-        self.write_raft_log(cx, Write { batch, count: 1, mark, replaces_all: previous.is_none() });
+        let write_id = self.end as u64 + 1;
+        self.write_raft_log(cx, Write { batch, count: 1, write_id, replaces_all: previous.is_none() });
     }
 
     /// Reopens the log after a failed append. A snapshot follows after a backoff.

@@ -23,7 +23,7 @@ pub(crate) struct Counters {
 /// The debug message for an [`Effect::RequestFailed`].
 pub(crate) fn request_failure_note(api: &str, code: ErrorCode, count: u64) -> Effect<'static> {
     let message = LogMessage::new("request failed").field("api", api).field("error", code.name());
-    Effect::Note { level: Level::Debug, message: message.field("count", count).finish() }
+    Effect::Log { level: Level::Debug, message: message.field("count", count).finish() }
 }
 
 impl Counters {

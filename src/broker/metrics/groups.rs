@@ -243,7 +243,7 @@ fn is_valid(stored: &Stored, topic: &TopicImage) -> bool {
 /// The log start offset and the high watermark of a local replica, if it is current.
 fn local_range(node: NodeId, known: &PartitionImage, hosted: &HostedReplica) -> Option<(Offset, Offset)> {
     match &hosted.state {
-        State::Online(leader) => Some((leader.log_start(), leader.high_watermark())),
+        State::Leading(leader) => Some((leader.log_start(), leader.high_watermark())),
         State::Following(follower) if known.isr.contains(&node) => {
             Some((follower.log_start(), follower.high_watermark()))
         }

@@ -499,7 +499,7 @@ impl RemoteLogManager {
 
 fn view(hosted: &HostedReplica) -> Option<ReplicaView<'_>> {
     match &hosted.state {
-        State::Online(leader) => Some(ReplicaView::Leader(leader)),
+        State::Leading(leader) => Some(ReplicaView::Leader(leader)),
         State::Following(follower) => Some(ReplicaView::Follower(follower)),
         State::Opening | State::Offline(_) => None,
     }

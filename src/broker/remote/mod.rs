@@ -106,7 +106,7 @@ impl Role {
         let mode = Mode::of(&hosted.remote.settings)?;
         let generation = hosted.generation;
         match &hosted.state {
-            State::Online(leader) => Some(Role { generation, epoch: leader.epoch, is_leader: true }),
+            State::Leading(leader) => Some(Role { generation, epoch: leader.epoch, is_leader: true }),
             State::Following(follower) if mode == Mode::Tiered => {
                 Some(Role { generation, epoch: follower.epoch, is_leader: hosted.remote.is_held })
             }

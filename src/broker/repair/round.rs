@@ -172,7 +172,7 @@ impl Repairs {
         self.running.remove(&log);
         match RecopyAnswer::parse(result) {
             Ok(RecopyAnswer::Approved) if self.tasks.contains_key(&log) => replicas.begin_recopy(cx, log, leader),
-            Ok(RecopyAnswer::AskAgain) => {}
+            Ok(RecopyAnswer::RetryLater) => {}
             _ => return self.end_round(cx, replicas, log, true),
         }
         for entry in self.tasks.get_mut(&log).into_iter().flat_map(|task| &mut task.entries) {

@@ -43,14 +43,14 @@ pub(crate) type ReplicaResult = Result<Vec<u8>, ErrorCode>;
 pub(super) enum RecopyAnswer {
     Approved,
     /// The leader is still checking its log, or it is another follower's turn.
-    AskAgain,
+    RetryLater,
 }
 
 impl RecopyAnswer {
     pub(super) fn parse(result: ReplicaResult) -> Result<RecopyAnswer, ErrorCode> {
         match result {
             Ok(_) => Ok(RecopyAnswer::Approved),
-            Err(ErrorCode::OperationNotAttempted) => Ok(RecopyAnswer::AskAgain),
+            Err(ErrorCode::OperationNotAttempted) => Ok(RecopyAnswer::RetryLater),
             Err(code) => Err(code),
         }
     }
@@ -58,7 +58,7 @@ impl RecopyAnswer {
     fn into_reply(self) -> ReplicaResult {
         match self {
             RecopyAnswer::Approved => Ok(Vec::new()),
-            RecopyAnswer::AskAgain => Err(ErrorCode::OperationNotAttempted),
+            RecopyAnswer::RetryLater => Err(ErrorCode::OperationNotAttempted),
         }
     }
 }
@@ -225,7 +225,7 @@ impl Repairs {
             Approval { follower, offsets, expires_at: None }
         });
         if approval.follower != follower || approval.expires_at.is_none() {
-            return Ok(RecopyAnswer::AskAgain);
+            return Ok(RecopyAnswer::RetryLater);
         }
         // The follower needs time to leave the ISR.
         approval.expires_at = Some(cx.now.saturating_add(retry_interval_ms_max(cx)));
@@ -243,9 +243,9 @@ mod tests {
 
     #[test]
     fn a_pending_approval_is_no_refusal() {
-        assert_eq!(RecopyAnswer::AskAgain.into_reply(), Err(ErrorCode::OperationNotAttempted));
+        assert_eq!(RecopyAnswer::RetryLater.into_reply(), Err(ErrorCode::OperationNotAttempted));
         assert_eq!(RecopyAnswer::parse(Err(ErrorCode::CorruptMessage)), Err(ErrorCode::CorruptMessage));
-        for answer in [RecopyAnswer::Approved, RecopyAnswer::AskAgain] {
+        for answer in [RecopyAnswer::Approved, RecopyAnswer::RetryLater] {
             assert_eq!(RecopyAnswer::parse(answer.into_reply()), Ok(answer));
         }
     }

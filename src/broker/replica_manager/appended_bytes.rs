@@ -10,16 +10,16 @@ pub(crate) struct AppendedBytes {
     /// The total at an offset that has been committed, once this process has seen one.
     committed: Option<u64>,
     /// A later offset, and the total there.
-    mark: Option<(Offset, u64)>,
+    pending_sample: Option<(Offset, u64)>,
 }
 
 impl AppendedBytes {
     pub fn add(&mut self, high_watermark: Offset, end: Offset, bytes: u64) {
-        if let Some((_, total)) = self.mark.take_if(|(offset, _)| *offset <= high_watermark) {
+        if let Some((_, total)) = self.pending_sample.take_if(|(offset, _)| *offset <= high_watermark) {
             self.committed = Some(total);
         }
         self.total += bytes;
-        self.mark.get_or_insert((end, self.total));
+        self.pending_sample.get_or_insert((end, self.total));
     }
 
     pub fn total(&self) -> u64 {
@@ -28,7 +28,7 @@ impl AppendedBytes {
 
     /// At most the total at the high watermark. `None` if the log may have uncommitted records that were never counted.
     pub fn committed(&self, high_watermark: Offset, end: Offset) -> Option<u64> {
-        match self.mark {
+        match self.pending_sample {
             _ if high_watermark >= end => Some(self.total),
             Some((offset, total)) if offset <= high_watermark => Some(total),
             _ => self.committed,

@@ -45,7 +45,7 @@ impl HighWatermarkCheckpoints {
         };
         let offsets: Vec<(LogId, Offset)> = replicas
             .iter()
-            .filter(|(_, hosted)| !matches!(&hosted.state, State::Online(leader) if !leader.has_followers()))
+            .filter(|(_, hosted)| !matches!(&hosted.state, State::Leading(leader) if !leader.has_followers()))
             .map(|(log, hosted)| (log, durable(log, hosted)))
             .filter(|(_, offset)| *offset >= 0)
             .collect();

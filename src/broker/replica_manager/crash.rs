@@ -40,7 +40,7 @@ impl ReplicaManager {
             && let Some(known) = partition_of(cx.state, hosted)
         {
             hosted.integrity.standing_changed(match hosted.state {
-                State::Online(_) => Standing::Leader,
+                State::Leading(_) => Standing::Leader,
                 _ if known.isr.contains(&cx.node) => Standing::InSync,
                 _ => Standing::OutOfSync,
             });

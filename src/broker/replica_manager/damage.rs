@@ -53,7 +53,7 @@ impl ReplicaManager {
         let hosted = self.hosted.expect_mut(log);
         let is_unanswered = hosted.leader_start().is_none();
         let integrity = &mut hosted.integrity;
-        if matches!(hosted.state, State::Online(_)) {
+        if matches!(hosted.state, State::Leading(_)) {
             // A log that was only going to be copied again is still complete.
             if integrity.elected() && recopy_leader.is_none() {
                 let name = hosted.name.dir_name();

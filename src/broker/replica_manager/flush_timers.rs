@@ -44,7 +44,7 @@ impl FlushTimers {
             self.by_log.remove(&log);
             let Some(hosted) = replicas.get_mut(log) else { continue };
             let (is_due, later) = match &mut hosted.state {
-                State::Online(leader) => (leader.flush_due(cx.now), leader.flush_deadline()),
+                State::Leading(leader) => (leader.flush_due(cx.now), leader.flush_deadline()),
                 State::Following(follower) => (follower.flush_due(cx.now), follower.flush_deadline()),
                 State::Opening | State::Offline(_) => continue,
             };

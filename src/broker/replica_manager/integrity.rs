@@ -277,7 +277,7 @@ impl Integrity {
 fn has_lost_flushed_records(opened: &Opened, durability: Durability) -> bool {
     // With disk durability, every committed record had been flushed here.
     let lacks_committed = opened.unclean && durability == Durability::Disk && opened.high_watermark > opened.end;
-    (opened.damaged || lacks_committed) && !Flaw::DamageUntold.is_planted()
+    (opened.damaged || lacks_committed) && !Flaw::DamageUnreported.is_planted()
 }
 
 #[cfg(test)]

@@ -49,7 +49,7 @@ impl ReplicaManager {
                 fetch.followers.is_fetching(node) && (at >= since || fetch.followers.is_pending(node, log))
             };
             let is_cut_off = match &hosted.state {
-                State::Online(leader) if contact != MetadataContact::Current => {
+                State::Leading(leader) if contact != MetadataContact::Current => {
                     leader.isr().len() > 1 && !leader.in_sync_followers().any(is_fetching)
                 }
                 State::Following(_) => is_isolated,

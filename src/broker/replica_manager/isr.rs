@@ -179,7 +179,7 @@ impl ReplicaManager {
                 let (refused, moved) = leader.isr_rejected(proposed, code);
                 match refused {
                     Refused::Late => {}
-                    Refused::Again | Refused::Dropped => {
+                    Refused::Resend | Refused::Dropped => {
                         self.proposals.retries.insert((cx.now.saturating_add(RETRY_MS), log));
                     }
                     Refused::Waits => {

@@ -128,7 +128,7 @@ impl ReplicaManager {
     /// Whether followers have fetched everything in the local log.
     fn followers_caught_up(&self, log: LogId) -> bool {
         self.hosted(log).is_none_or(|hosted| match &hosted.state {
-            State::Online(leader) => leader.high_watermark() >= leader.appended(),
+            State::Leading(leader) => leader.high_watermark() >= leader.appended(),
             State::Opening => false,
             State::Following(_) | State::Offline(_) => true,
         })

@@ -225,7 +225,7 @@ impl ReplicaManager {
         {
             return Err(ErrorCode::KafkaStorageError);
         }
-        cx.out.push(Effect::Carry { log, generation: hosted.generation, dir });
+        cx.out.push(Effect::CopyToFutureLog { log, generation: hosted.generation, dir });
         Ok(())
     }
 
@@ -238,17 +238,17 @@ impl ReplicaManager {
             && hosted.integrity.loss().is_some()
         {
             // The evidence of the loss would stay behind, so the move is cancelled.
-            return cx.out.push(Effect::Carry { log, generation: hosted.generation, dir });
+            return cx.out.push(Effect::CopyToFutureLog { log, generation: hosted.generation, dir });
         }
         if hosted.generation != generation || matches!(hosted.state, State::Opening | State::Offline(_)) {
             // The log was truncated or reopened meanwhile, so the copy is stale.
             let generation = hosted.generation;
-            return cx.out.push(Effect::Carry { log, generation, dir });
+            return cx.out.push(Effect::CopyToFutureLog { log, generation, dir });
         }
-        cx.out.push(Effect::Settle { log, generation });
+        cx.out.push(Effect::PromoteFutureLog { log, generation });
     }
 
-    /// Handles the completion of [`Effect::Settle`].
+    /// Handles the completion of [`Effect::PromoteFutureLog`].
     pub(super) fn on_future_log_promoted(
         &mut self,
         cx: &mut Cx<'_, '_>,

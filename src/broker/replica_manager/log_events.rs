@@ -15,12 +15,12 @@ use crate::step::{Effect, Findings};
 use crate::types::{LogId, Offset, ProducerId, promotion_offset};
 
 impl ReplicaManager {
-    /// Handles the completion of [`Effect::Open`], [`Effect::Truncate`], [`Effect::Restart`] or [`Effect::Settle`].
+    /// Handles the completion of [`Effect::Open`], [`Effect::Truncate`], [`Effect::Restart`] or [`Effect::PromoteFutureLog`].
     pub fn opened(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32, result: Result<Opened, StorageError>) {
         let issued = cx.image.next_producer_id();
         let Some(hosted) = self.hosted.in_generation(log, generation) else { return };
         match hosted.state {
-            State::Online(_) | State::Following(_) => return self.on_future_log_promoted(cx, log, result),
+            State::Leading(_) | State::Following(_) => return self.on_future_log_promoted(cx, log, result),
             // The source directory failed during a promotion, and the controller takes the replica for offline.
             State::Offline(_) if result.is_ok() => return,
             State::Opening | State::Offline(_) => {}
@@ -115,7 +115,7 @@ impl ReplicaManager {
             bytes: producers.encode(),
         };
         let moved = match &mut hosted.state {
-            State::Online(leader) => {
+            State::Leading(leader) => {
                 if done.rolled {
                     cx.out.push(save(leader.end(), leader.producers()));
                     leader.rolled();
@@ -140,7 +140,7 @@ impl ReplicaManager {
         moved.sync = moved.sync || hosted.request_sync_for_window();
         self.flush_timers.watch(log, hosted);
         let (leads, written) = match &hosted.state {
-            State::Online(_) => (true, None),
+            State::Leading(_) => (true, None),
             State::Following(follower) => (false, follower.position_ahead(cx.now).map(|at| (follower.leader, at))),
             State::Opening | State::Offline(_) => unreachable!("only an open log makes progress"),
         };
@@ -164,7 +164,7 @@ impl ReplicaManager {
         let Some(hosted) = self.hosted.in_generation(log, generation) else { return };
         let synced = *result.as_ref().unwrap_or(&0);
         let moved = match (result, &mut hosted.state) {
-            (Ok(end), State::Online(leader)) => leader.synced_to(cx.now, end),
+            (Ok(end), State::Leading(leader)) => leader.synced_to(cx.now, end),
             (Ok(end), State::Following(follower)) => follower.synced_to(cx.now, end),
             (Ok(_), State::Opening | State::Offline(_)) => return,
             // A failed fsync is never retried: unflushed data may be lost even if the next one succeeds.
@@ -179,7 +179,7 @@ impl ReplicaManager {
         let Some(hosted) = self.hosted.in_generation(log, generation) else { return };
         let moved = result.as_ref().ok().copied();
         match (result, &mut hosted.state) {
-            (Ok(start), State::Online(leader)) => {
+            (Ok(start), State::Leading(leader)) => {
                 leader.trimmed_to(start);
                 self.complete_delete_records(cx, log);
                 let is_awaited = self.hosted(log).is_some_and(|hosted| !hosted.until_trimmed.is_empty());
@@ -195,7 +195,7 @@ impl ReplicaManager {
                 }
             }
             (Err(_), State::Following(follower)) => follower.trim_failed(),
-            (Err(fault), State::Online(_)) => {
+            (Err(fault), State::Leading(_)) => {
                 let code = fault.code;
                 self.fail_queue(cx, log, |hosted| &mut hosted.until_trimmed, code);
             }
@@ -204,7 +204,7 @@ impl ReplicaManager {
         if let Some(start) = moved {
             self.save_producers_below(cx, log, start);
             // The segments of a tiered log, or on a full disk, do not wait for the next retention pass.
-            let is_open = |hosted: &&HostedReplica| matches!(hosted.state, State::Online(_) | State::Following(_));
+            let is_open = |hosted: &&HostedReplica| matches!(hosted.state, State::Leading(_) | State::Following(_));
             if let Some(hosted) = self.hosted(log).filter(is_open)
                 && (hosted.remote.settings.is_tiered || super::space::full_dir(cx, hosted).is_some())
             {
@@ -222,7 +222,7 @@ impl ReplicaManager {
     pub fn aborts_removed(&mut self, log: LogId, generation: u32, markers: &[Offset]) {
         let Some(hosted) = self.hosted.in_generation(log, generation) else { return };
         match &mut hosted.state {
-            State::Online(leader) => leader.forget_aborts(markers),
+            State::Leading(leader) => leader.forget_aborts(markers),
             State::Following(follower) => follower.forget_aborts(markers),
             State::Opening | State::Offline(_) => {}
         }
@@ -241,7 +241,7 @@ impl ReplicaManager {
         let hosted = self.hosted.expect(log);
         // A busy log always has an append in progress. Storage writes the snapshot after that.
         let (end, producers, epochs) = match &hosted.state {
-            State::Online(leader) => (leader.end(), leader.producers(), leader.epochs()),
+            State::Leading(leader) => (leader.end(), leader.producers(), leader.epochs()),
             State::Following(follower) => (follower.end(), follower.producers(), follower.epochs()),
             State::Opening | State::Offline(_) => return,
         };
@@ -258,7 +258,7 @@ impl ReplicaManager {
     pub fn save_producers(&mut self, cx: &mut Cx<'_, '_>) {
         for (log, hosted) in self.all_hosted() {
             let (start, end, producers) = match &hosted.state {
-                State::Online(leader) => (leader.start(), leader.end(), leader.producers()),
+                State::Leading(leader) => (leader.start(), leader.end(), leader.producers()),
                 State::Following(follower) => (follower.start(), follower.end(), follower.producers()),
                 State::Opening | State::Offline(_) => continue,
             };
@@ -338,7 +338,7 @@ impl ReplicaManager {
             _ => Producers::default(),
         };
         hosted.high_watermark = hosted.known_high_watermark();
-        if let State::Online(leader) = &hosted.state {
+        if let State::Leading(leader) = &hosted.state {
             // This incarnation was the leader, so it may resume in the same leader epoch.
             hosted.lead_after = -1;
             hosted.proposed = leader.proposed().cloned();

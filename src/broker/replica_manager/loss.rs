@@ -48,7 +48,7 @@ impl ReplicaManager {
         cx.log(Level::Error, message);
         let hosted = self.hosted.expect_mut(log);
         match std::mem::replace(&mut hosted.state, State::Opening) {
-            State::Online(leader) => {
+            State::Leading(leader) => {
                 let epoch = leader.epoch;
                 hosted.state = State::Following(Box::new(Follower::step_down(*leader, epoch, cx.node)));
                 self.update_role_index(cx, log);

@@ -250,7 +250,7 @@ impl ReplicaManager {
                 // With a single replica, everything in the log after recovery is committed.
                 let high_watermark = if assignment.replicas.len() == 1 { opened.end } else { known };
                 let replica = Follower::new(log, generation, epoch, leader, opened, high_watermark, durability);
-                State::Online(Box::new(Leader::lead(cx.now, replica, &assignment, commit_set)))
+                State::Leading(Box::new(Leader::lead(cx.now, replica, &assignment, commit_set)))
             }
             ShouldLead::No | ShouldLead::AfterEpochBump | ShouldLead::AfterRemoteCheck => {
                 let mut follower = Follower::new(log, generation, epoch, leader, opened, known, durability);
@@ -282,7 +282,7 @@ impl ReplicaManager {
         if assignment.isr.contains(&cx.node) {
             hosted.in_sync_epoch = epoch;
         }
-        let leads = if registered || matches!(hosted.state, State::Online(_)) || Flaw::OldEpochResumed.is_planted() {
+        let leads = if registered || matches!(hosted.state, State::Leading(_)) || Flaw::OldEpochResumed.is_planted() {
             leads
         } else {
             // The epoch may belong to a previous incarnation of this node.
@@ -291,9 +291,9 @@ impl ReplicaManager {
         };
         let is_held = hosted.hold_for_remote_store(cx, leads == ShouldLead::Yes);
         let leads = if is_held { ShouldLead::AfterRemoteCheck } else { leads };
-        let stays = matches!(&hosted.state, State::Online(known) if known.epoch == epoch) && leads != ShouldLead::No;
+        let stays = matches!(&hosted.state, State::Leading(known) if known.epoch == epoch) && leads != ShouldLead::No;
         let former_epoch = match &hosted.state {
-            State::Online(known) => known.epoch,
+            State::Leading(known) => known.epoch,
             State::Following(known) => known.epoch,
             State::Opening | State::Offline(_) => epoch,
         };
@@ -301,16 +301,16 @@ impl ReplicaManager {
             cx.emit(Event::ReplicaChanged(log));
         }
         match std::mem::replace(&mut hosted.state, State::Opening) {
-            State::Online(mut known) if leads == ShouldLead::Yes || stays => {
+            State::Leading(mut known) if leads == ShouldLead::Yes || stays => {
                 known.set_commit_set(commit_set);
                 let moved = known.assigned(cx.now, &assignment);
-                hosted.state = State::Online(known);
+                hosted.state = State::Leading(known);
                 self.update_role_index(cx, log);
                 // Pending ISR proposals are void, and a follower waiting to join will not send its position again.
                 self.proposals.check([log]);
                 self.on_leader_progress(cx, log, moved);
             }
-            State::Online(known) => {
+            State::Leading(known) => {
                 hosted.state = State::Following(Box::new(Follower::step_down(*known, epoch, leader)));
                 self.update_role_index(cx, log);
                 self.fail_waiters(cx, log, ErrorCode::NotLeaderOrFollower);
@@ -319,7 +319,7 @@ impl ReplicaManager {
                 hosted.expire_rejected_producers(cx.now);
                 let mut leader = Leader::lead(cx.now, *known, &assignment, commit_set);
                 leader.expect_first(&std::mem::take(&mut hosted.rejected_producers));
-                hosted.state = State::Online(Box::new(leader));
+                hosted.state = State::Leading(Box::new(leader));
                 self.update_role_index(cx, log);
                 cx.emit(Event::LeaderReady(log));
             }
@@ -360,7 +360,7 @@ impl ReplicaManager {
             // Under the new settings the controller considers the replica complete, although it crashed under weaker
             // ones.
             let lost_tail = hosted.integrity.may_have_lost_tail() && !registered && durability == Durability::Disk;
-            if lost_tail && !matches!(hosted.state, State::Online(_)) {
+            if lost_tail && !matches!(hosted.state, State::Leading(_)) {
                 hosted.integrity.damage_found();
                 self.update_damage_state(cx, log);
             }
@@ -369,7 +369,7 @@ impl ReplicaManager {
             cx.out.push(Effect::Configure { log, config: hosted.log_config(cx.settings.producer_id_expiration_ms) });
             let generation = hosted.generation;
             match &mut hosted.state {
-                State::Online(leader) => {
+                State::Leading(leader) => {
                     let high_watermark = leader.set_min_isr(min_isr).high_watermark;
                     let moved = leader.set_durability(durability);
                     let high_watermark = high_watermark || moved.high_watermark;

@@ -39,7 +39,7 @@ impl HostedReplica {
     /// The leader epoch of the replica's role, if its log is open.
     pub(super) fn role_epoch(&self) -> Option<Epoch> {
         match &self.state {
-            State::Online(leader) => Some(leader.epoch),
+            State::Leading(leader) => Some(leader.epoch),
             State::Following(follower) => Some(follower.epoch),
             State::Opening | State::Offline(_) => None,
         }
@@ -75,7 +75,7 @@ impl ReplicaManager {
     pub(crate) fn suspend_leader(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         let hosted = self.hosted.expect_mut(log);
         assert_eq!(hosted.mirror_state, Some(MirrorState::Truncating), "only a reversal truncates a leader");
-        let State::Online(leader) = std::mem::replace(&mut hosted.state, State::Opening) else {
+        let State::Leading(leader) = std::mem::replace(&mut hosted.state, State::Opening) else {
             unreachable!("the partition is led here")
         };
         let epoch = leader.epoch;
@@ -147,7 +147,7 @@ impl ReplicaManager {
         let is_promoted_now = earlier.is_some_and(|earlier| changes_producers(earlier, epoch));
         let generation = hosted.generation;
         let (has_forgotten, offset, producers) = match &mut hosted.state {
-            State::Online(leader) if is_promoted_now || changes_producers(leader.epochs().latest(), epoch) => {
+            State::Leading(leader) if is_promoted_now || changes_producers(leader.epochs().latest(), epoch) => {
                 (leader.forget_mirrored_producers(), leader.end(), leader.producers())
             }
             State::Following(follower) if is_promoted_now && follower.start() == follower.end() => {

@@ -44,7 +44,7 @@ impl HostedReplica {
     /// The replica in either role, if its log is open.
     pub(crate) fn open_replica(&self) -> Option<(ReplicaView<'_>, &Epochs)> {
         match &self.state {
-            State::Online(leader) => Some((ReplicaView::Leader(leader), leader.epochs())),
+            State::Leading(leader) => Some((ReplicaView::Leader(leader), leader.epochs())),
             State::Following(follower) => Some((ReplicaView::Follower(follower), follower.epochs())),
             State::Opening | State::Offline(_) => None,
         }

@@ -105,7 +105,7 @@ impl ReplicaManager {
         }
 
         let role = match &hosted.state {
-            State::Online(leader) if leader.has_followers() => Role::Leads,
+            State::Leading(leader) if leader.has_followers() => Role::Leads,
             State::Following(follower) if follower.leader >= 0 && follower.leader != cx.node => {
                 cx.emit(Event::FollowerChanged(log));
                 Role::Follows(follower.leader)

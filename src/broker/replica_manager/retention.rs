@@ -37,7 +37,7 @@ impl RetentionPass {
     pub fn run(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut HostedReplicas) {
         let expire_ms = producer_expiration_ms(cx);
         let rest = replicas.iter_mut_from(LogId(std::mem::take(&mut self.cursor)));
-        let open = rest.filter(|(_, hosted)| matches!(hosted.state, State::Online(_) | State::Following(_)));
+        let open = rest.filter(|(_, hosted)| matches!(hosted.state, State::Leading(_) | State::Following(_)));
         for (visits, (log, hosted)) in open.enumerate() {
             if visits == LOGS_PER_STEP {
                 self.cursor = log.0;

@@ -117,7 +117,7 @@ impl ReplicaManager {
     fn clean_full_dir(&mut self, cx: &mut Cx<'_, '_>, dir: usize) {
         let after = self.full_dirs.cursors.remove(&dir);
         let logs = self.all_hosted().filter(|(log, hosted)| {
-            let is_open = matches!(hosted.state, State::Online(_) | State::Following(_));
+            let is_open = matches!(hosted.state, State::Leading(_) | State::Following(_));
             Some(*log) > after && hosted.dir == Some(dir) && hosted.settings.delete && is_open
         });
         let logs: Vec<LogId> = logs.map(|(log, _)| log).take(CLEANUPS_PER_REPORT).collect();

@@ -176,7 +176,7 @@ impl ReplicaManager {
             let hosted = self.hosted.expect_mut(log);
             let is_stalled = !hosted.suspension.is_stalled;
             match &mut hosted.state {
-                State::Online(leader) => leader.reset_follower_lag(cx.now),
+                State::Leading(leader) => leader.reset_follower_lag(cx.now),
                 State::Following(follower) if is_stalled => _ = leaders.insert(follower.leader),
                 State::Following(_) => cx.emit(Event::FollowerChanged(log)),
                 State::Opening | State::Offline(_) => {}

@@ -11,7 +11,7 @@ pub enum State {
     /// The log is being opened.
     Opening,
     /// This node is the leader.
-    Online(Box<Leader>),
+    Leading(Box<Leader>),
     /// Another node is the leader, there is no leader, or this node may not lead yet.
     Following(Box<Follower>),
     /// The log directory is offline, or the log could not be opened.
@@ -22,7 +22,7 @@ impl State {
     #[inline]
     pub(crate) fn leader(&self) -> Result<&Leader, ErrorCode> {
         match self {
-            State::Online(leader) => Ok(leader),
+            State::Leading(leader) => Ok(leader),
             State::Opening => Err(ErrorCode::LeaderNotAvailable),
             State::Following(_) => Err(ErrorCode::NotLeaderOrFollower),
             State::Offline(_) => Err(ErrorCode::KafkaStorageError),
@@ -32,7 +32,7 @@ impl State {
     #[inline]
     pub(crate) fn leader_mut(&mut self) -> Result<&mut Leader, ErrorCode> {
         match self {
-            State::Online(leader) => Ok(leader),
+            State::Leading(leader) => Ok(leader),
             State::Opening => Err(ErrorCode::LeaderNotAvailable),
             State::Following(_) => Err(ErrorCode::NotLeaderOrFollower),
             State::Offline(_) => Err(ErrorCode::KafkaStorageError),
@@ -42,7 +42,7 @@ impl State {
     #[inline]
     pub(crate) fn high_watermark(&self) -> Option<Offset> {
         match self {
-            State::Online(leader) => Some(leader.high_watermark()),
+            State::Leading(leader) => Some(leader.high_watermark()),
             State::Following(follower) => Some(follower.high_watermark()),
             State::Opening | State::Offline(_) => None,
         }
@@ -52,7 +52,7 @@ impl State {
     #[inline]
     pub(crate) fn flush_deadline(&self) -> Option<Millis> {
         let at = match self {
-            State::Online(leader) => leader.flush_deadline(),
+            State::Leading(leader) => leader.flush_deadline(),
             State::Following(follower) => follower.flush_deadline(),
             State::Opening | State::Offline(_) => None,
         };
@@ -62,7 +62,7 @@ impl State {
     /// The estimated memory of an open log's producers.
     pub(crate) fn producer_bytes(&self) -> Option<usize> {
         match self {
-            State::Online(leader) => Some(leader.producers().memory_bytes()),
+            State::Leading(leader) => Some(leader.producers().memory_bytes()),
             State::Following(follower) => Some(follower.producers().memory_bytes()),
             State::Opening | State::Offline(_) => None,
         }
@@ -72,7 +72,7 @@ impl State {
     /// there were any.
     pub(crate) fn expire_producers(&mut self, now: Millis, expire_ms: i64, complete_from: &mut ProducerId) -> bool {
         let last = match self {
-            State::Online(leader) => leader.expire_producers(now, expire_ms),
+            State::Leading(leader) => leader.expire_producers(now, expire_ms),
             State::Following(follower) => follower.expire_producers(now, expire_ms),
             State::Opening | State::Offline(_) => None,
         };

@@ -63,7 +63,7 @@ impl ReplicaManager {
         let Some(hosted) = self.hosted.get_mut(log) else { return cx.emit(Event::RemoteRoleChanged(log)) };
         let is_tiered = hosted.remote.settings.is_tiered;
         match &mut hosted.state {
-            State::Online(leader) => leader.set_tiered(is_tiered),
+            State::Leading(leader) => leader.set_tiered(is_tiered),
             State::Following(follower) => follower.set_tiered(is_tiered),
             State::Opening | State::Offline(_) => {}
         }
@@ -128,7 +128,7 @@ impl ReplicaManager {
     pub(crate) fn publish_manifest(&mut self, cx: &mut Cx<'_, '_>, log: LogId, manifest: Arc<Manifest>) {
         // The role or the settings may have changed during the work on the bucket.
         let Some(hosted) = self.hosted.get_mut(log).filter(|hosted| hosted.remote.settings.is_tiered) else { return };
-        let State::Online(leader) = &mut hosted.state else { return };
+        let State::Leading(leader) = &mut hosted.state else { return };
         let before = leader.log_start();
         leader.set_remote_start(manifest.start);
         let has_moved = leader.log_start() != before;
@@ -155,7 +155,7 @@ impl ReplicaManager {
         }
         // Readers turn to the remote store before storage deletes anything.
         match &mut hosted.state {
-            State::Online(leader) if start > leader.start() => leader.trimmed_to(start),
+            State::Leading(leader) if start > leader.start() => leader.trimmed_to(start),
             State::Following(follower) if start > follower.start() => {
                 follower.trimmed_to(start);
                 // A later DeleteRecords waits for the start that the leader knows.

@@ -141,7 +141,7 @@ impl Entries {
             self.end_window();
         }
         if !self.pending.is_empty() {
-            out.extend(self.pending.drain(..).map(|message| Effect::Note { level: Level::Info, message }));
+            out.extend(self.pending.drain(..).map(|message| Effect::Log { level: Level::Info, message }));
         }
     }
 }
@@ -153,7 +153,7 @@ mod tests {
     fn flushed(log: &mut AuditLog, now: Millis) -> Vec<String> {
         let mut out = Vec::new();
         log.flush(now, &mut out);
-        let message = |effect| if let Effect::Note { message, .. } = effect { Some(message) } else { None };
+        let message = |effect| if let Effect::Log { message, .. } = effect { Some(message) } else { None };
         out.into_iter().filter_map(message).collect()
     }
 

@@ -56,7 +56,7 @@ pub(crate) struct Security {
     is_enabled: bool,
     /// Forwarded requests that are not answered yet, by connection and slot.
     forwarded: BTreeMap<(ConnId, u64), Forwarded>,
-    /// Requests for which an [`Effect::Again`] is on its way.
+    /// Requests for which an [`Effect::Redispatch`] is on its way.
     redispatched: BTreeSet<(ConnId, u64)>,
     /// Closed connections that still have requests to dispatch. They keep their principal until then.
     closed: BTreeSet<ConnId>,
@@ -148,7 +148,7 @@ impl Security {
     /// Notes the requests that a step has dispatched again, and drops the closed connections that have none left.
     pub fn finish_step(&mut self, connections: &Connections, effects: &[Effect<'_>]) {
         for effect in effects {
-            if let Effect::Again { conn, slot, .. } = effect {
+            if let Effect::Redispatch { conn, slot, .. } = effect {
                 self.redispatched.insert((*conn, *slot));
             }
         }
@@ -214,6 +214,6 @@ impl Security {
             "node {node} does not authorize this node's {requests} requests (hint: add this node's principal to \
              super.users on every node; the `audit: denied` lines in the log of node {node} name it)"
         );
-        out.push(Effect::Note { level: Level::Error, message });
+        out.push(Effect::Log { level: Level::Error, message });
     }
 }

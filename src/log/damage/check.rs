@@ -1,6 +1,6 @@
 //! Checks a segment's batches and indexes in steps, and reads verified batches. Both block, and use a snapshot.
 
-use super::Mark;
+use super::DamagedRegion;
 use super::verifier::{Boundary, FileBuffer, Part, Verifier};
 use crate::log::disk::DiskErrorKind;
 use crate::log::disk::{Disk, DiskResult};
@@ -42,7 +42,7 @@ pub(crate) struct Checked {
     pub next: Offset,
     pub cursor: Option<SegmentCursor>,
     pub bytes: u64,
-    pub marks: Vec<Mark>,
+    pub marks: Vec<DamagedRegion>,
     rebuilt: Option<Segment>,
 }
 
@@ -219,7 +219,7 @@ impl<D: Disk> Log<D> {
                 && is_damage(&mark.offsets)
                 && (!has_open_end || mark.bytes.end < verifier.end.position)
             {
-                has_marked |= self.add_mark(mark);
+                has_marked |= self.add_damaged_region(mark);
             }
         }
         // Recovery may delete these segments.
@@ -250,7 +250,7 @@ impl<D: Disk> Log<D> {
         let at = Boundary::new(0, segment);
         let end = Boundary::new(size, self.segment_end(i));
         let must_reach_end = self.must_reach_next_segment(i);
-        Ok(Verifier { buffer, segment, at, end, must_reach_end, marks: self.marks_of(segment), epochs })
+        Ok(Verifier { buffer, segment, at, end, must_reach_end, marks: self.damaged_regions_of(segment), epochs })
     }
 
     /// Moves a new verifier to an indexed batch below `offset`, if the entry and the batch confirm each other.

@@ -52,7 +52,7 @@ impl<D: Disk> Log<D> {
         if !self.damage.is_kept {
             return Ok(());
         }
-        let mut walk = BatchScanner::new(&file, from, size, SCAN_BYTES).skipping(self.marks_of(base));
+        let mut walk = BatchScanner::new(&file, from, size, SCAN_BYTES).skipping(self.damaged_regions_of(base));
         let mut is_intact = true;
         while is_intact && walk.position() < bytes.end {
             is_intact = match walk.next()? {
@@ -89,7 +89,7 @@ impl<D: Disk> Log<D> {
         if self.was_rewritten_since(snapshot) {
             return Vec::new();
         }
-        let marks = snapshot.damage.found.iter().filter(|mark| self.add_mark((*mark).clone()));
+        let marks = snapshot.damage.found.iter().filter(|mark| self.add_damaged_region((*mark).clone()));
         let found = marks.map(|mark| mark.offsets.clone()).collect();
         // A read touches two segments at most.
         for (segment, range) in snapshot.read_positions.verified.0.iter().rev().take(2).cloned() {

@@ -1,7 +1,7 @@
 //! Segments that are missing at the start of a log. The log start offset moves only for a recorded reason, so their
 //! offsets become damage, which is repaired from another copy. Otherwise the followers would delete theirs.
 
-use super::{MARKS_FILE, MARKS_FILE_BYTES_MAX};
+use super::{DAMAGE_FILE, DAMAGE_FILE_BYTES_MAX};
 use crate::log::disk::{Disk, DiskResult};
 use crate::log::names::{
     INDEX, LOG, START, TIME_INDEX, parse_file_name, read_optional, remove_optional, replace_file, segment_path,
@@ -38,9 +38,9 @@ pub(in crate::log) fn mark_lost_start<D: Disk>(
         return Ok(());
     }
     // With the mark, the repair begins before a reader or the scrub finds the empty segment.
-    let mut marks = read_optional(disk, &format!("{dir}/{MARKS_FILE}"), MARKS_FILE_BYTES_MAX)?.unwrap_or_default();
+    let mut marks = read_optional(disk, &format!("{dir}/{DAMAGE_FILE}"), DAMAGE_FILE_BYTES_MAX)?.unwrap_or_default();
     marks.extend(format!("{start} {start} {first}\n").bytes());
-    replace_file(disk, dir, MARKS_FILE, &marks)?;
+    replace_file(disk, dir, DAMAGE_FILE, &marks)?;
     for ext in [INDEX, TIME_INDEX] {
         remove_optional(disk, &segment_path(dir, start, ext))?;
     }

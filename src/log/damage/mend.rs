@@ -2,7 +2,7 @@
 //!
 //! The flusher does it, which orders it with truncation and deletion. The mark stays until the new bytes are synced.
 
-use super::Mark;
+use super::DamagedRegion;
 use super::verifier::epoch_at;
 use crate::log::deferred::DeferredIo;
 use crate::log::disk::read_or_zeros;
@@ -37,7 +37,7 @@ pub(crate) enum Mend {
 }
 
 pub(crate) struct PendingMend {
-    pub mark: Mark,
+    pub mark: DamagedRegion,
     outcome: Arc<OnceLock<Mended>>,
 }
 
@@ -51,7 +51,7 @@ impl PendingMend {
 impl<D: Disk> Log<D> {
     /// Returns `None` if no mark has these offsets.
     pub(crate) fn defer_mend(&mut self, offsets: &Range<Offset>, mend: Mend) -> Option<(PendingMend, DeferredIo<D>)> {
-        let mark = self.mark_of(offsets)?.clone();
+        let mark = self.damaged_region_of(offsets)?.clone();
         let outcome = Arc::new(OnceLock::new());
         let pending = PendingMend { mark: mark.clone(), outcome: Arc::clone(&outcome) };
         let is_compacted = self.config.compact || offsets.start < self.cleaned_to;
@@ -70,7 +70,7 @@ impl<D: Disk> Log<D> {
                     Mend::Repair(batches) => repair(&file, &mark, batches, &epochs, is_compacted, may_grow)?,
                     Mend::GiveUp if may_grow => {
                         let bytes = mark.bytes.start..mark.bytes.end.max(mark.bytes.start + PADDING_BYTES_MIN);
-                        give_up(disk, dir, &file, &Mark { bytes, ..mark.clone() }, &epochs)?
+                        give_up(disk, dir, &file, &DamagedRegion { bytes, ..mark.clone() }, &epochs)?
                     }
                     Mend::GiveUp => give_up(disk, dir, &file, &mark, &epochs)?,
                 };
@@ -99,7 +99,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Removes the overwritten part of a mark.
-    pub(crate) fn commit_mend(&mut self, mark: &Mark, (position, offset): (u64, Offset), is_moving: bool) {
+    pub(crate) fn commit_mend(&mut self, mark: &DamagedRegion, (position, offset): (u64, Offset), is_moving: bool) {
         let damage = &mut self.damage;
         // The mark may have changed or gone while the flusher wrote the batches.
         let Some(at) = damage.marks.iter().position(|other| other == mark) else { return };
@@ -133,7 +133,7 @@ impl<D: Disk> Log<D> {
 
 fn repair<F: DiskFile>(
     file: &F,
-    mark: &Mark,
+    mark: &DamagedRegion,
     bytes: &[u8],
     epochs: &[(Epoch, Offset)],
     is_compacted: bool,
@@ -183,7 +183,7 @@ fn repair<F: DiskFile>(
     Ok(Some(if end.0 == mark.bytes.end { (end.0, mark.offsets.end) } else { end }))
 }
 
-fn write_batches<F: DiskFile>(file: &F, mark: &Mark, batches: &[Batch<'_>]) -> DiskResult<()> {
+fn write_batches<F: DiskFile>(file: &F, mark: &DamagedRegion, batches: &[Batch<'_>]) -> DiskResult<()> {
     let parts: Vec<&[u8]> = batches.iter().map(|(_, bytes)| *bytes).collect();
     file.write_at(&parts, mark.bytes.start).map_err(confined)
 }
@@ -197,12 +197,12 @@ fn size_of_all(batches: &[Batch<'_>]) -> u64 {
     batches.iter().map(|(_, bytes)| bytes.len() as u64).sum()
 }
 
-fn reaches_end(mark: &Mark, batches: &[Batch<'_>]) -> bool {
+fn reaches_end(mark: &DamagedRegion, batches: &[Batch<'_>]) -> bool {
     batches.last().is_some_and(|(header, _)| header.next_offset() == mark.offsets.end)
 }
 
 /// The position and the offset after `batches`, if they fill the mark or leave space for another batch.
-fn end_of(mark: &Mark, batches: &[Batch<'_>]) -> Option<(u64, Offset)> {
+fn end_of(mark: &DamagedRegion, batches: &[Batch<'_>]) -> Option<(u64, Offset)> {
     let position = mark.bytes.start + size_of_all(batches);
     let offset = batches.last()?.0.next_offset();
     let leaves_space = position + HEADER_BYTES as u64 <= mark.bytes.end && offset < mark.offsets.end;
@@ -210,7 +210,7 @@ fn end_of(mark: &Mark, batches: &[Batch<'_>]) -> Option<(u64, Offset)> {
 }
 
 /// The batches that follow the mark's start without a gap.
-fn contiguous<'a>(mark: &Mark, offered: &[Batch<'a>]) -> Vec<Batch<'a>> {
+fn contiguous<'a>(mark: &DamagedRegion, offered: &[Batch<'a>]) -> Vec<Batch<'a>> {
     let mut next = mark.offsets.start;
     let batches = offered.iter().copied();
     batches.take_while(|(header, _)| std::mem::replace(&mut next, header.next_offset()) == header.base_offset).collect()
@@ -232,7 +232,7 @@ fn recognized<'a>(mut local: &[u8], offered: &[Batch<'a>]) -> Vec<Batch<'a>> {
 }
 
 /// Saves the marked bytes, and replaces them with batches of the same size and offsets that consumers skip.
-fn give_up<D: Disk>(disk: &D, dir: &str, file: &D::File, mark: &Mark, epochs: &[(Epoch, Offset)]) -> Mended {
+fn give_up<D: Disk>(disk: &D, dir: &str, file: &D::File, mark: &DamagedRegion, epochs: &[(Epoch, Offset)]) -> Mended {
     let size = mark.bytes.end - mark.bytes.start;
     let Range { start, end } = mark.offsets.clone();
     if (size < PADDING_BYTES_MIN && size != HEADER_BYTES as u64) || end - start > i64::from(i32::MAX) {
@@ -251,7 +251,7 @@ fn give_up<D: Disk>(disk: &D, dir: &str, file: &D::File, mark: &Mark, epochs: &[
     Ok(Some((mark.bytes.end, end)))
 }
 
-fn save_bytes<D: Disk>(disk: &D, dir: &str, file: &D::File, mark: &Mark) -> DiskResult<()> {
+fn save_bytes<D: Disk>(disk: &D, dir: &str, file: &D::File, mark: &DamagedRegion) -> DiskResult<()> {
     let path = format!("{dir}/{LOST_PREFIX}{}_{}", mark.offsets.start, mark.offsets.end - 1);
     // An interrupted attempt has saved the bytes before it overwrote any.
     if open_optional(disk, &path)?.is_none() {

@@ -27,12 +27,12 @@ use crate::types::Offset;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-pub(super) const MARKS_FILE: &str = ".kq_damage";
-const MARKS_FILE_BYTES_MAX: usize = 256 << 20;
+pub(super) const DAMAGE_FILE: &str = ".kq_damage";
+const DAMAGE_FILE_BYTES_MAX: usize = 256 << 20;
 
 /// Everything between two intact batches of a segment, or its ends. `bytes` is empty if the file was cut there.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Mark {
+pub(crate) struct DamagedRegion {
     pub segment: Offset,
     pub bytes: Range<u64>,
     pub offsets: Range<Offset>,
@@ -41,7 +41,7 @@ pub(crate) struct Mark {
 #[derive(Default)]
 pub(super) struct Damage {
     /// Ascending.
-    pub marks: Vec<Mark>,
+    pub marks: Vec<DamagedRegion>,
     /// Recovery and truncation keep the batches after damage, and compaction fails at it.
     pub is_kept: bool,
     /// Damage was found since the last compaction was planned.
@@ -52,7 +52,7 @@ pub(super) struct Damage {
     /// Another process has written the lower offsets, so they are [verified](first_read) before they are served.
     pub inherited_end: Offset,
     /// The damage that a snapshot of the log has found.
-    pub found: Vec<Mark>,
+    pub found: Vec<DamagedRegion>,
     /// The file is out of date.
     is_due: bool,
     /// Segments that were mended during a move, whose copy may have the damaged bytes.
@@ -65,7 +65,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Whether the log has marks, in memory or in its file.
-    pub(crate) fn has_marks(&self) -> bool {
+    pub(crate) fn has_damaged_regions(&self) -> bool {
         !self.damage.marks.is_empty() || self.damage.is_due
     }
 
@@ -84,7 +84,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Returns false if the mark overlaps another, or its segment is gone.
-    pub(crate) fn add_mark(&mut self, mark: Mark) -> bool {
+    pub(crate) fn add_damaged_region(&mut self, mark: DamagedRegion) -> bool {
         let marks = &mut self.damage.marks;
         let at = marks.partition_point(|other| other.offsets.end <= mark.offsets.start);
         let overlaps = marks.get(at).is_some_and(|next| next.offsets.start < mark.offsets.end);
@@ -100,7 +100,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Drops the marks of deleted segments, and those that end after `end`.
-    pub(super) fn prune_marks(&mut self, end: Offset) {
+    pub(super) fn prune_damaged_regions(&mut self, end: Offset) {
         let first = self.segments[0].base;
         let count = self.damage.marks.len();
         self.damage.marks.retain(|mark| mark.segment >= first && mark.offsets.end <= end);
@@ -108,30 +108,30 @@ impl<D: Disk> Log<D> {
     }
 
     /// The write of the marks, if they have changed.
-    pub(crate) fn defer_save_marks(&mut self) -> Option<DeferredIo<D>> {
-        self.prune_marks(self.end);
+    pub(crate) fn defer_save_damaged_regions(&mut self) -> Option<DeferredIo<D>> {
+        self.prune_damaged_regions(self.end);
         if !std::mem::take(&mut self.damage.is_due) || !self.damage.is_kept {
             return None;
         }
-        let line = |mark: &Mark| format!("{} {} {}\n", mark.segment, mark.offsets.start, mark.offsets.end);
+        let line = |mark: &DamagedRegion| format!("{} {} {}\n", mark.segment, mark.offsets.start, mark.offsets.end);
         let text = self.damage.marks.iter().map(line).collect::<Vec<_>>().concat();
         Some(self.defer(move |disk, dir| {
             match text.is_empty() {
-                true => remove_optional(disk, &format!("{dir}/{MARKS_FILE}"))?,
-                false => replace_file(disk, dir, MARKS_FILE, text.as_bytes())?,
+                true => remove_optional(disk, &format!("{dir}/{DAMAGE_FILE}"))?,
+                false => replace_file(disk, dir, DAMAGE_FILE, text.as_bytes())?,
             }
             Ok(Vec::new())
         }))
     }
 
     /// Marks the damage in the segments that the file names, and in `suspects`. `end` is the log end offset, if known.
-    pub(super) fn load_marks(
+    pub(super) fn load_damaged_regions(
         &mut self,
         mut suspects: BTreeSet<Offset>,
         end: Option<Offset>,
         recovery_point: Offset,
     ) -> DiskResult<()> {
-        let bytes = read_optional(&self.disk, &format!("{}/{MARKS_FILE}", self.dir), MARKS_FILE_BYTES_MAX)?;
+        let bytes = read_optional(&self.disk, &format!("{}/{DAMAGE_FILE}", self.dir), DAMAGE_FILE_BYTES_MAX)?;
         self.damage.is_kept = true;
         self.damage.is_due = bytes.is_some();
         let mut stored = Vec::new();
@@ -155,15 +155,15 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    pub(crate) fn mark_of(&self, offsets: &Range<Offset>) -> Option<&Mark> {
+    pub(crate) fn damaged_region_of(&self, offsets: &Range<Offset>) -> Option<&DamagedRegion> {
         self.damage.marks.iter().find(|mark| mark.offsets == *offsets)
     }
 
-    pub(super) fn marks_of(&self, segment: Offset) -> Vec<Mark> {
+    pub(super) fn damaged_regions_of(&self, segment: Offset) -> Vec<DamagedRegion> {
         self.damage.marks.iter().filter(|mark| mark.segment == segment).cloned().collect()
     }
 
-    pub(super) fn mark_at(&self, segment: Offset, position: u64) -> Option<&Mark> {
+    pub(super) fn damaged_region_at(&self, segment: Offset, position: u64) -> Option<&DamagedRegion> {
         self.damage.marks.iter().find(|mark| mark.segment == segment && mark.bytes.start == position)
     }
 
@@ -183,22 +183,23 @@ impl<D: Disk> Log<D> {
     }
 
     /// The first mark that overlaps `offsets`.
-    pub(super) fn first_barrier(&self, offsets: Range<Offset>) -> Option<&Mark> {
+    pub(super) fn first_barrier(&self, offsets: Range<Offset>) -> Option<&DamagedRegion> {
         let mark = self.damage.marks.iter().find(|mark| mark.offsets.end > offsets.start)?;
         if mark.offsets.start < offsets.end && !offsets.is_empty() { Some(mark) } else { None }
     }
 
     /// Fails if any of these offsets is marked.
     pub(crate) fn check_readable(&self, offsets: Range<Offset>) -> DiskResult<()> {
-        let Some(Mark { offsets, .. }) = self.first_barrier(offsets) else { return Ok(()) };
+        let Some(DamagedRegion { offsets, .. }) = self.first_barrier(offsets) else { return Ok(()) };
         Err(self.corruption_error(&format!("offsets {} to {} are damaged", offsets.start, offsets.end - 1)))
     }
 
     /// Extends a segment that is being indexed over the marks at its end, up to offset `to`. Returns the offset after
     /// them, if there are any.
-    pub(super) fn pass_marks(&self, segment: &mut Segment, to: Offset) -> Option<Offset> {
+    pub(super) fn skip_damaged_regions(&self, segment: &mut Segment, to: Offset) -> Option<Offset> {
         let mut end = None;
-        while let Some(mark) = self.mark_at(segment.base, u64::from(segment.size)).filter(|mark| mark.offsets.end <= to)
+        while let Some(mark) =
+            self.damaged_region_at(segment.base, u64::from(segment.size)).filter(|mark| mark.offsets.end <= to)
         {
             segment.size = mark.bytes.end as u32;
             end = Some(mark.offsets.end);
@@ -218,7 +219,7 @@ impl<D: Disk> Log<D> {
     pub(super) fn index_up_to(&mut self, i: usize, to: Offset) -> DiskResult<(Segment, Offset)> {
         let rewound = self.ensure_indexed(i).and_then(|()| self.segments[i].rewound(&self.disk, &self.dir, to));
         match rewound {
-            Ok(segment) if self.marks_of(segment.base).is_empty() => self.index_batches_after(segment, i, to),
+            Ok(segment) if self.damaged_regions_of(segment.base).is_empty() => self.index_batches_after(segment, i, to),
             Err(error) if error.kind == DiskErrorKind::Io => Err(error),
             Ok(_) | Err(_) => self.index_batches(i, to),
         }
@@ -228,15 +229,15 @@ impl<D: Disk> Log<D> {
     fn index_batches_after(&mut self, mut segment: Segment, i: usize, to: Offset) -> DiskResult<(Segment, Offset)> {
         let Segment { base, size, .. } = self.segments[i];
         let file = self.segment_file(base)?;
-        let mut walk =
-            BatchScanner::new(&file, segment.size.into(), size.into(), HEADER_SCAN_BYTES).skipping(self.marks_of(base));
-        let mut end = self.pass_marks(&mut segment, to).unwrap_or(base);
+        let mut walk = BatchScanner::new(&file, segment.size.into(), size.into(), HEADER_SCAN_BYTES)
+            .skipping(self.damaged_regions_of(base));
+        let mut end = self.skip_damaged_regions(&mut segment, to).unwrap_or(base);
         while let Some((_, head)) = walk.next()? {
             if head.last_offset >= to {
                 break;
             }
             segment.track_batch(&head, self.config.index_interval_bytes);
-            end = self.pass_marks(&mut segment, to).unwrap_or(head.last_offset + 1);
+            end = self.skip_damaged_regions(&mut segment, to).unwrap_or(head.last_offset + 1);
         }
         Ok((segment, end))
     }

@@ -3,7 +3,7 @@
 //! The checksum omits the base offset, the length and the leader epoch. A wrong length fails the checksum anyway, and
 //! the other two are compared with the neighbours and the leader epoch cache.
 
-use super::Mark;
+use super::DamagedRegion;
 use crate::log::disk::read_around_damage;
 use crate::log::disk::{DiskFile, DiskResult};
 use crate::log::scanner::SCAN_BYTES;
@@ -36,7 +36,7 @@ impl Boundary {
 
 pub(super) enum Part {
     Batch(u64, BatchSummary),
-    Damage(Mark),
+    Damage(DamagedRegion),
 }
 
 /// A buffered part of a file. Bytes that are lost or unreadable read as zeros, as do those of a missing file.
@@ -94,7 +94,7 @@ pub(super) struct Verifier<'a, F> {
     /// Offsets between the last batch and `end` are damage.
     pub must_reach_end: bool,
     /// The segment's marks, which are not read again.
-    pub marks: Vec<Mark>,
+    pub marks: Vec<DamagedRegion>,
     /// Empty if the log has no leader epoch cache.
     pub epochs: &'a [(Epoch, Offset)],
 }
@@ -150,13 +150,13 @@ impl<F: DiskFile> Verifier<'_, F> {
             self.at = self.next_intact(from, limit)?;
             let bytes = from.position..self.at.position;
             let offsets = from.offset..self.at.offset;
-            return Ok(Some(Part::Damage(Mark { segment: self.segment, bytes, offsets })));
+            return Ok(Some(Part::Damage(DamagedRegion { segment: self.segment, bytes, offsets })));
         }
         if self.must_reach_end && self.at.offset < self.end.offset {
             let size = self.end.position;
             let offsets = self.at.offset..self.end.offset;
             self.at = self.end;
-            return Ok(Some(Part::Damage(Mark { segment: self.segment, bytes: size..size, offsets })));
+            return Ok(Some(Part::Damage(DamagedRegion { segment: self.segment, bytes: size..size, offsets })));
         }
         Ok(None)
     }

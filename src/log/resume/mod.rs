@@ -175,7 +175,7 @@ impl<D: Disk> Log<D> {
         }
         self.checkpoints.requested_at = (stored.segment.base, stored.segment.size);
         self.checkpoints.stored = Some(stored.checkpoint);
-        Ok(Some(stored.segment).filter(|segment| self.marks_of(segment.base).is_empty()))
+        Ok(Some(stored.segment).filter(|segment| self.damaged_regions_of(segment.base).is_empty()))
     }
 
     /// Drops the checkpoints above `end`, because other batches will take those offsets.

@@ -31,7 +31,7 @@ fn open(model: &mut Model, name: &LogName, opening: Opening) -> Recovered {
 fn open_with_start(model: &mut Model, name: &LogName, opening: Opening, is_recorded: bool) -> Recovered {
     model.disk = model.disk.kill();
     let suspects = (!name.topic_id.is_zero()).then(BTreeSet::new);
-    let (log, found) = Log::open_with_marks(
+    let (log, found) = Log::open_with_damaged_regions(
         model.disk.clone(),
         name,
         model.config.clone(),
@@ -81,7 +81,7 @@ fn a_closed_segment_that_was_cut_short_is_found_and_repaired() {
         let step =
             CheckStep { offsets: 0..4, cursor: None, bytes: 1 << 20, bypasses_cache: true, rebuilds_indexes: false };
         for mark in model.log.read_snapshot(0).check_step(&step, &[]).unwrap().marks {
-            assert!(model.log.add_mark(mark));
+            assert!(model.log.add_damaged_region(mark));
         }
         for offset in (length / size) as Offset..4 {
             repair_first(&mut model, offset..4);

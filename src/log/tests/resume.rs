@@ -106,7 +106,8 @@ fn recover(model: &mut Model, recovery_point: Offset) -> Recovered {
     let config = model.config.clone();
     let opening = Opening { recovery_point, ..Opening::default() };
     let (log, found) =
-        Log::open_with_marks(disk, &name(), config, opening, 0, Some(BTreeSet::new()), Checks::default()).unwrap();
+        Log::open_with_damaged_regions(disk, &name(), config, opening, 0, Some(BTreeSet::new()), Checks::default())
+            .unwrap();
 
     model.log = log;
     model.forget_above(found.end);

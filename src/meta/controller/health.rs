@@ -3,7 +3,7 @@
 use super::command::Refusal;
 use super::elect::current_ranks;
 use super::heal::{Healer, HealingStatus};
-use super::observer::{operator_marks, slow_mark};
+use super::observer::{manual_demotion_records, slow_flag_record};
 use super::{Context, Controller};
 use crate::error::ErrorCode;
 use crate::event::Level;
@@ -34,7 +34,7 @@ impl Controller {
         if !is_demoted {
             self.observer.forget(id);
         }
-        self.apply(operator_marks(&self.state, id, is_demoted));
+        self.apply(manual_demotion_records(&self.state, id, is_demoted));
         let message = LogMessage::new(if is_demoted { "broker demoted" } else { "broker promoted" });
         self.log(Level::Info, message.field("broker", id).field("reason", "requested by an operator").finish());
         self.apply_leader_ranks();
@@ -93,11 +93,11 @@ impl Controller {
         for id in ids {
             let review = self.observer.review(self, &overview, id);
             self.observer.conclude(&review);
-            if let Some(change) = review.mark {
+            if let Some(change) = review.demotion_change {
                 self.log(change.level, change.message);
                 self.apply(vec![change.record]);
             }
-            self.apply(slow_mark(&self.state, id, review.is_slow).into_iter().collect());
+            self.apply(slow_flag_record(&self.state, id, review.is_slow).into_iter().collect());
         }
         self.apply_leader_ranks();
     }

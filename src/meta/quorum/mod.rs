@@ -86,7 +86,7 @@ pub struct Quorum {
     /// The latest time passed in.
     clock: Millis,
     snapshot_retry_ms: i64,
-    marks: u64,
+    last_write_id: u64,
     pending_writes: VecDeque<PendingWrite>,
     /// The latest term that is on disk.
     persisted_term: Term,
@@ -127,7 +127,7 @@ pub struct Quorum {
 
 /// A write that is not known to be on disk yet, and the work that waits for it.
 struct PendingWrite {
-    mark: u64,
+    write_id: u64,
     since: Millis,
     /// The last raft-rs `Ready` number that this write covers.
     number: u64,
@@ -392,9 +392,9 @@ impl Quorum {
         Some(self.write(now, 0, Vec::new(), None, WriteContents::Everything))
     }
 
-    /// Reports that the write with this mark and all earlier writes are on disk.
-    pub fn persisted(&mut self, mark: u64) {
-        while let Some(done) = self.pending_writes.pop_front_if(|writing| writing.mark <= mark) {
+    /// Reports that the write with this write_id and all earlier writes are on disk.
+    pub fn persisted(&mut self, write_id: u64) {
+        while let Some(done) = self.pending_writes.pop_front_if(|writing| writing.write_id <= write_id) {
             self.persisted_term = done.term;
             self.released.extend(done.messages);
             if done.snapshot.is_some() {
@@ -501,7 +501,7 @@ impl Quorum {
         snapshot: Option<SnapshotData>,
         contents: WriteContents<'_>,
     ) -> Write {
-        self.marks += 1;
+        self.last_write_id += 1;
         let hard = self.node.raft.hard_state();
         let store = self.node.store();
         let replaces_all = std::mem::take(&mut self.base_unwritten) || matches!(contents, WriteContents::Everything);
@@ -510,7 +510,7 @@ impl Quorum {
             _ => raft_log::encode(now, Some((self.peer, store.base())), store.entries(), &hard),
         };
         self.pending_writes.push_back(PendingWrite {
-            mark: self.marks,
+            write_id: self.last_write_id,
             since: now,
             number,
             term: hard.term,
@@ -518,7 +518,7 @@ impl Quorum {
             snapshot,
         });
         let replaces_all = std::mem::replace(&mut self.written, true) && replaces_all;
-        Write { count: raft_log::count(&batch), batch, mark: self.marks, replaces_all }
+        Write { count: raft_log::count(&batch), batch, write_id: self.last_write_id, replaces_all }
     }
 
     /// Applies a committed voter change.

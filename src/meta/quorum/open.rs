@@ -111,7 +111,7 @@ impl Quorum {
             ticked: now,
             clock: now,
             snapshot_retry_ms: config.election_ms.saturating_mul(SNAPSHOT_RETRY_ELECTIONS),
-            marks: 0,
+            last_write_id: 0,
             pending_writes: VecDeque::new(),
             persisted_term,
             is_stalled: false,

@@ -72,7 +72,7 @@ pub struct Write {
     /// Number of records, and therefore offsets.
     pub count: i64,
     /// The value to pass to [`super::Quorum::persisted`] once the batch is on disk.
-    pub mark: u64,
+    pub write_id: u64,
     /// Whether all earlier batches can be deleted once this one is on disk.
     pub replaces_all: bool,
 }

@@ -40,7 +40,7 @@ fn settle(quorum: &mut Quorum, raft_log: &mut Vec<u8>) -> Vec<Entry> {
                 raft_log.clear();
             }
             raft_log.extend(write.batch);
-            quorum.persisted(write.mark);
+            quorum.persisted(write.write_id);
         }
     }
     committed
@@ -65,7 +65,7 @@ fn a_single_voter_leads_immediately_without_timers() {
     );
     assert_eq!(q.ready(0), None);
     raft_log.extend(write.batch);
-    q.persisted(write.mark);
+    q.persisted(write.write_id);
     let committed = settle(&mut q, &mut raft_log);
     assert_eq!(data(&committed), [b"one"]);
     assert_eq!((q.applied(), q.deadline()), (2, None));
@@ -91,7 +91,7 @@ fn a_snapshot_replaces_its_entries() {
     let write = q.compact(0, 2, || b"one so far".to_vec()).expect("entries to compact");
     assert!(write.replaces_all && q.compact(0, 2, Vec::new).is_none());
     raft_log = write.batch;
-    q.persisted(write.mark);
+    q.persisted(write.write_id);
     q.propose(b"three".to_vec()).expect("the node is the leader");
     settle(&mut q, &mut raft_log);
     assert!(before > 0);
@@ -149,7 +149,7 @@ struct Group {
     nodes: BTreeMap<NodeId, (Quorum, Vec<u8>)>,
     /// Nodes that are cut off from the network.
     disconnected: Vec<NodeId>,
-    /// Nodes whose writes do not complete, with the mark of their last write.
+    /// Nodes whose writes do not complete, with the write_id of their last write.
     stalled: BTreeMap<NodeId, u64>,
     applied: BTreeMap<NodeId, Vec<Vec<u8>>>,
     /// Confirmed leadership checks.
@@ -236,7 +236,7 @@ impl Group {
                 let write = quorum.compact(now, index, || vec![7; 5 * snapshot_chunks::CHUNK_BYTES / 2]);
                 if let Some(write) = write {
                     *raft_log = write.batch;
-                    quorum.persisted(write.mark);
+                    quorum.persisted(write.write_id);
                 }
             }
             let Some(ready) = quorum.ready(now) else { break };
@@ -246,8 +246,8 @@ impl Group {
                 }
                 raft_log.extend(write.batch);
                 match self.stalled.get_mut(&id) {
-                    Some(mark) => *mark = write.mark,
-                    None => quorum.persisted(write.mark),
+                    Some(write_id) => *write_id = write.write_id,
+                    None => quorum.persisted(write.write_id),
                 }
             }
             self.confirmed.extend((ready.confirmed > 0).then_some((id, ready.confirmed)));
@@ -293,8 +293,8 @@ fn stalled_disks_delay_commits_but_cause_no_election() {
     group.quorum(1).propose(b"one".to_vec()).expect("the node is the leader");
     let is_committed = |group: &mut Group| group.applied[&1].contains(&b"one".to_vec());
     assert!(!group.run(2_000, |group| is_committed(group) || group.quorum(1).active() != term), "{:?}", group.notes);
-    for (id, mark) in std::mem::take(&mut group.stalled) {
-        group.quorum(id).persisted(mark);
+    for (id, write_id) in std::mem::take(&mut group.stalled) {
+        group.quorum(id).persisted(write_id);
     }
     assert!(group.run(50, is_committed));
     assert_eq!(group.quorum(1).active(), term);
@@ -318,8 +318,8 @@ fn a_vote_waits_for_the_disk() {
     group.disconnected = vec![1];
     group.stalled = [(3, 0)].into();
     assert!(!group.run(2_000, |group| group.quorum(2).leader() == Some(2) || group.quorum(3).leader() == Some(3)));
-    for (id, mark) in std::mem::take(&mut group.stalled) {
-        group.quorum(id).persisted(mark);
+    for (id, write_id) in std::mem::take(&mut group.stalled) {
+        group.quorum(id).persisted(write_id);
     }
     assert!(group.run(2_000, |group| group.leader().is_some()));
 }
@@ -509,13 +509,13 @@ fn a_vote_is_sent_only_after_it_is_synced() {
     let ready = candidate.ready(at).expect("its own vote");
     let write = ready.journal.expect("its own vote is written");
     assert!(ready.messages.is_empty(), "no message is sent before the vote is on disk");
-    candidate.persisted(write.mark);
+    candidate.persisted(write.write_id);
     let request = candidate.ready(at).expect("a vote request");
     voter.receive(at, &to_voter(&request)).expect("a message");
     let ready = voter.ready(at).expect("its vote");
     let write = ready.journal.expect("its vote is written");
     assert!(ready.messages.is_empty(), "no message is sent before the vote is on disk");
-    voter.persisted(write.mark);
+    voter.persisted(write.write_id);
     let vote = voter.ready(at).expect("the vote is sent");
     candidate.receive(at, &vote.messages[0].1).expect("a message");
     assert_eq!((candidate.leader(), candidate.active()), (Some(1), None), "its first entry is not committed");

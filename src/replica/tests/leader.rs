@@ -135,7 +135,7 @@ fn rule_7_a_leaving_replica_counts_until_the_controller_accepts() {
     assert_eq!(leader.high_watermark(), 5);
     assert_eq!(leader.isr_change(1_002, LAG_MS, &all_eligible), None, "one at a time");
     // The response is lost, so the same proposal is sent again.
-    assert_eq!(leader.isr_rejected(&change, ErrorCode::RequestTimedOut).0, Refused::Again);
+    assert_eq!(leader.isr_rejected(&change, ErrorCode::RequestTimedOut).0, Refused::Resend);
     assert_eq!(leader.isr_change(1_100, LAG_MS, &all_eligible), Some(change.clone()));
     assert!(leader.isr_accepted(3, 6, vec![1, 2]).high_watermark);
     assert_eq!(leader.high_watermark(), 10);
@@ -230,7 +230,7 @@ fn measured_a_new_member_counts_before_the_controller_publishes_it() {
     assert_eq!(leader.high_watermark(), 0, "3 may be a member by now");
     // The outcome is unknown, so the proposal still counts.
     let proposal = IsrChange { leader_epoch: 3, partition_epoch: 5, isr: vec![(1, -1), (2, -1), (3, 7)] };
-    assert_eq!(leader.isr_rejected(&proposal, ErrorCode::NotController).0, Refused::Again);
+    assert_eq!(leader.isr_rejected(&proposal, ErrorCode::NotController).0, Refused::Resend);
     assert_eq!(leader.high_watermark(), 0);
     assert_eq!(leader.isr_rejected(&proposal, ErrorCode::InvalidUpdateVersion).0, Refused::Waits);
     assert_eq!(leader.high_watermark(), 0);

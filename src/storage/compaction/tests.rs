@@ -252,7 +252,7 @@ fn a_read_waits_for_the_swap() {
     let mut harness = Harness::new("");
     let flushes = harness.run_until_swap();
     let read = Read { log: A, offset: 0, upto: CLOSED_END, max_bytes: 1, at_least_one: true, skip_empty: true };
-    harness.submit(Effect::Ask { token: 7, question: StorageQuery::Content(read) });
+    harness.submit(Effect::Query { token: 7, question: StorageQuery::Content(read) });
     harness.run_jobs();
     assert!(harness.manager.out.inputs.is_empty());
     harness.manager.out.jobs = flushes;
@@ -274,7 +274,7 @@ fn a_fetch_waits_for_the_swap_even_if_earlier_reads_seem_to_fill_it() {
         // This read counts as the whole response, but finds nothing, because its first batch is too large.
         let first = is_second.then_some(Read { log: B, offset: CLOSED_END, upto: CLOSED_END + 1, ..read });
         let reads = first.into_iter().chain([read]).collect();
-        harness.submit(Effect::Ask { token: 7, question: StorageQuery::Locate { reads, max_bytes: 100 } });
+        harness.submit(Effect::Query { token: 7, question: StorageQuery::Locate { reads, max_bytes: 100 } });
         harness.run_jobs();
         assert!(harness.manager.out.inputs.is_empty());
         harness.manager.out.jobs = flushes;
@@ -425,16 +425,17 @@ fn records_that_are_deleted_during_a_stopped_swap_do_not_come_back() {
 #[test]
 fn a_move_waits_for_a_stopped_swap() {
     let mut harness = Harness::with_second_dir("", Some(MemoryDisk::new()));
-    let is_copied =
-        |harness: &Harness| harness.manager.out.inputs.iter().any(|input| matches!(input, Input::Carried { .. }));
+    let is_copied = |harness: &Harness| {
+        harness.manager.out.inputs.iter().any(|input| matches!(input, Input::FutureLogCaughtUp { .. }))
+    };
     assert!(harness.fail_swap_at(4));
-    harness.submit(Effect::Carry { log: A, generation: 0, dir: 1 });
+    harness.submit(Effect::CopyToFutureLog { log: A, generation: 0, dir: 1 });
     harness.run_jobs();
     assert!(!is_copied(&harness));
     harness.retain(A);
     harness.run_jobs();
     assert!(is_copied(&harness) && !harness.has_temporary_files());
-    harness.submit(Effect::Settle { log: A, generation: 1 });
+    harness.submit(Effect::PromoteFutureLog { log: A, generation: 1 });
     harness.run_jobs();
     assert!(harness.is_compacted(A));
     assert!(!harness.disk.image().keys().any(|name| name.starts_with("a-0/")));

@@ -9,7 +9,7 @@ use crate::log::{
     UnsyncedTail, WholeLog, synced_end,
 };
 use crate::planted::Flaw;
-use crate::storage::dir::{InUseMark, sync_each_log};
+use crate::storage::dir::{InUseMarker, sync_each_log};
 use crate::storage::ignore_missing;
 use crate::storage::probe::Probe;
 use crate::storage::reserve::{Purpose, make_room, release_part};
@@ -87,7 +87,7 @@ impl<D: Disk> FlushRound<'_, D> {
     }
 
     /// Marks the directory as in use before the first write, and makes room for a round that frees space.
-    pub fn prepare_dir(&mut self, in_use: &InUseMark) {
+    pub fn prepare_dir(&mut self, in_use: &InUseMarker) {
         if self.has_failed() {
             return;
         }

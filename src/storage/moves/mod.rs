@@ -311,7 +311,7 @@ impl<D: Disk> Moves<D> {
             cx.report(Level::Error, format!("cannot move {name} to {}: {reason}", cx.dirs[dir].path.display()));
         } else if !is_redirected {
             self.targets.insert(log, dir);
-            return cx.out.inputs.push(Input::Carried { log, generation, dir });
+            return cx.out.inputs.push(Input::FutureLogCaughtUp { log, generation, dir });
         }
         self.abandon_future_log(cx, log);
         self.start_deferred(cx, log);

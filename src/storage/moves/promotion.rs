@@ -99,7 +99,7 @@ fn sync_source<D: Disk>(old: &mut Log<D>, source: &D) -> DiskResult<()> {
 
 fn reopen<D: Disk>(disk: D, dir: usize, old: &Log<D>, now: Millis) -> DiskResult<(Log<D>, Opened)> {
     let opening = Opening { clean: true, recovery_point: old.end(), log_start: old.start() };
-    let (mut log, found) = Log::open_with_marks(
+    let (mut log, found) = Log::open_with_damaged_regions(
         disk.clone(),
         old.name(),
         old.config().clone(),
@@ -183,7 +183,7 @@ impl<D: Disk> Moves<D> {
         Some(Promoted { done, queries })
     }
 
-    /// Carries out an [`Effect::Settle`](crate::step::Effect::Settle).
+    /// Carries out an [`Effect::PromoteFutureLog`](crate::step::Effect::PromoteFutureLog).
     pub fn promote_future_log(&mut self, cx: &mut Cx<'_, D>, log: LogId, generation: u32) {
         // The log may have been deleted while the effect was held.
         let Some(entry) = cx.entry(log) else { return };

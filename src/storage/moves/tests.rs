@@ -50,9 +50,9 @@ impl Harness {
         harness.run_jobs();
         (0..10).for_each(|_| harness.produce());
         harness.run_jobs();
-        harness.submit(Effect::Carry { log: LOG, generation: 0, dir: 1 });
+        harness.submit(Effect::CopyToFutureLog { log: LOG, generation: 0, dir: 1 });
         harness.run_jobs();
-        harness.submit(Effect::Settle { log: LOG, generation: 0 });
+        harness.submit(Effect::PromoteFutureLog { log: LOG, generation: 0 });
         harness.manager.out.inputs.clear();
         harness
     }
@@ -141,12 +141,12 @@ fn queries_and_settings_wait_for_a_promotion() {
     let mut harness = Harness::new();
     let by_time = StorageQuery::FindTime { log: LOG, timestamp: 0, upto: 10 };
     // This lookup's job runs only once the promotion has begun.
-    harness.submit(Effect::Ask { token: 0, question: by_time.clone() });
+    harness.submit(Effect::Query { token: 0, question: by_time.clone() });
     assert!(harness.run_job() && harness.position().is_none());
     let read = Read { log: LOG, offset: 0, upto: 10, max_bytes: 1_000, at_least_one: true, skip_empty: false };
     let locate = StorageQuery::Locate { reads: vec![read], max_bytes: 1_000 };
     for question in [by_time, StorageQuery::Content(read), locate] {
-        harness.submit(Effect::Ask { token: 1, question });
+        harness.submit(Effect::Query { token: 1, question });
     }
     harness.submit(Effect::Configure { log: LOG, config: Arc::new(LogConfig::default()) });
     assert!(harness.manager.out.inputs.is_empty());
@@ -178,7 +178,7 @@ fn a_truncation_makes_a_copy_stale_or_follows_its_promotion() {
         harness.submit(Effect::Truncate { log: LOG, generation: 1, to: 7, removal: Removal::unchecked() });
         harness.run_jobs();
         assert_eq!(harness.position(), Some((dir, 7)));
-        let is_copied_again = |input: &Input<'_>| matches!(input, Input::Carried { generation: 1, .. });
+        let is_copied_again = |input: &Input<'_>| matches!(input, Input::FutureLogCaughtUp { generation: 1, .. });
         assert_eq!(harness.manager.out.inputs.iter().any(is_copied_again), dir == 0);
     }
 }
@@ -186,8 +186,8 @@ fn a_truncation_makes_a_copy_stale_or_follows_its_promotion() {
 #[test]
 fn a_cancelled_promotion_leaves_the_log_in_use() {
     let mut harness = Harness::new();
-    harness.submit(Effect::Carry { log: LOG, generation: 0, dir: 0 });
-    harness.submit(Effect::Settle { log: LOG, generation: 0 });
+    harness.submit(Effect::CopyToFutureLog { log: LOG, generation: 0, dir: 0 });
+    harness.submit(Effect::PromoteFutureLog { log: LOG, generation: 0 });
     harness.produce();
     harness.run_jobs();
     assert_eq!((harness.position(), harness.synced()), (Some((0, 11)), 11));

@@ -86,7 +86,7 @@ impl Scrubber {
         }
         let Some(open) = cx.log_mut(log) else { return };
         let name = open.name().dir_name();
-        let places: Vec<_> = found.iter().filter_map(|offsets| open.mark_of(offsets).cloned()).collect();
+        let places: Vec<_> = found.iter().filter_map(|offsets| open.damaged_region_of(offsets).cloned()).collect();
         for mark in places {
             let first = mark.offsets.start;
             let last = mark.offsets.end - 1;
@@ -204,7 +204,7 @@ impl Scrubber {
         let open = cx.log_mut(check.log).expect("a log with a layout is open");
         let rebuilt = open.adopt_rebuilt(&mut checked, is_writing);
         open.adopt_indexes(&view.log);
-        checked.marks.retain(|mark| open.add_mark(mark.clone()));
+        checked.marks.retain(|mark| open.add_damaged_region(mark.clone()));
         if let Some(base) = rebuilt
             && check.purpose != Purpose::Mended
         {

@@ -136,7 +136,7 @@ impl Scrubber {
             open.keep_damage();
         }
         let has_gap = open.needs_replay();
-        if open.has_marks() || self.reported.contains_key(&log) {
+        if open.has_damaged_regions() || self.reported.contains_key(&log) {
             self.reported.insert(log, None);
         }
         if has_gap && let Some(generation) = cx.entry(log).map(|entry| entry.generation) {
@@ -164,20 +164,20 @@ impl Scrubber {
     /// Saves and reports a log's marks, if they have changed.
     fn publish_damage<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
         let mut ranges = Vec::new();
-        let mut has_marks = false;
+        let mut has_damaged_regions = false;
         if let Some(entry) = cx.entries.get_mut(log.0 as usize).and_then(Option::as_mut) {
             // The node must learn first that the log is open.
             let (Some(open), None) = (&mut entry.log, &entry.unsynced_recovery) else { return };
-            cx.dirs[entry.dir].tasks.extend(open.defer_save_marks().map(Task::Deferred));
+            cx.dirs[entry.dir].tasks.extend(open.defer_save_damaged_regions().map(Task::Deferred));
             // A restart needs the damaged metadata until the new log start offset is checkpointed.
             let start = if log == META_LOG { entry.start.unwrap_or(open.start()) } else { open.start() };
             ranges.extend(open.damaged_ranges_from(start));
-            has_marks = open.has_marks();
+            has_damaged_regions = open.has_damaged_regions();
         }
         if self.reported.remove(&log).flatten().as_ref() != Some(&ranges) {
             send_event(cx, ScrubEvent::Damage { log, ranges: ranges.clone() });
         }
-        if has_marks {
+        if has_damaged_regions {
             self.reported.insert(log, Some(ranges));
         }
     }

@@ -112,7 +112,7 @@ fn read_from(offset: Offset) -> Read {
 fn a_read_that_replaces_a_failed_one_is_verified() {
     let mut h = Harness::restarted_with_damage(3);
     let reads = vec![Read { log: LogId(2), ..read_from(0) }, Read { at_least_one: false, ..read_from(3) }];
-    h.submit(Effect::Ask { token: 1, question: StorageQuery::Locate { reads, max_bytes: 0 } });
+    h.submit(Effect::Query { token: 1, question: StorageQuery::Locate { reads, max_bytes: 0 } });
     assert!(matches!(&h.results[..], [QueryResult::Located(located)] if located[1].is_err()), "{:?}", h.results);
     assert_eq!(h.damage, [(3, 4)]);
 }
@@ -122,7 +122,7 @@ fn a_first_read_does_not_hide_damage_just_before_its_offset() {
     for damaged in 0..5 {
         let mut h = Harness::restarted_with_damage(damaged as usize);
         for offset in [damaged + 1, damaged] {
-            h.submit(Effect::Ask { token: 1, question: StorageQuery::Content(read_from(offset)) });
+            h.submit(Effect::Query { token: 1, question: StorageQuery::Content(read_from(offset)) });
         }
         assert!(matches!(h.results[..], [QueryResult::Content(Ok(_)), QueryResult::Content(Err(_))]), "{damaged}");
     }
@@ -133,7 +133,7 @@ fn the_nodes_own_read_finds_damage_in_the_page_cache() {
     let (mut h, intact) = Harness::filled();
     h.disk.tamper(SEGMENT, |bytes| bytes[3 * SIZE + 90] ^= 1);
     for offset in [0, 0, 3] {
-        h.submit(Effect::Ask { token: 1, question: StorageQuery::Content(read_from(offset)) });
+        h.submit(Effect::Query { token: 1, question: StorageQuery::Content(read_from(offset)) });
     }
     let [QueryResult::Content(Err(_)), QueryResult::Content(Ok(before)), QueryResult::Content(Err(_))] = &h.results[..]
     else {

@@ -7,7 +7,7 @@
 use super::entries::Entries;
 use super::format::{BLOCK_BYTES, CONTROL_FILE, Control, Record, decode_records};
 use crate::event::LogName;
-use crate::log::checkpoint::{META_PROPERTIES, WRITE_AHEAD_PREFIX, has_write_ahead_mark, remove_write_ahead_mark};
+use crate::log::checkpoint::{META_PROPERTIES, WRITE_AHEAD_PREFIX, has_write_ahead_marker, remove_write_ahead_marker};
 use crate::log::{
     Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, StrayWriter, deleted_dir_name, is_superseded, open_if_active,
     parse_dir_name, read_or_zeros, remove_optional,
@@ -60,7 +60,7 @@ pub(in crate::storage) struct Replayed {
 /// `Damaged`, and nothing is changed.
 pub(in crate::storage) fn replay<D: Disk>(disk: &D, others: &[D], accepts_damage: bool) -> DiskResult<Replayed> {
     let names = file_names(disk)?;
-    let is_marked = has_write_ahead_mark(disk)?;
+    let is_marked = has_write_ahead_marker(disk)?;
     if names.is_empty() && !is_marked {
         return Ok(Replayed::default());
     }
@@ -280,8 +280,8 @@ pub(super) fn remove_files<D: Disk>(disk: &D) -> DiskResult<()> {
     if names.iter().any(|name| name == CONTROL_FILE) {
         Control::default().write(&disk.open(CONTROL_FILE)?)?;
     }
-    if !names.is_empty() || has_write_ahead_mark(disk)? {
-        remove_write_ahead_mark(disk)?;
+    if !names.is_empty() || has_write_ahead_marker(disk)? {
+        remove_write_ahead_marker(disk)?;
     }
     names.iter().try_for_each(|name| remove_optional(disk, name))?;
     if names.is_empty() { Ok(()) } else { disk.sync_dir("") }

@@ -7,7 +7,7 @@ use super::format::{BLOCK_BYTES, Control, append_bytes, encode_entry, entry_byte
 use super::replay::remove_files;
 use crate::collections::resize_with_zeros;
 use crate::flow::{Bypass, BypassTuning, Load};
-use crate::log::checkpoint::add_write_ahead_mark;
+use crate::log::checkpoint::add_write_ahead_marker;
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, NO_ENTRY, TailAppend, UnsyncedTail};
 use crate::planted::Flaw;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -288,7 +288,7 @@ impl<F: DiskFile> WriteAheadLog<F> {
         disk.sync_dir("").map_err(DiskError::unsynced)?;
         if self.control_file.is_none() {
             let control_file = Control::create(disk)?;
-            add_write_ahead_mark(disk)?;
+            add_write_ahead_marker(disk)?;
             self.control_file = Some(control_file);
         }
         self.set_control(Control { files: self.control.files + 1, bytes: self.control.bytes + bytes, ..self.control })?;

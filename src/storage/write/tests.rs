@@ -201,7 +201,7 @@ fn readers_see_a_write_only_once_it_has_completed() {
     let read = Read { log: LOG, offset: 0, upto: 2, max_bytes: 1_000, at_least_one: true, skip_empty: false };
     let located = |harness: &mut Harness| {
         let question = StorageQuery::Locate { reads: vec![read], max_bytes: 1_000 };
-        harness.submit(Effect::Ask { token: 0, question });
+        harness.submit(Effect::Query { token: 0, question });
         match harness.manager.out.inputs.pop() {
             Some(Input::Answer { answer: QueryResult::Located(ranges), .. }) => ranges[0].clone().unwrap().unwrap().len,
             other => panic!("{other:?}"),
@@ -237,11 +237,18 @@ fn truncation_and_reopening_follow_the_writes_and_rolls_before_them() {
         } else {
             harness.open(LOG, 1);
         }
-        harness.submit(Effect::Carry { log: LOG, generation: 1, dir: 1 });
+        harness.submit(Effect::CopyToFutureLog { log: LOG, generation: 1, dir: 1 });
         harness.run_jobs();
         let end = if is_truncated { 3 } else { 5 };
         assert_eq!(harness.ends(), [(LOG, end)]);
-        assert!(harness.manager.out.inputs.iter().any(|input| matches!(input, Input::Carried { generation: 1, .. })));
+        assert!(
+            harness
+                .manager
+                .out
+                .inputs
+                .iter()
+                .any(|input| matches!(input, Input::FutureLogCaughtUp { generation: 1, .. }))
+        );
         assert_eq!(durable_end(&harness.disks[0]), end);
     }
 }
@@ -265,9 +272,9 @@ fn the_write_of_a_deleted_log_does_not_reach_its_successor() {
 #[test]
 fn a_promotion_follows_a_write_and_a_deletion_follows_the_promotion() {
     let mut harness = Harness::new(100);
-    harness.submit(Effect::Carry { log: LOG, generation: 0, dir: 1 });
+    harness.submit(Effect::CopyToFutureLog { log: LOG, generation: 0, dir: 1 });
     harness.run_jobs();
-    harness.submit(Effect::Settle { log: LOG, generation: 0 });
+    harness.submit(Effect::PromoteFutureLog { log: LOG, generation: 0 });
     harness.produce(0..1);
     let write = harness.take_write();
     harness.run_jobs();

@@ -183,7 +183,9 @@ impl Harness {
         for effect in effects {
             match self.logs.submit(self.now, effect, &mut pass) {
                 Some(Effect::Reply { conn, slot, chunks, .. }) => self.check_response(conn, slot, &chunks),
-                Some(Effect::Again { conn, slot, peer, bytes }) => self.frames.push_back((conn, slot, peer, bytes)),
+                Some(Effect::Redispatch { conn, slot, peer, bytes }) => {
+                    self.frames.push_back((conn, slot, peer, bytes))
+                }
                 Some(Effect::Close { conn, .. }) => {
                     if let Some(open) = self.connections.iter_mut().find(|open| open.0 == conn) {
                         *open = (ConnId(conn.0 + LISTENERS as u64), 0);

@@ -87,11 +87,11 @@ impl DelicateState {
             Effect::Open { .. } => Some(Self::LogOpening),
             Effect::Truncate { .. } | Effect::Restart { .. } => Some(Self::Truncation),
             Effect::Trim { .. } | Effect::Delete { .. } => Some(Self::Deletion),
-            Effect::Settle { .. } => Some(Self::Promotion),
+            Effect::PromoteFutureLog { .. } => Some(Self::Promotion),
             Effect::Send { channel: Channel::Markers, .. } => Some(Self::Markers),
             Effect::Send { channel: Channel::Share, .. } => Some(Self::ShareState),
             Effect::Send { frame, .. } if frame.starts_with(&ALTER_PARTITION.to_be_bytes()) => Some(Self::IsrChange),
-            Effect::Note { message, .. } if message.contains("log damage") => Some(Self::Repair),
+            Effect::Log { message, .. } if message.contains("log damage") => Some(Self::Repair),
             _ => None,
         }
     }

@@ -146,7 +146,7 @@ impl Cluster {
             return self.break_zk_connection(h, number);
         }
         self.oracle.trace(|| format!("{} n{} receives {event:?}", self.now, h + 1));
-        self.step(h, Input::Ensemble(event));
+        self.step(h, Input::ZooKeeper(event));
     }
 
     /// The node's client detects that its server is not responding.
@@ -165,7 +165,7 @@ impl Cluster {
         self.at(self.now + again, Event::ZkPoll { host: h, incarnation, number });
         if self.hosts[h].incarnation == incarnation {
             self.oracle.trace(|| format!("{} n{} is disconnected from ZooKeeper", self.now, h + 1));
-            self.step(h, Input::Ensemble(ZkEvent::Silence));
+            self.step(h, Input::ZooKeeper(ZkEvent::Silence));
         }
     }
 
@@ -204,7 +204,7 @@ impl Cluster {
             zookeeper.connections[h].queued.clear();
             self.at(now + again, Event::ZkPoll { host: h, incarnation, number });
             self.oracle.trace(|| format!("{now} n{}'s session expired", h + 1));
-            return self.step(h, Input::Ensemble(ZkEvent::Expired));
+            return self.step(h, Input::ZooKeeper(ZkEvent::Expired));
         }
         let id = session.unwrap_or_else(|| zookeeper.tree.open());
         zookeeper.last_active.insert(id, now);

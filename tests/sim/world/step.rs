@@ -68,7 +68,7 @@ impl Cluster {
                 self.oracle.violated(format!("I12: n{} serves from a failed directory: {}", h + 1, brief(&effect)));
             }
             match process.store.submit(now, effect) {
-                Some(Effect::Note { message, .. }) => {
+                Some(Effect::Log { message, .. }) => {
                     coverage::log_message(&message);
                     process.misses_logs |= message.contains("--accept-lost-logs");
                     if Exemption::UnrecordedEpoch.when(message.contains("cannot record new leader epochs")) {
@@ -95,8 +95,8 @@ impl Cluster {
                     }
                 }
                 Some(Effect::Send { node, channel, frame }) => self.send(h, node, channel, frame),
-                Some(Effect::Again { conn, slot, peer, bytes }) => again.push((conn, slot, peer, bytes)),
-                Some(Effect::Ensemble(request)) => self.send_zk_request(h, request),
+                Some(Effect::Redispatch { conn, slot, peer, bytes }) => again.push((conn, slot, peer, bytes)),
+                Some(Effect::ZooKeeper(request)) => self.send_zk_request(h, request),
                 Some(Effect::Remote(job)) => process.remote.new.push(*job),
                 Some(Effect::Source(request)) => process.source_requests.push(request),
                 Some(Effect::Stopped) => stopped = true,
@@ -283,7 +283,9 @@ impl Cluster {
 fn serves(effect: &Effect<'_>, served: LogId) -> bool {
     match effect {
         Effect::Append { log, .. } => *log == served,
-        Effect::Ask { question: StorageQuery::Locate { reads, .. }, .. } => reads.iter().any(|read| read.log == served),
+        Effect::Query { question: StorageQuery::Locate { reads, .. }, .. } => {
+            reads.iter().any(|read| read.log == served)
+        }
         _ => false,
     }
 }
@@ -294,7 +296,7 @@ fn brief(effect: &Effect<'_>) -> String {
         Effect::Append { log, base_offset, .. } => format!("Append {log:?} at {base_offset}"),
         Effect::Reply { conn, slot, .. } => format!("Reply {conn:?} {slot}"),
         Effect::Send { node, channel, frame } => format!("Send {channel:?} to {node}: key {:?}", &frame[..2]),
-        Effect::Note { level, message } => format!("{level:?}: {message}"),
+        Effect::Log { level, message } => format!("{level:?}: {message}"),
         other => format!("{other:?}").chars().take(160).collect(),
     }
 }

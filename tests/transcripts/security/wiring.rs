@@ -208,7 +208,7 @@ fn a_request_that_outlives_its_connection_is_authorized_as_its_sender() {
         world.node(1).step(now, Input::Frame { conn, slot, peer: &peer, bytes, summary: None }, &mut effects);
     }
     world.node(1).step(now, Input::Disconnected { conn }, &mut effects);
-    assert!(matches!(effects.as_slice(), [Effect::Ask { .. }]));
+    assert!(matches!(effects.as_slice(), [Effect::Query { .. }]));
     world.perform(1, effects);
     let conn = connect_as(&mut world, 1, "admin");
     let response = call::<Produce>(&mut world, conn, 9, &produce(1, Codec::None));

@@ -502,10 +502,10 @@ impl World {
                     self.hang_up(id, node, channel);
                 }
                 Effect::Send { node, channel, frame } => self.send_to_node(id, node, channel, frame),
-                Effect::Again { conn, slot, peer, bytes } => {
+                Effect::Redispatch { conn, slot, peer, bytes } => {
                     self.in_flight.push_back(InFlight::Frame { to: id, conn, slot, peer, bytes });
                 }
-                Effect::Note { level, message } => {
+                Effect::Log { level, message } => {
                     self.log_lines.push(format!("{} {id} {level:?}: {message}", self.now))
                 }
                 Effect::Source(request) => node_slot.source_requests.push(request),

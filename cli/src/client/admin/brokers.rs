@@ -1,6 +1,6 @@
 //! Lists the brokers, including fenced ones, with their partition counts and log directories.
 
-use super::demotion::{Mark, list_demotions};
+use super::demotion::{DemotionKind, list_demotions};
 use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
@@ -23,8 +23,8 @@ pub struct Row {
     pub controller: bool,
     /// Registered but not heartbeating.
     pub fenced: bool,
-    /// Only [`rows_with_marks`] sets it.
-    pub demoted: Option<Mark>,
+    /// Only [`rows_with_demotions`] sets it.
+    pub demoted: Option<DemotionKind>,
 }
 
 /// Returns all brokers with their partition counts.
@@ -60,7 +60,7 @@ pub fn rows(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
 ///
 /// # Errors
 /// If the cluster is unreachable.
-pub fn rows_with_marks(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
+pub fn rows_with_demotions(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
     let rows = rows(kafka)?;
     let marks = list_demotions(kafka)?;
     Ok(rows.into_iter().map(|row| Row { demoted: marks.get(&row.broker.id).copied(), ..row }).collect())

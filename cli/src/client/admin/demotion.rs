@@ -10,16 +10,16 @@ use std::collections::BTreeMap;
 
 /// Who has demoted a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mark {
+pub enum DemotionKind {
     Manual,
     Automatic,
 }
 
-impl Mark {
+impl DemotionKind {
     pub fn name(self) -> &'static str {
         match self {
-            Mark::Manual => "manual",
-            Mark::Automatic => "automatic",
+            DemotionKind::Manual => "manual",
+            DemotionKind::Automatic => "automatic",
         }
     }
 }
@@ -28,13 +28,13 @@ impl Mark {
 ///
 /// # Errors
 /// No broker responds.
-pub fn list_demotions(kafka: &mut Kafka) -> Result<BTreeMap<i32, Mark>, Failure> {
+pub fn list_demotions(kafka: &mut Kafka) -> Result<BTreeMap<i32, DemotionKind>, Failure> {
     if kafka.link(To::Any)?.connection().version_of::<DescribeDemotions>().is_err() {
         return Ok(BTreeMap::new());
     }
     let answer = kafka.call::<DescribeDemotions>(To::Any, &DescribeDemotionsRequest {})?;
     let response = answer.read()?;
-    let mark = |is_manual: bool| if is_manual { Mark::Manual } else { Mark::Automatic };
+    let mark = |is_manual: bool| if is_manual { DemotionKind::Manual } else { DemotionKind::Automatic };
     Ok(response.brokers.iter().map(|broker| (broker.broker_id, mark(broker.is_manual))).collect_map())
 }
 

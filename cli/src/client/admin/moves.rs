@@ -112,7 +112,7 @@ fn should_retry(
     retry: &mut Retry,
 ) -> Result<bool, Failure> {
     let code = ErrorCode::from_code(code);
-    if matches!(verdict(code), Verdict::Elsewhere | Verdict::Again) && retry.after_error(code, what) {
+    if matches!(verdict(code), Verdict::Elsewhere | Verdict::Resend) && retry.after_error(code, what) {
         kafka.refresh::<&str>(&[])?;
         return Ok(true);
     }

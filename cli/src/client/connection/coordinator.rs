@@ -37,7 +37,7 @@ impl From<ErrorCode> for GroupError {
 impl GroupError {
     /// Whether to look up the coordinator again and retry.
     pub fn is_retriable(&self) -> bool {
-        self.code == ErrorCode::NotCoordinator || verdict(self.code) == Verdict::Again
+        self.code == ErrorCode::NotCoordinator || verdict(self.code) == Verdict::Resend
     }
 }
 

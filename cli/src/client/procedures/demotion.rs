@@ -1,7 +1,7 @@
 //! Demotes or promotes a broker, and waits for the new leaders.
 
 use super::handover::{Pending, await_handovers};
-use crate::client::admin::demotion::{Mark, alter_demotion, list_demotions};
+use crate::client::admin::demotion::{DemotionKind, alter_demotion, list_demotions};
 use crate::client::connection::{Kafka, TopicPartition};
 use crate::failure::{Failure, Kind, TIMED_OUT};
 use kq::client::Partition;
@@ -24,7 +24,7 @@ pub(crate) fn set_demoted(kafka: &mut Kafka, id: i32, is_demoted: bool) -> Resul
     let moves_leaders = is_demoted || list_demotions(kafka)?.contains_key(&id);
     alter_demotion(kafka, id, is_demoted)?;
     let mut retry = kafka.retry();
-    while list_demotions(kafka)?.get(&id).copied() != is_demoted.then_some(Mark::Manual) {
+    while list_demotions(kafka)?.get(&id).copied() != is_demoted.then_some(DemotionKind::Manual) {
         if !retry.pause(format_args!("the metadata does not show the change to broker {id} yet")) {
             let state = if is_demoted { "does not appear as demoted yet" } else { "still appears as demoted" };
             let failure = Failure::new(TIMED_OUT, format!("broker {id} {state}"));
@@ -63,12 +63,12 @@ fn partitions_where(kafka: &Kafka, is_selected: impl Fn(&Partition) -> bool) -> 
 
 /// Whether leadership moves from or to broker `id` after its mark has changed. This repeats the controller's ranking,
 /// except for faults such as a damaged replica, which the metadata does not show.
-fn expects_handover(partition: &Partition, id: i32, marks: &BTreeMap<i32, Mark>) -> bool {
+fn expects_handover(partition: &Partition, id: i32, marks: &BTreeMap<i32, DemotionKind>) -> bool {
     let Some(leader) = partition.leader else { return false };
     let rank = |broker: i32| match marks.get(&broker) {
         None => 0,
-        Some(Mark::Automatic) => 1,
-        Some(Mark::Manual) => 2,
+        Some(DemotionKind::Automatic) => 1,
+        Some(DemotionKind::Manual) => 2,
     };
     let can_lead = |broker: i32| partition.isr.contains(&broker) && !partition.offline.contains(&broker);
 
@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn a_handover_needs_a_better_or_preferred_replica_in_sync() {
-        let expects = |id: i32, leader: i32, isr: &[i32], marks: &[(i32, Mark)]| {
+        let expects = |id: i32, leader: i32, isr: &[i32], marks: &[(i32, DemotionKind)]| {
             let partition = Partition {
                 index: 0,
                 leader: Some(leader),
@@ -98,10 +98,10 @@ mod tests {
             };
             expects_handover(&partition, id, &marks.iter().copied().collect())
         };
-        let demoted = (1, Mark::Manual);
+        let demoted = (1, DemotionKind::Manual);
         assert!(expects(1, 1, &[1, 2], &[demoted]));
-        assert!(expects(1, 1, &[1, 2], &[demoted, (2, Mark::Automatic)]));
-        assert!(!expects(1, 1, &[1, 2], &[demoted, (2, Mark::Manual)]));
+        assert!(expects(1, 1, &[1, 2], &[demoted, (2, DemotionKind::Automatic)]));
+        assert!(!expects(1, 1, &[1, 2], &[demoted, (2, DemotionKind::Manual)]));
         assert!(!expects(1, 1, &[1], &[demoted]));
         assert!(!expects(1, 2, &[1, 2], &[demoted]));
 

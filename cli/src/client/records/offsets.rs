@@ -65,7 +65,7 @@ pub fn call_leaders<T>(
             }
         }
         let elsewhere = |result: &Result<T, ErrorCode>| {
-            result.as_ref().is_err_and(|code| matches!(verdict(*code), Verdict::Elsewhere | Verdict::Again))
+            result.as_ref().is_err_and(|code| matches!(verdict(*code), Verdict::Elsewhere | Verdict::Resend))
         };
         open.extend(found.iter().filter(|(_, result)| elsewhere(result)).map(|(partition, _)| partition.clone()));
         let Some(((topic, index), Err(code))) = found.iter().find(|(_, result)| elsewhere(result)) else {

@@ -2,7 +2,7 @@
 
 use super::list::COLUMNS;
 use crate::args::CommonArgs;
-use crate::client::admin::brokers::rows_with_marks;
+use crate::client::admin::brokers::rows_with_demotions;
 use crate::client::procedures::demotion::set_demoted;
 use crate::client::procedures::handover::warn_of_pending;
 use crate::client::procedures::reassignment::format_partitions;
@@ -48,7 +48,7 @@ pub fn promote(ui: &mut Ui, ctx: &Ctx, args: &PromoteArgs) -> Result<(), Failure
 fn run(ui: &mut Ui, ctx: &Ctx, common: &CommonArgs, id: i32, is_demoted: bool) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &common.connect, common.timeout.get())?;
     let leadership = set_demoted(&mut kafka, id, is_demoted)?;
-    let mut rows = rows_with_marks(&mut kafka)?;
+    let mut rows = rows_with_demotions(&mut kafka)?;
     rows.retain(|row| row.broker.id == id);
     ui.rows(COLUMNS, &rows)?;
     warn_of_pending(&*ui, &leadership.pending);

@@ -37,7 +37,7 @@ pub fn schema() -> OutputSchema {
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let mut brokers = brokers::rows_with_marks(&mut kafka)?;
+    let mut brokers = brokers::rows_with_demotions(&mut kafka)?;
     brokers.retain(|row| row.broker.id == args.id);
     let Some(broker) = brokers.first() else {
         return Err(unknown_broker(args.id));

@@ -1,8 +1,8 @@
 //! `kq broker list`.
 
 use crate::args::CommonArgs;
-use crate::client::admin::brokers::{Row, rows_with_marks};
-use crate::client::admin::demotion::Mark;
+use crate::client::admin::brokers::{Row, rows_with_demotions};
+use crate::client::admin::demotion::DemotionKind;
 use crate::cmd::{Ctx, quorum};
 use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
@@ -32,7 +32,7 @@ pub const COLUMNS: &[Column<Row>] = &[
         json!(r.controller)
     }),
     Column::new("demoted", "string or null: manual or automatic, if the broker is elected last", |r| {
-        json!(r.demoted.map(Mark::name))
+        json!(r.demoted.map(DemotionKind::name))
     }),
 ];
 
@@ -42,7 +42,7 @@ pub fn schema() -> OutputSchema {
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let rows = rows_with_marks(&mut kafka)?;
+    let rows = rows_with_demotions(&mut kafka)?;
     quorum::check_leader(ui, &mut kafka);
     ui.rows(COLUMNS, &rows)
 }

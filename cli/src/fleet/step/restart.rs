@@ -137,14 +137,14 @@ impl Restart {
     fn probe_before(&self, site: &mut HostContext<'_>, on_interrupt: OnInterrupt) -> Result<Option<Value>, Failure> {
         // A broker's probe already covers the voters that are also brokers.
         let is_other = |node: &&Node| node.is(Role::Controller) && node.id != site.node.id;
-        let all_told =
+        let probe_covers_voters =
             site.node.is(Role::Broker) && site.cluster.nodes.iter().filter(is_other).all(|n| n.is(Role::Broker));
         let question = Ready { place: site.deployment.clone(), within: Duration::ZERO };
         let mut report = None;
         match site.agent.call(&question) {
             Ok(_) => {
                 report = self.probe(site, Probe::before, on_interrupt)?;
-                if all_told {
+                if probe_covers_voters {
                     return Ok(report);
                 }
             }

@@ -7,7 +7,7 @@ use crate::client::procedures::redrive::{DEAD_LETTER, NO_DEAD_LETTER_TOPIC, Redr
 use crate::client::records::commits::Offsets;
 use crate::client::records::consumer::fetcher::Fetched;
 use crate::client::records::consumer::range::Point;
-use crate::client::records::consumer::scan::{Cursor, Mark, Scan};
+use crate::client::records::consumer::scan::{Cursor, HiddenReason, Scan};
 use crate::failure::Failure;
 use crate::output::printable;
 use crate::web::paging::sort;
@@ -88,7 +88,7 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     // A user may read the dead letters without the right to redrive them.
     let progress = redrive.progress(kafka).ok();
     let skipped = redrive.first_skipped(kafka).unwrap_or_default();
-    let mut scanned = scan.run(kafka, &mut |fetched: &Fetched<'_>, _: Option<Mark>| {
+    let mut scanned = scan.run(kafka, &mut |fetched: &Fetched<'_>, _: Option<HiddenReason>| {
         redrive.is_own(fetched.record).then(|| (letter_row(fetched, progress.as_ref(), &skipped), 4 * FIELD_BYTES_MAX))
     })?;
     sort(request, &mut scanned.records, Value::clone);

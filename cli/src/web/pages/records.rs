@@ -7,7 +7,7 @@ use crate::client::records::consumer::fetcher::Fetched;
 use crate::client::records::consumer::field_test::FieldTest;
 use crate::client::records::consumer::filter::Condition;
 use crate::client::records::consumer::range::Point;
-use crate::client::records::consumer::scan::{Cursor, Mark, Scan, Scanned};
+use crate::client::records::consumer::scan::{Cursor, HiddenReason, Scan, Scanned};
 use crate::client::records::offsets::select_partitions;
 use crate::failure::Failure;
 use crate::output::printable;
@@ -128,7 +128,7 @@ pub struct Match<'a> {
     pub record: &'a Record<'a>,
     /// How the key and the value were decoded.
     pub readings: &'a [Reading; 2],
-    pub mark: Option<Mark>,
+    pub mark: Option<HiddenReason>,
 }
 
 /// The records that a request selects.
@@ -200,7 +200,7 @@ impl<'a> Selection<'a> {
         };
         let decoding = &mut self.decoding;
         let filter = &self.filter;
-        scan.run(kafka, &mut |fetched: &Fetched<'_>, mark: Option<Mark>| {
+        scan.run(kafka, &mut |fetched: &Fetched<'_>, mark: Option<HiddenReason>| {
             let readings = decoding.read(fetched.topic, fetched.record);
             let record = Record {
                 key: readings[0].text.as_deref().or(fetched.record.key),
@@ -223,7 +223,7 @@ struct Row {
     partition: i32,
     offset: i64,
     timestamp: i64,
-    mark: Option<Mark>,
+    mark: Option<HiddenReason>,
     /// The key and the value, each with its size before decoding.
     parts: [Option<(Field, usize, Reading)>; 2],
     headers: Vec<(Field, Option<Field>)>,
@@ -276,7 +276,7 @@ impl Row {
             partition => self.partition,
             offset => self.offset,
             timestamp => Some(self.timestamp).filter(|time| *time >= 0),
-            mark => self.mark.map(Mark::name),
+            mark => self.mark.map(HiddenReason::name),
             header_count => self.header_count,
             key,
             value,

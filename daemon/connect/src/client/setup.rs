@@ -21,7 +21,7 @@ pub fn negotiate<L, E>(
     loop {
         let response = exchange(link, &request)?;
         match connection(link).negotiated(response) {
-            Ok(Handshake::Again(older)) => request = older,
+            Ok(Handshake::Resend(older)) => request = older,
             Ok(Handshake::Ready) => return Ok(Ok(())),
             Err(error) => return Ok(Err(error)),
         }

@@ -175,7 +175,7 @@ impl HostedReplica {
     pub(super) fn request_sync_for_window(&mut self) -> bool {
         let is_due = self.flow.sync_until > 0;
         match &mut self.state {
-            State::Online(leader) => is_due && leader.request_sync(),
+            State::Leading(leader) => is_due && leader.request_sync(),
             State::Following(follower) => is_due && follower.request_sync(),
             State::Opening | State::Offline(_) => false,
         }

@@ -31,7 +31,7 @@ impl Flow {
 
 fn stalled_writes(state: &NodeState, hosted: &HostedReplica) -> Option<Problem> {
     let watched = hosted.flow.watched.as_ref()?;
-    let (_, since) = watched.mark?;
+    let (_, since) = watched.timed_commit?;
     if state.now - since < state.tuning.wait_span_ms() {
         return None;
     }
@@ -50,7 +50,7 @@ fn stalled_writes(state: &NodeState, hosted: &HostedReplica) -> Option<Problem> 
 
 /// The warning that several ISR members have received overdue records, but have not synced them.
 fn delayed_writes(state: &NodeState, hosted: &HostedReplica) -> Option<Problem> {
-    let (offset, _) = hosted.flow.watched.as_ref()?.mark?;
+    let (offset, _) = hosted.flow.watched.as_ref()?.timed_commit?;
     let leader = hosted.leader().ok()?;
     if !hosted.has_overdue_commits() {
         return None;

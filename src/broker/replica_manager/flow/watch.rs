@@ -44,7 +44,7 @@ pub(super) struct WatchedLog {
     has_new_records: bool,
     appended_at: Millis,
     /// The commit being timed: the log end offset at an earlier scan, which is not committed yet, and that scan's time.
-    pub mark: Option<(Offset, Millis)>,
+    pub timed_commit: Option<(Offset, Millis)>,
     /// The bytes and the records of recent appends, from which offset differences are converted to bytes.
     sample: (u64, u64),
     /// As of the last scan: the offset below which records had left the window, and each replica's synced offset.
@@ -76,20 +76,20 @@ impl Flow {
 
 impl WatchedLog {
     /// Checks whether the timed commit is overdue. Once it completes, starts to time the current log end offset.
-    fn update_mark(&mut self, now: Millis, leader: &Leader, tuning: &Tuning) {
+    fn update_timed_commit(&mut self, now: Millis, leader: &Leader, tuning: &Tuning) {
         let is_open = |offset: Offset| leader.high_watermark() < offset && !leader.is_under_min_isr();
-        let is_late = self.mark.is_some_and(|(_, since)| now - since > tuning.slow_ms);
-        if self.mark.is_some_and(|(offset, _)| is_open(offset) && offset <= leader.appended()) {
+        let is_late = self.timed_commit.is_some_and(|(_, since)| now - since > tuning.slow_ms);
+        if self.timed_commit.is_some_and(|(offset, _)| is_open(offset) && offset <= leader.appended()) {
             self.is_overdue |= is_late;
         } else {
-            self.mark = if is_open(leader.appended()) { Some((leader.appended(), now)) } else { None };
-            self.is_overdue = is_late && self.mark.is_some();
+            self.timed_commit = if is_open(leader.appended()) { Some((leader.appended(), now)) } else { None };
+            self.is_overdue = is_late && self.timed_commit.is_some();
         }
     }
 
     /// Of the ISR members that block the timed commit, the one that is farthest behind.
     pub fn slowest_member(&self, node: NodeId, leader: &Leader) -> Option<NodeId> {
-        let (offset, _) = self.mark?;
+        let (offset, _) = self.timed_commit?;
         let spared = leader.spared_member(node);
         let needed = |it: &Reached| if Some(it.node) == spared { it.appended } else { it.synced };
         let behind = leader.positions(node).filter(|it| it.is_awaited && needed(it) < offset);
@@ -166,7 +166,8 @@ impl Flow {
     }
 
     fn drop_idle_logs(&mut self, state: &NodeState, replicas: &mut HostedReplicas) {
-        let is_busy = |log: &WatchedLog| log.mark.is_some() || state.now - log.appended_at <= state.tuning.period_ms;
+        let is_busy =
+            |log: &WatchedLog| log.timed_commit.is_some() || state.now - log.appended_at <= state.tuning.period_ms;
         self.watch.logs.retain(|log| {
             let Some(hosted) = replicas.get_mut(*log) else { return false };
             let leads = hosted.leader().is_ok();
@@ -242,7 +243,7 @@ impl Flow {
     ) {
         let mut watched = hosted.flow.watched.take().expect("the log is on the list");
         let leader = hosted.leader().expect("a watched log leads");
-        watched.update_mark(state.now, leader, &state.tuning);
+        watched.update_timed_commit(state.now, leader, &state.tuning);
         watched.count_progress(leader, paced_replicas(state, hosted, leader), totals);
         watched.paced_by.clear();
 

@@ -234,10 +234,10 @@ impl ReplicaManager {
 
         let kind = match &hosted.state {
             State::Opening => None,
-            State::Online(leader) if can_wait(cx, hosted) => {
+            State::Leading(leader) if can_wait(cx, hosted) => {
                 self.await_successor(cx, (hosted, leader), successor, handover)
             }
-            State::Online(_) | State::Following(_) | State::Offline(_) => Some(OfferKind::Overdue),
+            State::Leading(_) | State::Following(_) | State::Offline(_) => Some(OfferKind::Overdue),
         };
         if let Some(kind) = kind {
             *handover = (Stage::Offered(offer(cx.state, hosted, kind)?), cx.now);

@@ -4,7 +4,7 @@
 //! Each pass derives its work from the image and the brokers' reports. Waiting times are kept in memory, so a new
 //! controller counts them afresh.
 
-mod marks;
+mod maintenance;
 mod moves;
 mod pass;
 mod racks;
@@ -21,7 +21,7 @@ use crate::meta::MetadataRecord;
 use crate::meta::controller::context::Context;
 use crate::meta::healing_move::{Cause, HealingMove};
 use crate::types::{Millis, NodeId, Uuid};
-use marks::stored_healing_state;
+use maintenance::stored_healing_state;
 use pass::Pass;
 use racks::review_spreads;
 use status::Waits;
@@ -54,7 +54,7 @@ pub(super) struct Healer {
     /// Moves that the reports may not reflect yet, with the time at which each ended.
     ended: Vec<(Millis, HealingMove)>,
     /// When each broker that is not down yet got its maintenance mark.
-    marked_at: BTreeMap<NodeId, Millis>,
+    maintenance_since: BTreeMap<NodeId, Millis>,
     /// The result of the last complete pass.
     waits: Waits,
 }
@@ -122,7 +122,7 @@ impl Healer {
         }
         if self.pass.is_none() {
             self.is_outdated = false;
-            self.expire_marks(cx);
+            self.expire_maintenance(cx);
             self.review_moves(cx, settings);
             review_spreads(cx, !settings.is_enabled);
         }

@@ -1,7 +1,7 @@
 //! Starts and cancels moves, and keeps their rows in step with the reassignments.
 
 use super::Healer;
-use super::marks::maintenance;
+use super::maintenance::maintenance;
 use super::racks::record_spread;
 use super::report_lag_ms;
 use super::survey::{fault_of, reported_dir};

@@ -3,7 +3,7 @@
 
 use super::Fault;
 use super::Healer;
-use super::marks::maintenance;
+use super::maintenance::maintenance;
 use super::moves::start_move;
 use super::racks::{crowded_replica, has_narrowed_partitions};
 use super::report_lag_ms;

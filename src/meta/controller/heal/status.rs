@@ -1,7 +1,7 @@
 //! Describes the running moves, and why other replicas wait.
 
 use super::Healer;
-use super::marks::stored_healing_state;
+use super::maintenance::stored_healing_state;
 use crate::collections::SmallMap;
 use crate::health::Problem;
 use crate::meta::controller::context::Context;

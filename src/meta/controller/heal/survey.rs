@@ -2,7 +2,7 @@
 
 use super::Fault;
 use super::Healer;
-use super::marks::{maintenance, stored_healing_state};
+use super::maintenance::{maintenance, stored_healing_state};
 use super::status::Obstacle;
 use crate::collections::SmallMap;
 use crate::config::HealingSettings;

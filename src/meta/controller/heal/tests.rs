@@ -143,7 +143,7 @@ fn a_maintenance_mark_expires() {
     cluster.check_waits(2_900, &["maintenance"]);
     cluster.run(400);
     assert_eq!(cluster.moves(), [(0, 4)]);
-    assert!(super::marks::stored_healing_state(&cluster.0).maintenance.is_empty());
+    assert!(super::maintenance::stored_healing_state(&cluster.0).maintenance.is_empty());
 }
 
 #[test]

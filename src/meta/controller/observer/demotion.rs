@@ -17,14 +17,18 @@ use crate::types::NodeId;
 const DOUBLINGS_MAX: u32 = 5;
 
 /// The start or end of an automatic demotion: its metadata record and its log message.
-pub(in crate::meta::controller) struct MarkChange {
+pub(in crate::meta::controller) struct DemotionChange {
     pub record: MetadataRecord,
     pub level: Level,
     pub message: String,
 }
 
 /// The records that demote a broker manually, or end both its manual and its automatic demotion.
-pub(in crate::meta::controller) fn operator_marks(image: &Image, id: NodeId, is_demoted: bool) -> Vec<MetadataRecord> {
+pub(in crate::meta::controller) fn manual_demotion_records(
+    image: &Image,
+    id: NodeId,
+    is_demoted: bool,
+) -> Vec<MetadataRecord> {
     // Written even without a change: an older release's snapshot drops demotions that other nodes still have.
     let mut records = vec![Demotion::record(id, DemotionField::Manual(is_demoted))];
     if !is_demoted {
@@ -36,10 +40,14 @@ pub(in crate::meta::controller) fn operator_marks(image: &Image, id: NodeId, is_
 
 /// The record that flags an automatically demoted broker as a slow follower, or clears the flag when that demotion has
 /// ended. `None` if nothing changes.
-pub(in crate::meta::controller) fn slow_mark(image: &Image, id: NodeId, is_slow: bool) -> Option<MetadataRecord> {
-    let mark = image.tables().demotions.get(&id)?;
-    let wanted = mark.cause.is_some() && (mark.is_slow || is_slow);
-    (wanted != mark.is_slow).then(|| Demotion::record(id, DemotionField::Slow(wanted)))
+pub(in crate::meta::controller) fn slow_flag_record(
+    image: &Image,
+    id: NodeId,
+    is_slow: bool,
+) -> Option<MetadataRecord> {
+    let demotion_state = image.tables().demotions.get(&id)?;
+    let wanted = demotion_state.cause.is_some() && (demotion_state.is_slow || is_slow);
+    (wanted != demotion_state.is_slow).then(|| Demotion::record(id, DemotionField::Slow(wanted)))
 }
 
 impl Observer {
@@ -47,17 +55,23 @@ impl Observer {
     /// each other slow broker, and the broken links that need an operator's decision.
     pub fn problems(&self, cx: &dyn Context) -> Vec<Problem> {
         let Overview { links, waits } = self.overview(cx);
-        let marks = cx.image().tables().demotions.iter().filter(|(id, _)| cx.image().broker(**id).is_some());
-        let problems = marks.map(|(&node, mark)| {
+        let demoted_brokers = cx.image().tables().demotions.iter().filter(|(id, _)| cx.image().broker(**id).is_some());
+        let problems = demoted_brokers.map(|(&node, demotion_state)| {
             let history = self.histories.get(&node);
             let is_faulty = history.is_some_and(|history| history.is_unreachable || history.slow_since.is_some());
             let is_faulty = is_faulty || self.slow_probes(cx, node).is_some() || links.needs_demotion(cx, node);
-            let (cause, when) = match &mark.cause {
+            let (cause, when) = match &demotion_state.cause {
                 Some(cause) => (format!("demoted because {cause}"), "once its disk and network work"),
                 None => ("demoted by an operator".to_owned(), "after the maintenance"),
             };
             let hint = format!("{when}, run `kq broker promote {node}`");
-            Problem { node, kind: "broker_demoted", is_warning: mark.cause.is_none() || !is_faulty, cause, hint }
+            Problem {
+                node,
+                kind: "broker_demoted",
+                is_warning: demotion_state.cause.is_none() || !is_faulty,
+                cause,
+                hint,
+            }
         });
         // An operator's demotion leaves a broker in its ISRs, so writes may still wait for it.
         let has_fault = |id: NodeId| cx.image().tables().demotions.get_or_default(&id).cause.is_some();
@@ -69,14 +83,14 @@ impl Observer {
     }
 
     /// Demotes a broker that has a fault, and ends the demotion after a fault-free period.
-    pub(super) fn judge_mark(
+    pub(super) fn review_demotion(
         &self,
         cx: &dyn Context,
         id: NodeId,
         history: &mut FaultHistory,
         fault: Option<String>,
-    ) -> Option<MarkChange> {
-        let is_marked = cx.image().tables().demotions.get_or_default(&id).cause.is_some();
+    ) -> Option<DemotionChange> {
+        let is_auto_demoted = cx.image().tables().demotions.get_or_default(&id).cause.is_some();
         let period_ms = |doublings: u32| (2 * cx.tuning().memory_ms) << doublings;
         let is_suspected = fault.is_some() || history.suspected_since.is_some() || history.slow_since.is_some();
         // Nothing waits for a broker that is out of the ISRs, but its disk may be as slow as before.
@@ -84,11 +98,11 @@ impl Observer {
         history.good_since = is_good.then_some(history.good_since.unwrap_or(cx.now()));
         if let Some(cause) = fault {
             // A demotion is of no use without a healthy broker to take over.
-            if !is_marked && self.peer_reports(cx, id).any(|(peer, _)| !self.is_suspected_unreachable(peer)) {
+            if !is_auto_demoted && self.peer_reports(cx, id).any(|(peer, _)| !self.is_suspected_unreachable(peer)) {
                 history.demotions = history.demotions.saturating_add(1);
                 let message = LogMessage::new("broker demoted").field("broker", id).field("reason", &cause);
                 let record = Demotion::record(id, DemotionField::Cause(Some(cause)));
-                return Some(MarkChange { record, level: Level::Warn, message: message.finish() });
+                return Some(DemotionChange { record, level: Level::Warn, message: message.finish() });
             }
             return None;
         }
@@ -97,10 +111,10 @@ impl Observer {
             return None;
         }
         history.is_unreachable = false;
-        if is_marked {
+        if is_auto_demoted {
             let message = LogMessage::new("automatic demotion ended").field("broker", id);
             let message = message.field("reason", format!("no fault for {good_ms} ms")).finish();
-            return Some(MarkChange {
+            return Some(DemotionChange {
                 record: Demotion::record(id, DemotionField::Cause(None)),
                 level: Level::Info,
                 message,

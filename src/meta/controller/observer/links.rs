@@ -61,19 +61,19 @@ impl Links {
             }
         }
 
-        let mark = |id: NodeId| cx.image().tables().demotions.get_or_default(&id);
+        let demotion_state = |id: NodeId| cx.image().tables().demotions.get_or_default(&id);
         let mut open = links.all();
-        open.retain(|(a, b)| [*a, *b].iter().all(|id| !links.is_cut_off(*id) && !mark(*id).is_manual));
+        open.retain(|(a, b)| [*a, *b].iter().all(|id| !links.is_cut_off(*id) && !demotion_state(*id).is_manual));
         // Include the links of automatically demoted brokers: the wrong end may have been demoted before the other
         // links of the faulty one were reported.
         links.common = common_ends(&open);
         if !open.is_empty() {
             links.irreplaceable = irreplaceable_leaders(cx);
         }
-        let is_marked = |id: NodeId| mark(id).cause.is_some();
-        let keeps_leading = |id: NodeId| !is_marked(id) || links.irreplaceable.contains(&id);
-        let marked = open.extract_if(.., |(a, b)| is_marked(*a) || is_marked(*b));
-        links.still_needed = marked.filter(|(a, b)| keeps_leading(*a) && keeps_leading(*b)).collect();
+        let is_auto_demoted = |id: NodeId| demotion_state(id).cause.is_some();
+        let keeps_leading = |id: NodeId| !is_auto_demoted(id) || links.irreplaceable.contains(&id);
+        let with_demoted_end = open.extract_if(.., |(a, b)| is_auto_demoted(*a) || is_auto_demoted(*b));
+        links.still_needed = with_demoted_end.filter(|(a, b)| keeps_leading(*a) && keeps_leading(*b)).collect();
         if links.common.is_empty() {
             links.common = common_ends(&open);
         }
@@ -123,8 +123,8 @@ impl Links {
     /// Whether a demoted broker is the one that explains a link, and must therefore stay demoted.
     pub fn needs_demotion(&self, cx: &dyn Context, id: NodeId) -> bool {
         let claim = |id: NodeId| {
-            let mark = cx.image().tables().demotions.get(&id)?;
-            Some((mark.is_manual, self.broken.get(&id).map_or(0, BTreeSet::len), id))
+            let demotion_state = cx.image().tables().demotions.get(&id)?;
+            Some((demotion_state.is_manual, self.broken.get(&id).map_or(0, BTreeSet::len), id))
         };
         self.broken.get(&id).is_some_and(|peers| peers.iter().any(|peer| claim(*peer) < claim(id)))
     }

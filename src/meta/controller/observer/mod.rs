@@ -6,7 +6,7 @@ mod links;
 mod slowness;
 mod throughput;
 
-pub(super) use demotion::{operator_marks, slow_mark};
+pub(super) use demotion::{manual_demotion_records, slow_flag_record};
 
 use crate::collections::SmallMap;
 use crate::config::{BrokerSettings, excerpt};
@@ -14,7 +14,7 @@ use crate::flow::Tuning;
 use crate::meta::controller::context::Context;
 use crate::meta::healing::HealthReport;
 use crate::types::{Millis, NodeId};
-use demotion::MarkChange;
+use demotion::DemotionChange;
 use links::{Links, first_few};
 use slowness::LongWaits;
 
@@ -70,7 +70,7 @@ struct FaultHistory {
 pub(super) struct Review {
     id: NodeId,
     history: FaultHistory,
-    pub mark: Option<MarkChange>,
+    pub demotion_change: Option<DemotionChange>,
     /// Its disk delays writes.
     pub is_slow: bool,
 }
@@ -130,8 +130,8 @@ impl Observer {
         let stalled = stalled.map(|dir| format!("writes to log directory {} stalled", excerpt(&dir.path)));
         let is_slow = slow.is_some();
         let fault = stalled.or(unreachable).or(broken_link).or(slow);
-        let mark = self.judge_mark(cx, id, &mut history, fault);
-        Review { id, history, mark, is_slow }
+        let demotion_change = self.review_demotion(cx, id, &mut history, fault);
+        Review { id, history, demotion_change, is_slow }
     }
 
     pub fn conclude(&mut self, review: &Review) {
@@ -207,8 +207,8 @@ impl Observer {
 /// Returns the cause if broken links require this broker to be demoted, or to stay demoted.
 fn judge_links(cx: &dyn Context, links: &Links, id: NodeId, history: &mut FaultHistory) -> Option<String> {
     history.common_since = links.is_common(id).then_some(history.common_since.unwrap_or(cx.now()));
-    let is_marked = cx.image().tables().demotions.get_or_default(&id).cause.is_some();
-    let is_due = match is_marked {
+    let is_auto_demoted = cx.image().tables().demotions.get_or_default(&id).cause.is_some();
+    let is_due = match is_auto_demoted {
         true => links.needs_demotion(cx, id),
         false => is_lasting(cx, history.common_since) && links.culprit() == Some(id),
     };

@@ -87,8 +87,9 @@ impl Observer {
         if !do_commits_wait || disk_ms(own) <= cx.tuning().slow_ms || !is_slow_now {
             return None;
         }
-        let is_at_ease = |(peer, report)| has_idle_disk(cx, report, disk_ms(own)) && self.has_like_load(cx, peer, id);
-        if !self.peer_reports(cx, id).any(is_at_ease) {
+        let is_fast_peer =
+            |(peer, report)| has_idle_disk(cx, report, disk_ms(own)) && self.has_comparable_load(cx, peer, id);
+        if !self.peer_reports(cx, id).any(is_fast_peer) {
             return None;
         }
 
@@ -156,16 +157,16 @@ impl Observer {
             let waits = report.follower_waits_ms.iter().filter(|(other, _)| **other != id);
             waits.map(|(_, wait_ms)| *wait_ms).min().is_none_or(|wait_ms| is_far_below(cx, wait_ms, ms))
         };
-        let is_at_ease =
+        let is_fast_peer =
             |id: &NodeId| self.report(cx, *id).is_some_and(|it| has_idle_disk(cx, it, ms) && has_idle_link(it));
-        let is_link_slow = has_idle_disk(cx, own, ms) && followers.keys().all(is_at_ease);
+        let is_link_slow = has_idle_disk(cx, own, ms) && followers.keys().all(is_fast_peer);
         is_link_slow.then(|| "its records took long to reach each of its followers".to_owned())
     }
 
     /// Whether the disk throughput of broker `id` is comparable to that of `peer`, or too low to explain any delay.
-    fn has_like_load(&self, cx: &dyn Context, peer: NodeId, id: NodeId) -> bool {
-        let like_rate = self.throughput.rate(peer).saturating_mul(cx.tuning().like_load_percent) / 100;
-        self.throughput.rate(id) <= like_rate.max(cx.tuning().idle_rate)
+    fn has_comparable_load(&self, cx: &dyn Context, peer: NodeId, id: NodeId) -> bool {
+        let comparable_rate = self.throughput.rate(peer).saturating_mul(cx.tuning().comparable_load_percent) / 100;
+        self.throughput.rate(id) <= comparable_rate.max(cx.tuning().idle_rate)
     }
 }
 

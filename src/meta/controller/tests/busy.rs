@@ -81,7 +81,7 @@ impl Load {
 }
 
 #[test]
-fn long_waits_under_a_load_that_no_peer_has_give_no_mark() {
+fn long_waits_under_a_load_that_no_peer_has_cause_no_demotion() {
     for device in [Device::Disk, Device::Link] {
         for rate in [HIGH_RATE, 3 * IDLE_RATE] {
             let mut load = Load::on(device);
@@ -95,7 +95,7 @@ fn long_waits_under_a_load_that_no_peer_has_give_no_mark() {
 }
 
 #[test]
-fn long_waits_for_an_idle_disk_give_a_mark_whatever_came_before() {
+fn long_waits_for_an_idle_disk_cause_a_demotion_whatever_came_before() {
     for earlier_rate in [0, HIGH_RATE] {
         let mut load = Load::on(Device::Disk);
         assert!(load.run(60, earlier_rate, SHORT_WAIT_MS).is_empty());
@@ -119,14 +119,14 @@ fn long_waits_across_the_network_only_warn() {
 }
 
 #[test]
-fn a_follower_whose_own_syncs_are_far_behind_gets_a_mark_if_commits_wait() {
+fn a_follower_whose_own_syncs_are_far_behind_is_demoted_if_commits_wait() {
     let mut load = Load::on(Device::Follower { sync_wait_ms: LONG_WAIT_MS });
     assert!(load.run(60, IDLE_RATE, SHORT_WAIT_MS).is_empty());
     assert_eq!(load.run(20, IDLE_RATE, LONG_WAIT_MS), [1]);
 }
 
 #[test]
-fn load_does_not_excuse_a_disk_if_others_carry_it_with_ease() {
+fn load_does_not_excuse_a_disk_if_peers_are_fast_under_the_same_load() {
     for (others_percent, others_wait_ms, expected) in
         [(100, SHORT_WAIT_MS, vec![1]), (85, SHORT_WAIT_MS, vec![1]), (60, SHORT_WAIT_MS, vec![]), (100, 1_000, vec![])]
     {

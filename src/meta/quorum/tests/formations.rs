@@ -55,8 +55,8 @@ fn a_founder_that_saw_other_participants_joins_the_cluster() {
         let mut meeting = Group { now: start_ms, stalled: THREE.map(|id| (id, 0)).into(), ..Group::new() };
         THREE.iter().for_each(|id| meeting.start(*id, &THREE));
         assert!(meeting.run(50, |group| group.quorum(3).votes()));
-        let mark = meeting.stalled[&3];
-        meeting.quorum(3).persisted(mark);
+        let write_id = meeting.stalled[&3];
+        meeting.quorum(3).persisted(write_id);
 
         let mut group = Group::new();
         [1, 2].iter().for_each(|id| group.start(*id, &THREE));

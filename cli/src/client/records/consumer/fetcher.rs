@@ -466,7 +466,7 @@ impl Fetcher {
         match verdict(code) {
             Verdict::Done => Ok(()),
             Verdict::Fail => Err(failure),
-            Verdict::Again | Verdict::Elsewhere => self.recover(kafka, reporter, failure),
+            Verdict::Resend | Verdict::Elsewhere => self.recover(kafka, reporter, failure),
         }
     }
 

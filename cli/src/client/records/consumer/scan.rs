@@ -53,7 +53,7 @@ pub struct Scan<'a> {
 
 /// Why a `read_committed` consumer does not get a record of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mark {
+pub enum HiddenReason {
     Aborted,
     /// Its transaction is open.
     Uncommitted,
@@ -61,18 +61,18 @@ pub enum Mark {
     Unstable,
 }
 
-impl Mark {
+impl HiddenReason {
     pub fn name(self) -> &'static str {
         match self {
-            Mark::Aborted => "aborted",
-            Mark::Uncommitted => "uncommitted",
-            Mark::Unstable => "unstable",
+            HiddenReason::Aborted => "aborted",
+            HiddenReason::Uncommitted => "uncommitted",
+            HiddenReason::Unstable => "unstable",
         }
     }
 }
 
 /// Returns what to keep of a record and its size in bytes, or `None` to leave the record out.
-pub type Select<'a, T> = dyn FnMut(&Fetched<'_>, Option<Mark>) -> Option<(T, usize)> + 'a;
+pub type Select<'a, T> = dyn FnMut(&Fetched<'_>, Option<HiddenReason>) -> Option<(T, usize)> + 'a;
 
 /// A record that was selected.
 struct Found<T> {
@@ -132,14 +132,14 @@ impl Undecided {
         self.stable_ends.get(&partition).copied().unwrap_or(i64::MAX)
     }
 
-    fn mark(&self, fetched: &Fetched<'_>) -> Option<Mark> {
+    fn mark(&self, fetched: &Fetched<'_>) -> Option<HiddenReason> {
         let producer = fetched.transactional_producer?;
         let offset = fetched.record.offset;
         if offset < self.stable_end(fetched.partition) {
-            return fetched.is_aborted.then_some(Mark::Aborted);
+            return fetched.is_aborted.then_some(HiddenReason::Aborted);
         }
         let is_open = self.open.get(&(fetched.partition, producer)).is_some_and(|start| *start <= offset);
-        Some(if is_open { Mark::Uncommitted } else { Mark::Unstable })
+        Some(if is_open { HiddenReason::Uncommitted } else { HiddenReason::Unstable })
     }
 }
 

@@ -10,7 +10,7 @@ use crate::meta::rows::TableRow;
 use crate::meta::{MetadataRecord, Refusal};
 use crate::types::{Millis, NodeId};
 
-const MARK_MS_MAX: Millis = 24 * 3_600_000;
+const MAINTENANCE_MS_MAX: Millis = 24 * 3_600_000;
 
 impl Healer {
     pub fn decide_pause(&mut self, cx: &dyn Context, is_paused: bool) -> Vec<MetadataRecord> {
@@ -34,22 +34,23 @@ impl Healer {
         if self.due_at.is_none() {
             return Ok(Vec::new());
         }
-        let until = cx.now().saturating_add(duration_ms.clamp(0, MARK_MS_MAX));
-        self.marked_at.insert(id, cx.now());
+        let until = cx.now().saturating_add(duration_ms.clamp(0, MAINTENANCE_MS_MAX));
+        self.maintenance_since.insert(id, cx.now());
         self.wake(cx, cx.now());
         Ok(vec![mark(id, Some(until))])
     }
 
     /// Removes the marks that have expired, and those of brokers that are back.
-    pub(super) fn expire_marks(&mut self, cx: &mut dyn Context) {
+    pub(super) fn expire_maintenance(&mut self, cx: &mut dyn Context) {
         let now = cx.now();
         let state = cx.image();
         let session_ms = cx.settings().cluster.broker_session_timeout_ms;
         let is_down = |id: NodeId| state.broker(id).is_some_and(|broker| !broker.is_active());
         // A mark may arrive before its broker is fenced.
-        self.marked_at.retain(|id, at| !is_down(*id) && now - *at <= session_ms);
+        self.maintenance_since.retain(|id, at| !is_down(*id) && now - *at <= session_ms);
         let stored = stored_healing_state(cx).maintenance.iter();
-        let ended = stored.filter(|(id, until)| **until <= now || !(is_down(**id) || self.marked_at.contains_key(*id)));
+        let ended =
+            stored.filter(|(id, until)| **until <= now || !(is_down(**id) || self.maintenance_since.contains_key(*id)));
         let records = ended.map(|(id, _)| mark(*id, None)).collect();
         cx.apply(records);
     }
