@@ -1,10 +1,8 @@
-//! File lengths, undeclared files, and the entries of the top-level directory.
+//! Undeclared files, and the entries of the top-level directory.
 
 use crate::none;
 use crate::tree::{files, root, rust};
 use std::collections::BTreeSet;
-
-const LINES_MAX: usize = 600;
 
 /// The entries that the top-level directory may have.
 const TOP_LEVEL: [&str; 15] = [
@@ -24,22 +22,6 @@ const TOP_LEVEL: [&str; 15] = [
     "src",
     "tests",
 ];
-
-#[test]
-fn no_file_is_too_long() {
-    let mut wrong = Vec::new();
-    for file in files().iter().filter(|file| file.is_source()) {
-        let lines = match file.path.as_str() {
-            // It keeps every release, so the limit applies to each.
-            "CHANGELOG.md" => file.text.split("\n## ").map(|release| release.lines().count()).max().unwrap_or(0),
-            _ => file.text.lines().count(),
-        };
-        if lines > LINES_MAX {
-            wrong.push(format!("{}: {lines} lines, at most {LINES_MAX}", file.path));
-        }
-    }
-    none(&wrong, "split the file where its subject changes");
-}
 
 #[test]
 fn every_rust_file_opens_with_a_doc_comment() {

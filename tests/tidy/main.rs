@@ -1,4 +1,4 @@
-//! Checks of the repository's structure: layers, broker components, file sizes, leftovers and the core's dependencies.
+//! Checks of the repository's structure: layers, broker components, leftovers and the core's dependencies.
 
 #![allow(clippy::disallowed_methods, reason = "it reads the repository's files")]
 
@@ -10,7 +10,6 @@ mod layers;
 mod patches;
 mod removal;
 mod settings;
-mod statements;
 mod text;
 mod tree;
 

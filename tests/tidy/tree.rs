@@ -20,11 +20,6 @@ impl File {
         let name = self.path.rsplit('/').next().unwrap_or_default();
         name.rsplit_once('.').map_or("", |(_, ending)| ending)
     }
-
-    /// Whether this is hand-written code, a script or a document.
-    pub fn is_source(&self) -> bool {
-        matches!(self.ending(), "rs" | "py" | "java" | "sh" | "md") || self.path == "tests/run"
-    }
 }
 
 /// The root of the repository.
