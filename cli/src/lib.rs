@@ -37,6 +37,7 @@ mod stall;
 mod target;
 mod time;
 mod units;
+mod wait;
 mod web;
 
 #[cfg(test)]

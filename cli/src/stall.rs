@@ -3,6 +3,7 @@
 //! The explanations are `tracing` events at the level INFO, which the front end prints.
 
 use crate::failure::Failure;
+use crate::wait;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -58,7 +59,7 @@ impl Drop for Blocked {
 
 fn watch() {
     loop {
-        thread::sleep(CHECK_INTERVAL);
+        wait::pause(CHECK_INTERVAL);
         let now = Instant::now();
         let due: Vec<(Instant, String)> = lock(&BLOCKED).values().filter(|(at, _)| *at <= now).cloned().collect();
         due.into_iter().for_each(|(_, reason)| report(reason));

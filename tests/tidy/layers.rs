@@ -18,8 +18,10 @@ const CORE: Layered = Layered { source: "src/", machines: Some(3), allows_cycles
 const DAEMON: Layered = Layered { source: "daemon/src/", machines: None, allows_cycles: false };
 
 /// The modules of `cli/src` that every other may import, and that import only each other.
-const CLI_BASE: [&str; 12] =
-    ["diff", "failure", "loss", "password", "pattern", "report", "safety", "shell", "signal", "stall", "time", "units"];
+const CLI_BASE: [&str; 13] = [
+    "diff", "failure", "loss", "password", "pattern", "report", "safety", "shell", "signal", "stall", "time", "units",
+    "wait",
+];
 
 /// The other modules of `cli/src`, each with the modules that it may import.
 const CLI_IMPORTS: [(&str, &str); 14] = [

@@ -13,6 +13,7 @@ use crate::output::{OutputSchema, Ui, section};
 use crate::report::Silent;
 use crate::target;
 use crate::time::parse_duration;
+use crate::wait;
 use std::io::{IsTerminal, stdout};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -81,7 +82,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return screen::run(sample, interval, args.sort);
     }
     sample()?;
-    std::thread::sleep(interval);
+    wait::pause(interval);
     gauges.wait_for_first_readings();
     let mut picture = sample()?;
     picture.sort(args.sort);

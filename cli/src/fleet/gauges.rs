@@ -5,6 +5,7 @@ use crate::fleet::agent::metrics::{Counts, ReadMetrics};
 use crate::fleet::host::ConnectOptions;
 use crate::fleet::plan::start_agent_read_only;
 use crate::fleet::topology::{Node, Role, Topology};
+use crate::wait::{self, Wait};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -43,7 +44,7 @@ impl Gauges {
                 loop {
                     let _ = own.poll_host(&topology, &node, interval, options);
                     own.readings().insert(node.id, HostReading::Unreachable);
-                    std::thread::sleep(RECONNECT_DELAY);
+                    wait::pause(RECONNECT_DELAY);
                 }
             });
         }
@@ -61,7 +62,7 @@ impl Gauges {
         let question = ReadMetrics(deployment);
         let mut before: (Instant, Counts) = (Instant::now(), agent.call(&question)?);
         loop {
-            std::thread::sleep(interval);
+            wait::pause(interval);
             let at = Instant::now();
             let now = agent.call(&question)?;
             let (earlier, then) = before;
@@ -89,11 +90,9 @@ impl Gauges {
 
     /// Waits until every host has reported or failed.
     pub fn wait_for_first_readings(&self) {
-        let began = Instant::now();
-        let waits = || self.readings().values().any(|reading| matches!(reading, HostReading::Pending));
-        while waits() && began.elapsed() < ConnectOptions::default().connect_timeout * 2 {
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        let wait = Wait::every(Duration::from_millis(20)).within(ConnectOptions::default().connect_timeout * 2);
+        let is_pending = || self.readings().values().any(|reading| matches!(reading, HostReading::Pending));
+        while is_pending() && wait.next_attempt() {}
     }
 
     fn readings(&self) -> MutexGuard<'_, BTreeMap<i32, HostReading>> {

@@ -3,6 +3,7 @@
 //! configuration. Only the first start of kqd gets the flags. SIGTERM stops both processes.
 
 use crate::time::{format_time, now_ms};
+use crate::wait::Wait;
 use kq::pacing::Backoff;
 use rustix::process::{Pid, Signal, kill_process, setsid};
 use signal_hook::consts::{SIGCHLD, SIGINT, SIGTERM};
@@ -12,7 +13,6 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// The first argument that runs this executable as the supervisor.
@@ -88,12 +88,12 @@ fn run_once(
 
 /// Sleeps for `pause`. Returns true as soon as a stop is requested.
 fn sleep_unless_stopped(pause: Duration, signals: &mut Signals) -> bool {
-    let until = Instant::now() + pause;
-    while Instant::now() < until {
+    let wait = Wait::every(Duration::from_millis(20)).within(pause);
+    while !wait.is_expired() {
         if signals.pending().any(|signal| signal != SIGCHLD) {
             return true;
         }
-        sleep(Duration::from_millis(20));
+        wait.pause();
     }
     false
 }

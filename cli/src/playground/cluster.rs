@@ -5,6 +5,7 @@ use super::dir::PlaygroundDir;
 use super::state::{BrokerEntry, StateDir};
 use crate::failure::Failure;
 use crate::report::Reporter;
+use crate::wait;
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -127,7 +128,7 @@ impl<'a> LocalCluster<'a> {
                     self.publish_state(post);
                 }
             }
-            std::thread::sleep(Duration::from_millis(50));
+            wait::pause(Duration::from_millis(50));
         }
         Ok(())
     }

@@ -3,16 +3,17 @@
 
 use crate::failure::{Failure, INTERRUPTED};
 use crate::time::STOP_TIMEOUT;
+use crate::wait::{self, Wait};
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Read};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Timeout for a broker to become ready.
 pub const BROKER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -66,7 +67,7 @@ impl Daemon {
 
     /// Waits for the `READY PLAINTEXT://127.0.0.1:9092 …` line and returns the address and the schema registry's URL.
     pub fn wait_ready(&mut self, stop: &AtomicBool) -> Result<(String, Option<String>), Failure> {
-        let deadline = Instant::now() + BROKER_TIMEOUT;
+        let wait = Wait::every(Duration::from_millis(20)).within(BROKER_TIMEOUT).stop_on(stop);
         loop {
             match self.lines.recv_timeout(Duration::from_millis(20)) {
                 Ok(line) => {
@@ -77,15 +78,15 @@ impl Daemon {
                     }
                 }
                 Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => std::thread::sleep(Duration::from_millis(20)),
+                Err(RecvTimeoutError::Disconnected) => wait.pause(),
             }
-            if stop.load(Ordering::Relaxed) {
+            if wait.is_interrupted() {
                 return Err(Failure::new(INTERRUPTED, "interrupted"));
             }
             if let Some(status) = self.exited()? {
                 return Err(self.exit_failure("the broker did not start", status));
             }
-            if Instant::now() > deadline {
+            if wait.is_expired() {
                 return Err(Failure::timed_out(format!("the broker was not ready within {BROKER_TIMEOUT:?}")));
             }
         }
@@ -101,7 +102,7 @@ impl Daemon {
 
     /// Waits for the process to exit after [`Daemon::request_stop`].
     pub fn wait_stopped(&mut self) -> Result<(), Failure> {
-        let deadline = Instant::now() + STOP_TIMEOUT;
+        let wait = Wait::every(Duration::from_millis(10)).within(STOP_TIMEOUT);
         loop {
             if let Some(status) = self.exited()? {
                 return if status.success() {
@@ -110,14 +111,13 @@ impl Daemon {
                     Err(self.exit_failure("the broker did not stop cleanly", status))
                 };
             }
-            if Instant::now() > deadline {
+            if !wait.next_attempt() {
                 let _ = self.child.kill();
                 let _ = self.child.wait();
                 return Err(Failure::timed_out(format!(
                     "the broker did not stop within {STOP_TIMEOUT:?} and was killed"
                 )));
             }
-            std::thread::sleep(Duration::from_millis(10));
         }
     }
 
@@ -131,7 +131,7 @@ impl Daemon {
     /// Builds a failure that includes the last lines of stderr.
     pub fn exit_failure(&self, what: &str, status: ExitStatus) -> Failure {
         // Give the reader thread time to drain the pipe.
-        std::thread::sleep(Duration::from_millis(50));
+        wait::pause(Duration::from_millis(50));
         let mut failure = Failure::new("DAEMON", format!("{what}: {status}"));
         let last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         failure.causes.extend(last.iter().cloned());

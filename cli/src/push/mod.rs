@@ -21,6 +21,7 @@ use crate::client::records::registry::{Decoded, Decoder};
 use crate::client::records::share::{AcknowledgeType, RecordId, ShareConsumer, ShareRecord};
 use crate::failure::Failure;
 use crate::report::Reporter;
+use crate::wait::{self, Wait};
 use endpoint::{Outcome, Response};
 use kq::pacing::Backoff;
 use message::Message;
@@ -145,7 +146,8 @@ fn decode(
 ) -> Option<Decoded> {
     let topic = record.data.topic;
     let mut warned_at = None::<Instant>;
-    while !stop.load(Ordering::Relaxed) {
+    let wait = Wait::every(REGISTRY_BACKOFF).stop_on(stop);
+    while !wait.is_interrupted() {
         match decoder.decode(reporter, topic, record.data.record) {
             Ok(decoded) => return Some(decoded),
             Err(failure) if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) => {
@@ -153,7 +155,7 @@ fn decode(
                 reporter
                     .warn(&format!("delivery is paused at {topic}{}, and no attempts are used: {failure}", record.id));
             }
-            Err(_) => std::thread::sleep(REGISTRY_BACKOFF),
+            Err(_) => wait.pause(),
         }
     }
     None
@@ -229,10 +231,7 @@ impl Pusher<'_> {
             && self.group.is_last_delivery(message.delivery_count) != Some(true)
         {
             let retries = u32::try_from(message.delivery_count - 1).unwrap_or(0);
-            let until = Instant::now() + RELEASE_BACKOFF.delay(retries).min(backoff_max);
-            while Instant::now() < until && !stop.load(Ordering::Relaxed) {
-                std::thread::sleep(POLL_TIMEOUT.min(until.saturating_duration_since(Instant::now())));
-            }
+            wait::pause_unless(stop, RELEASE_BACKOFF.delay(retries).min(backoff_max));
         }
         for (Message { id, delivery_count, .. }, is_overtaken) in failed {
             if self.group.orders_by_key() && self.group.may_drop_on_release(delivery_count) {

@@ -10,6 +10,7 @@ use crate::client::records::console::properties::name_and_value;
 use crate::failure::Failure;
 use crate::output::Ui;
 use crate::signal::{graceful_stop_flag_on, stop_flag};
+use crate::wait::Wait;
 use clap::Args;
 use kq::collections::CollectMap;
 use kq::error::ErrorCode;
@@ -194,6 +195,7 @@ pub fn retry<T>(
     deadline: Option<Instant>,
     mut attempt: impl FnMut() -> Result<T, Failure>,
 ) -> Result<T, Failure> {
+    let wait = Wait::every(RETRY_BACKOFF).until(deadline).stop_on(&signals.stop);
     let mut reported = String::new();
     loop {
         let failure = match attempt() {
@@ -204,8 +206,8 @@ pub fn retry<T>(
             ui.warn(format!("{failure}; retrying"));
             reported.clone_from(&failure.message);
         }
-        std::thread::sleep(RETRY_BACKOFF);
-        if signals.received() || deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+        wait.pause();
+        if wait.is_interrupted() || wait.is_expired() {
             return Err(failure);
         }
     }

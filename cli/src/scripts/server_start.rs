@@ -5,13 +5,14 @@ use super::options::FAILED;
 use crate::failure::Failure;
 use crate::fleet::agent::tail::record_log_dir;
 use crate::output::{Settings, Ui, printable};
+use crate::wait::Wait;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const NAME: &str = "kafka-server-start.sh";
 /// The file for a detached broker's stdout and stderr.
@@ -104,10 +105,10 @@ fn detach(args: &[OsString], log_dir: &Path) -> Result<(), Failure> {
     command.arg0(NAME).args([NEW_SESSION, "--quiet", "--ready"]).args(args);
     command.stdin(Stdio::null()).stderr(stdout.try_clone().map_err(failed)?).stdout(stdout);
     let mut child = command.spawn().map_err(failed)?;
-    let began = Instant::now();
+    let wait = Wait::every(POLL_INTERVAL).within(STARTUP_WAIT);
     let mut reader = reader.take(OUTPUT_BYTES_MAX);
     let mut bytes = Vec::new();
-    while began.elapsed() < STARTUP_WAIT {
+    while !wait.is_expired() {
         let status = child.try_wait().map_err(failed)?;
         reader.read_to_end(&mut bytes).map_err(failed)?;
         let output = String::from_utf8_lossy(&bytes);
@@ -116,7 +117,7 @@ fn detach(args: &[OsString], log_dir: &Path) -> Result<(), Failure> {
                 let causes = output.lines().map(|line| line.trim_start_matches("kqd: ").to_owned()).collect();
                 return Err(Failure { causes, ..Failure::new("START", format!("kqd did not start ({status})")) });
             }
-            None if !output.lines().any(|line| line.starts_with("READY ")) => std::thread::sleep(POLL_INTERVAL),
+            None if !output.lines().any(|line| line.starts_with("READY ")) => wait.pause(),
             _ => return Ok(()),
         }
     }

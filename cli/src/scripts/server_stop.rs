@@ -7,6 +7,7 @@ use crate::failure::Failure;
 use crate::fleet::agent::daemons::kqd_processes;
 use crate::output::{Settings, Ui};
 use crate::time::STOP_TIMEOUT;
+use crate::wait::Wait;
 use kq::config::{BrokerSettings, Roles};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
@@ -15,7 +16,7 @@ use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// After this time, the script says what it is waiting for.
 const QUIET_TIME: Duration = Duration::from_secs(10);
@@ -101,13 +102,12 @@ fn stop(ui: &Ui, options: &Options) -> Result<bool, Failure> {
 
 /// Returns the process ID of a broker that still runs after `timeout`.
 fn await_exits(brokers: &[(i32, PathBuf)], timeout: Duration) -> Option<i32> {
-    let began = Instant::now();
+    let wait = Wait::every(POLL_INTERVAL).within(timeout);
     loop {
         let (pid, _) = brokers.iter().find(|(_, process)| is_running(process))?;
-        if began.elapsed() >= timeout {
+        if !wait.next_attempt() {
             return Some(*pid);
         }
-        std::thread::sleep(POLL_INTERVAL);
     }
 }
 

@@ -8,6 +8,7 @@ use crate::client::admin::groups::lag::{first_unknown_lag, sum};
 use crate::client::admin::groups::positions::{GroupOffsets, named_or_all, offsets_of};
 use crate::client::connection::Kafka;
 use crate::failure::Failure;
+use crate::wait;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -63,7 +64,7 @@ impl LagHistory {
             {
                 tracing::debug!("cannot sample the lag: {failure}");
             }
-            std::thread::sleep(PAUSE);
+            wait::pause(PAUSE);
         }
     }
 

@@ -3,6 +3,7 @@
 use super::remote_logs::has_remote_store;
 use crate::client::connection::{Kafka, To, check};
 use crate::failure::Failure;
+use crate::wait::Wait;
 use kq::api::alter_backup::{AlterBackup, AlterBackupRequest};
 use kq::api::describe_backup::{DescribeBackup, DescribeBackupRequest};
 use kq::api::verify_backup::{VerifyBackup, VerifyBackupRequest};
@@ -10,7 +11,7 @@ use kq::error::ErrorCode;
 use kq::types::Uuid;
 use std::fmt;
 use std::ops::RangeInclusive;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How far a backup may exceed its maximum age, which covers an election.
@@ -142,12 +143,13 @@ pub fn back_up_now(kafka: &mut Kafka) -> Result<Option<Status>, Failure> {
             None if status.is_active => before = Some(alter_backup(kafka, &AlterBackupRequest::default())?),
             _ => {}
         }
-        if Instant::now() + 4 * POLL_INTERVAL >= kafka.deadline() {
+        // Each request may extend the deadline of the client.
+        let wait = Wait::every(POLL_INTERVAL).until(kafka.deadline() - 4 * POLL_INTERVAL);
+        if !wait.next_attempt() {
             let why = status.obstacle.map(|why| format!(": {why}")).unwrap_or_default();
             return Err(Failure::timed_out(format!("the backup is not complete yet{why}"))
                 .hint("`kq backup status` shows any obstacle; if there is none, raise --timeout"));
         }
-        std::thread::sleep(POLL_INTERVAL);
     }
     Ok(None)
 }

@@ -3,6 +3,7 @@
 use crate::failure::Failure;
 use crate::stall;
 use crate::time::now_ms;
+use crate::wait;
 use kq::error::ErrorCode;
 use std::fmt::Display;
 use std::time::{Duration, Instant};
@@ -24,7 +25,7 @@ impl Retry {
     pub fn pause(&mut self, reason: impl Display) -> bool {
         let Some(pause_ms) = self.backoff.pause_ms(now_ms()) else { return false };
         stall::retrying(self.began, reason);
-        std::thread::sleep(Duration::from_millis(u64::try_from(pause_ms).unwrap_or(0)));
+        wait::pause(Duration::from_millis(u64::try_from(pause_ms).unwrap_or(0)));
         true
     }
 

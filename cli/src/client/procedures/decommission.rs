@@ -9,11 +9,11 @@ use crate::client::connection::{Kafka, TopicPartition, unknown_broker};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use crate::safety::Safety;
+use crate::wait::Wait;
 use kq::collections::{CollectMap, CollectSet};
 use kq::config::excerpt;
 use kq::meta::METADATA_TOPIC;
 use std::collections::BTreeMap;
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// How long to wait for leaderless partitions to get a leader.
@@ -36,9 +36,8 @@ pub struct DecommissionState {
 /// Fetches the state, and waits up to [`LEADER_WAIT`] for leaderless partitions to get a leader.
 pub fn await_leaders(kafka: &mut Kafka, id: i32) -> Result<DecommissionState, Failure> {
     let mut state = fetch_state(kafka, id)?;
-    let leader_deadline = Instant::now() + LEADER_WAIT;
-    while !state.leaderless.is_empty() && Instant::now() < leader_deadline {
-        sleep(POLL_INTERVAL);
+    let wait = Wait::every(POLL_INTERVAL).within(LEADER_WAIT);
+    while !state.leaderless.is_empty() && wait.next_attempt() {
         state = fetch_state(kafka, id)?;
     }
     Ok(state)

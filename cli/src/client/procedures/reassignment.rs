@@ -6,7 +6,7 @@ use crate::client::admin::state_enum::state_enum;
 use crate::client::connection::{Kafka, TopicPartition};
 use crate::failure::Failure;
 use crate::report::Reporter;
-use crate::time::now_ms;
+use crate::wait::Wait;
 use kq::collections::CollectMap;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -72,6 +72,7 @@ pub fn wait(
     deadline: Option<Instant>,
 ) -> Result<BTreeMap<TopicPartition, MoveState>, Failure> {
     let progress = reporter.progress("moving partitions", wanted.len() as u64);
+    let wait = Wait::every(POLL_INTERVAL).until(deadline);
     loop {
         let poll_timeout = kafka.settings().timeout;
         kafka.set_deadline(Instant::now() + poll_timeout);
@@ -80,7 +81,7 @@ pub fn wait(
         if left == 0 {
             break;
         }
-        if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+        if !wait.next_attempt() {
             let mut failure =
                 Failure::timed_out(format!("{left} of {} partitions are still being reassigned", wanted.len()));
             failure.hint = Some(
@@ -88,7 +89,6 @@ pub fn wait(
             );
             return Err(failure);
         }
-        std::thread::sleep(POLL_INTERVAL);
     }
     drop(progress);
     outcomes(kafka, wanted)
@@ -96,14 +96,14 @@ pub fn wait(
 
 /// Returns the outcome of each finished reassignment, which another client may have cancelled.
 fn outcomes(kafka: &mut Kafka, wanted: &Assignments) -> Result<BTreeMap<TopicPartition, MoveState>, Failure> {
-    let until = now_ms().saturating_add(i64::try_from(METADATA_TIMEOUT.as_millis()).unwrap_or(0));
+    let wait = Wait::every(POLL_INTERVAL).within(METADATA_TIMEOUT);
     let mut names: Vec<String> = wanted.keys().map(|partition| partition.0.clone()).collect();
     names.dedup();
     loop {
         kafka.refresh(&names)?;
         let now = assignments(kafka, &names);
         let there = |partition: &TopicPartition, target: &Vec<i32>| now.get(partition) == Some(target);
-        if now_ms() >= until || wanted.iter().all(|(partition, target)| there(partition, target)) {
+        if wanted.iter().all(|(partition, target)| there(partition, target)) || !wait.next_attempt() {
             let state =
                 |partition, target| if there(partition, target) { MoveState::Moved } else { MoveState::CalledOff };
             return Ok(wanted
@@ -111,6 +111,5 @@ fn outcomes(kafka: &mut Kafka, wanted: &Assignments) -> Result<BTreeMap<TopicPar
                 .map(|(partition, target)| (partition.clone(), state(partition, target)))
                 .collect_map());
         }
-        std::thread::sleep(POLL_INTERVAL);
     }
 }

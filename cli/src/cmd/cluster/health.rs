@@ -13,12 +13,13 @@ use crate::signal::stop_flag_on;
 use crate::stall;
 use crate::target;
 use crate::time::parse_duration;
+use crate::wait::{self, PauseEnd};
 use serde_json::{Value, json};
 use signal_hook::consts::SIGINT;
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 /// Timeout of one health check when polling.
@@ -232,15 +233,12 @@ fn sleep_until_next_check(
 ) -> Result<(), Failure> {
     let next = Instant::now() + args.interval;
     if let Some(deadline) = deadline.filter(|deadline| args.exit_when_healthy && *deadline <= next) {
-        std::thread::sleep(deadline.saturating_duration_since(Instant::now()));
+        wait::pause(deadline.saturating_duration_since(Instant::now()));
         return Err(Failure::timed_out(format!("the cluster did not become healthy: {}", reasons.join("; "))));
     }
-    while Instant::now() < next {
-        if stop.load(Ordering::Relaxed) {
-            let stopped_waiting = Failure { kind: Kind::Interrupted, ..Failure::new(INTERRUPTED, "stopped watching") };
-            return Err(if args.watch { Failure::stopped_watching() } else { stopped_waiting });
-        }
-        std::thread::sleep(Duration::from_millis(50).min(next.saturating_duration_since(Instant::now())));
+    if wait::pause_unless(stop, args.interval) == PauseEnd::Interrupted {
+        let stopped_waiting = Failure { kind: Kind::Interrupted, ..Failure::new(INTERRUPTED, "stopped watching") };
+        return Err(if args.watch { Failure::stopped_watching() } else { stopped_waiting });
     }
     Ok(())
 }

@@ -6,9 +6,10 @@ use crate::client::procedures::scrub::{Finding, Scrub};
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
 use crate::output::{Column, OutputSchema, Ui, section};
+use crate::wait::Wait;
 use kq::api::scrub_logs::RangeState;
 use serde_json::json;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -91,11 +92,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 
 /// Polls until the pass and the repairs have ended, or the time is up.
 fn follow(ui: &Ui, kafka: &mut Kafka, scrub: &mut Scrub, lost: &[Finding], timeout: Option<Duration>) {
-    let begin = Instant::now();
+    let wait = Wait::every(POLL_INTERVAL).within(timeout);
     scrub.poll(kafka, lost);
     let mut bar = None;
-    while scrub.is_busy() && timeout.is_none_or(|timeout| begin.elapsed() < timeout) {
-        std::thread::sleep(POLL_INTERVAL);
+    while scrub.is_busy() && wait.next_attempt() {
         scrub.poll(kafka, &[]);
         let total = scrub.brokers.values().map(|broker| broker.total_bytes).sum();
         bar.get_or_insert_with(|| ui.transfer("checking and repairing", total)).at(checked_bytes(scrub));

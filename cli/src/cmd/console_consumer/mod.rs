@@ -31,6 +31,7 @@ use crate::output::stdout::{OUT_BYTES, is_stdout_closed, write_out};
 use crate::output::{Ui, no_reader};
 use crate::shell::quoted;
 use crate::signal::stop_flag;
+use crate::wait::Wait;
 use args::Isolation;
 use held_back::HeldBack;
 use kq::client::{Verdict, verdict};
@@ -271,7 +272,7 @@ fn partitions(
     kafka: &mut Kafka,
     interrupted: &AtomicBool,
 ) -> Result<Vec<TopicPartition>, Failure> {
-    let started = Instant::now();
+    let wait = Wait::every(Duration::from_millis(200)).within(MISSING_TOPIC_WAIT).stop_on(interrupted);
     loop {
         kafka.set_deadline(Instant::now() + kafka.settings().timeout);
         let missing = match (&args.topic, &args.include) {
@@ -302,7 +303,7 @@ fn partitions(
             return Err(Failure::new("UNKNOWN_TOPIC_OR_PARTITION", format!("partition {absent} does not exist"))
                 .hint("`kq topic describe` shows the partitions"));
         }
-        if !partitions.is_empty() || interrupted.load(Ordering::Relaxed) {
+        if !partitions.is_empty() || wait.is_interrupted() {
             return Ok(partitions);
         }
         let failure = match (missing, &args.include) {
@@ -315,9 +316,9 @@ fn partitions(
                 .hint("list the topics with `kq topic list`, or wait for a match with --wait-topic"),
             (None, None) => Failure::new("UNKNOWN_TOPIC_OR_PARTITION", "the topic has no partitions"),
         };
-        if !args.wait_topic && started.elapsed() >= MISSING_TOPIC_WAIT {
+        if !args.wait_topic && wait.is_expired() {
             return Err(failure);
         }
-        std::thread::sleep(Duration::from_millis(200));
+        wait.pause();
     }
 }

@@ -13,6 +13,7 @@ use crate::client::records::producer::message::{self, LineReader, Message};
 use crate::client::records::producer::sender::Sender;
 use crate::client::records::producer::{csv, json};
 use crate::client::records::registry::{Encoder, Part};
+use crate::wait;
 pub use args::ProducerArgs;
 
 use crate::cmd::Ctx;
@@ -28,8 +29,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// Maximum sleep between checks for Ctrl-C while rate limiting.
-const SLEEP_MAX: Duration = Duration::from_millis(100);
 const RECORDS_PER_CLOCK_READ: u64 = 64;
 
 /// The parser for the selected input format.
@@ -437,19 +436,10 @@ impl Job<'_> {
     fn pace(&mut self, ui: &mut Ui, kafka: &mut Kafka, sender: &mut Sender) -> Result<(), Failure> {
         let Some(rate) = self.args.rate else { return Ok(()) };
         let due = Duration::try_from_secs_f64(self.taken as f64 / rate).unwrap_or(Duration::MAX);
-        let mut flushed = false;
-        while !self.interrupted.load(Ordering::Relaxed) {
-            let left = due.saturating_sub(self.started.elapsed());
-            if left.is_zero() {
-                break;
-            }
-            if left > self.linger && !flushed {
-                flush(ui, kafka, self.args, sender)?;
-                flushed = true;
-                continue;
-            }
-            std::thread::sleep(left.min(SLEEP_MAX));
+        if due.saturating_sub(self.started.elapsed()) > self.linger && !self.interrupted.load(Ordering::Relaxed) {
+            flush(ui, kafka, self.args, sender)?;
         }
+        wait::pause_unless(&self.interrupted, due.saturating_sub(self.started.elapsed()));
         sender.send_lingered(kafka, ui)
     }
 }

@@ -10,11 +10,11 @@ use crate::failure::{Failure, Kind};
 use crate::output::{Column, Format, OutputSchema, Ui};
 use crate::signal::stop_flag_on;
 use crate::time::{format_age, parse_duration};
+use crate::wait::{self, PauseEnd};
 use clap::ValueEnum;
 use serde_json::json;
 use signal_hook::consts::SIGINT;
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// How rows are grouped.
@@ -148,11 +148,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         kafka.set_deadline(Instant::now() + kafka.settings().timeout);
         once(ui, &mut kafka, args)?;
         ui.flush()?;
-        while Instant::now() < next {
-            if interrupted.load(Ordering::Relaxed) {
-                return Err(Failure::stopped_watching());
-            }
-            std::thread::sleep(Duration::from_millis(50).min(next.saturating_duration_since(Instant::now())));
+        if wait::pause_unless(&interrupted, next.saturating_duration_since(Instant::now())) == PauseEnd::Interrupted {
+            return Err(Failure::stopped_watching());
         }
         if ui.is_for_people() {
             ui.text("\n")?;

@@ -11,12 +11,12 @@ use crate::failure::{Failure, Kind};
 use crate::output::{Column, Format, OutputSchema, Section, Ui, printable, section};
 use crate::signal::stop_flag;
 use crate::time::parse_duration;
+use crate::wait::Wait;
 use kq::collections::SharedSort;
 use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 const BAR_CHARS: usize = 20;
@@ -174,12 +174,10 @@ fn watch(ui: &mut Ui, kafka: &mut Kafka, args: &Args, first: &Mirror) -> Result<
         ui.flush()
     };
     draw(ui, first)?;
+    let wait = Wait::every(args.interval).stop_on(&interrupted);
     loop {
-        let next = Instant::now() + args.interval;
-        while !interrupted.load(Ordering::Relaxed) && Instant::now() < next {
-            std::thread::sleep(Duration::from_millis(50).min(args.interval));
-        }
-        if interrupted.load(Ordering::Relaxed) {
+        wait.pause();
+        if wait.is_interrupted() {
             return Err(Failure::stopped_watching());
         }
         kafka.reset_deadline();

@@ -6,9 +6,10 @@ use crate::output::Ui;
 use crate::playground::daemon::BROKER_TIMEOUT;
 use crate::playground::state;
 use crate::time::STOP_TIMEOUT;
+use crate::wait::Wait;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Selects a playground broker.
 #[derive(clap::Args, Debug)]
@@ -60,12 +61,11 @@ pub fn restart(ui: &mut Ui, args: &BrokerArgs) -> Result<(), Failure> {
 
 fn wait(what: &str, mut done: impl FnMut() -> Result<bool, Failure>) -> Result<(), Failure> {
     let timeout = STOP_TIMEOUT + BROKER_TIMEOUT;
-    let deadline = Instant::now() + timeout;
+    let wait = Wait::every(Duration::from_millis(20)).within(timeout);
     while !done()? {
-        if Instant::now() > deadline {
+        if !wait.next_attempt() {
             return Err(Failure::timed_out(format!("{what} within {timeout:?}")));
         }
-        std::thread::sleep(Duration::from_millis(20));
     }
     Ok(())
 }

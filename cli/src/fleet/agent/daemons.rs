@@ -3,6 +3,7 @@
 use super::{AgentRequest, Link};
 use crate::failure::Failure;
 use crate::time::since_boot_s;
+use crate::wait::Wait;
 use kq::collections::{CollectSet, SharedSort};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -11,8 +12,7 @@ use std::io::Read;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Timeout for `kqd --version`. After it the version is reported as unknown.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(2);
@@ -101,13 +101,12 @@ fn version(dir: &Path) -> Option<String> {
     }
     let mut asked = command.spawn().ok()?;
     let mut stdout = asked.stdout.take()?;
-    let began = Instant::now();
+    let wait = Wait::every(POLL_INTERVAL).within(VERSION_TIMEOUT);
     while asked.try_wait().ok()?.is_none() {
-        if began.elapsed() > VERSION_TIMEOUT {
+        if !wait.next_attempt() {
             let _ = (asked.kill(), asked.wait());
             return None;
         }
-        sleep(POLL_INTERVAL);
     }
     // A child of that process may still hold the pipe open.
     rustix::io::ioctl_fionbio(&stdout, true).ok()?;

@@ -10,11 +10,11 @@ use crate::client::procedures::handover::{Pending, await_elections};
 use crate::client::procedures::topics::elect;
 use crate::failure::{Failure, Kind, TIMED_OUT};
 use crate::fleet::topology::BrokerAccess;
+use crate::wait::Wait;
 use kq::error::ErrorCode;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Kafka's election type for a preferred leader election.
 const PREFERRED: i8 = 0;
@@ -85,23 +85,22 @@ impl AgentRequest for Elect {
             // Other errors are retried below.
             _ => {}
         }
-        let began = Instant::now();
+        let wait = Wait::every(RETRY_INTERVAL).within(self.within);
         let mut elected = BTreeSet::new();
         loop {
             kafka.reset_deadline();
-            let result = attempt(&mut kafka, &mut elected, self.within.saturating_sub(began.elapsed()));
-            let waited = began.elapsed();
+            let result = attempt(&mut kafka, &mut elected, wait.left());
             match result {
-                Ok(Some(tally)) if tally.out_of_sync.is_empty() || waited > SYNC_TIMEOUT.min(self.within) => {
+                Ok(Some(tally)) if tally.out_of_sync.is_empty() || wait.elapsed() > SYNC_TIMEOUT.min(self.within) => {
                     return Ok(Election::Finished(tally));
                 }
-                Err(failure) if waited > self.within => return Err(failure),
-                Ok(None) if waited > self.within => {
+                Err(failure) if wait.is_expired() => return Err(failure),
+                Ok(None) if wait.is_expired() => {
                     let message = format!("the metadata does not show the new leaders after {:?}", self.within);
                     return Err(Failure { kind: Kind::TimedOut, ..Failure::new(TIMED_OUT, message) }
                         .hint("`kq cluster health` shows the state of the cluster; raise --wait to wait longer"));
                 }
-                _ => sleep(RETRY_INTERVAL),
+                _ => wait.pause(),
             }
         }
     }

@@ -7,8 +7,8 @@ use crate::client::connection::Kafka;
 use crate::client::procedures::health::{self, fetch_health_and_brokers};
 use crate::failure::{Failure, Kind};
 use crate::fleet::topology::BrokerAccess;
+use crate::wait::Wait;
 use serde::{Deserialize, Serialize};
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// Interval between health checks.
@@ -56,12 +56,12 @@ impl AgentRequest for Health {
 
     fn handle(self, link: &mut Link) -> Result<HealthReport, Failure> {
         let mut kafka = self.access.client(CHECK_TIMEOUT)?;
-        let deadline = Instant::now() + self.within;
+        let wait = Wait::every(POLL_INTERVAL).within(self.within);
         loop {
             let look = if self.within.is_zero() { CHECK_TIMEOUT } else { self.within.max(Duration::from_secs(1)) };
             kafka.set_deadline(Instant::now() + CHECK_TIMEOUT.min(look));
             let picture = self.report(&mut kafka);
-            let over = Instant::now() > deadline;
+            let over = wait.is_expired();
             match picture {
                 Ok(picture) if picture.reasons.is_empty() || self.within.is_zero() => return Ok(picture),
                 Err(failure) if over => return Err(failure),
@@ -80,7 +80,7 @@ impl AgentRequest for Health {
                 Ok(picture) => link.explain_wait(|| picture.reasons.join("; ")),
                 Err(failure) => link.explain_wait(|| crate::stall::describe(&failure)),
             }
-            sleep(POLL_INTERVAL);
+            wait.pause();
         }
     }
 }

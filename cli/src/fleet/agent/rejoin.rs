@@ -6,8 +6,8 @@ use crate::client::admin::quorum::{self, MemberRole};
 use crate::client::connection::Kafka;
 use crate::failure::{Failure, Kind, TIMED_OUT};
 use crate::fleet::topology::BrokerAccess;
+use crate::wait::Wait;
 use serde::{Deserialize, Serialize};
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// Interval between checks.
@@ -49,12 +49,12 @@ impl AgentRequest for AwaitRejoin {
 
     fn handle(self, _: &mut Link) -> Result<Remaining, Failure> {
         let mut kafka = self.access.client(CHECK_TIMEOUT)?;
-        let began = Instant::now();
+        let wait = Wait::every(POLL_INTERVAL).within(self.within);
         let mut in_sync_at = None::<Instant>;
         loop {
             kafka.reset_deadline();
             let checked = self.check(&mut kafka);
-            let is_late = began.elapsed() > self.within;
+            let is_late = wait.is_expired();
             match checked {
                 Ok(remaining) => {
                     let waited = in_sync_at.get_or_insert_with(Instant::now).elapsed();
@@ -72,7 +72,7 @@ impl AgentRequest for AwaitRejoin {
                 }
                 Err(_) => {}
             }
-            sleep(POLL_INTERVAL);
+            wait.pause();
         }
     }
 }

@@ -8,9 +8,9 @@ use crate::client::procedures::health::min_isr;
 use crate::failure::{Failure, Kind, PROBE_FAILED};
 use crate::fleet::topology::BrokerAccess;
 use crate::safety::{Safety, UNCHECKED};
+use crate::wait::Wait;
 use serde::{Deserialize, Serialize};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Interval between checks. Each reads the metadata and the settings of all topics.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -81,19 +81,19 @@ impl AgentRequest for CheckSpare {
     fn handle(self, link: &mut Link) -> Result<Safety, Failure> {
         let request = self.0;
         let mut kafka = request.access.client(CHECK_TIMEOUT)?;
-        let began = Instant::now();
+        let wait = Wait::every(POLL_INTERVAL).within(request.within.min(ANSWER_WAIT));
         loop {
-            let found = request.look(&mut kafka, began.elapsed());
+            let found = request.look(&mut kafka, wait.elapsed());
             if !found.lasting.is_empty() {
                 return Ok(Safety::Unsafe(request.refusal(found.lasting)));
             }
             let question = format!("the cluster can do without {}", request.subject);
             let Some(cause) = found.unseen else { return Ok(Safety::if_seen(&question, sees_all_topics(&mut kafka))) };
-            if began.elapsed() > request.within.min(ANSWER_WAIT) {
+            if wait.is_expired() {
                 return Ok(Safety::unknown(&question, cause.hint("see `kq cluster status`")));
             }
             link.explain_wait(|| crate::stall::describe(&cause));
-            sleep(POLL_INTERVAL);
+            wait.pause();
         }
     }
 }
@@ -108,9 +108,9 @@ impl AgentRequest for AwaitSpare {
 
     fn handle(self, link: &mut Link) -> Result<Spared, Failure> {
         let mut kafka = self.access.client(CHECK_TIMEOUT)?;
-        let began = Instant::now();
+        let wait = Wait::every(POLL_INTERVAL).within(self.within);
         loop {
-            let mut found = self.look(&mut kafka, began.elapsed());
+            let mut found = self.look(&mut kafka, wait.elapsed());
             if !found.lasting.is_empty() {
                 return Err(self.refusal(found.lasting));
             }
@@ -120,7 +120,7 @@ impl AgentRequest for AwaitSpare {
                 return Ok(describe_partitions(&found.single_replica).map_or(Spared::Safely, Spared::WithoutPartitions));
             }
             let within = self.within;
-            if began.elapsed() > within {
+            if wait.is_expired() {
                 let message = format!("the cluster still cannot do without {} after {within:?}", self.subject);
                 let hint = "start brokers that are down with `kq cluster start`, or raise --wait for replicas that are \
                             catching up";
@@ -129,7 +129,7 @@ impl AgentRequest for AwaitSpare {
                 return if has_obstacle { Err(failure.hint(hint)) } else { Ok(Spared::Unchecked(failure.hint(hint))) };
             }
             link.explain_wait(|| found.passing.join("; "));
-            sleep(POLL_INTERVAL);
+            wait.pause();
         }
     }
 }

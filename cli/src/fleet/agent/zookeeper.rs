@@ -8,14 +8,14 @@ use crate::client::connection::zookeeper::{parse_connect, registered_brokers};
 use crate::client::procedures::znodes::{self, Deletion, Owner};
 use crate::failure::{Failure, Kind};
 use crate::fleet::topology::NodeSettings;
+use crate::wait::Wait;
 use kq::config::listener::split_host_port;
 use kq::config::security::ZooKeeperSecurity;
 use kq::log::checkpoint::{META_PROPERTIES, MetaProperties};
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::path::PathBuf;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// How long a read may take, including connection attempts.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
@@ -127,13 +127,13 @@ impl AgentRequest for DeleteZnodes {
         let Some(MetaProperties { cluster_id, .. }) = meta else { return Ok(ZnodesDeleted::UnknownCluster) };
         // Reports an unreachable ensemble sooner than the deletion would.
         znodes::owner(&connect, &security, READ_TIMEOUT)?;
-        let deadline = Instant::now() + within;
+        let wait = Wait::every(POLL_INTERVAL).within(within);
         loop {
             match znodes::delete_cluster(&connect, &security, &cluster_id, DELETE_TIMEOUT)? {
                 Deletion::Deleted => return Ok(ZnodesDeleted::Cluster(cluster_id)),
                 Deletion::NotOwned(owner) => return Ok(ZnodesDeleted::NotOwned(owner)),
-                Deletion::InUse(ids) if Instant::now() > deadline => return Err(still_registered(&connect, &ids)),
-                Deletion::InUse(_) => sleep(POLL_INTERVAL),
+                Deletion::InUse(ids) if wait.is_expired() => return Err(still_registered(&connect, &ids)),
+                Deletion::InUse(_) => wait.pause(),
             }
         }
     }

@@ -10,6 +10,7 @@ use super::ssh_output::{Verdict, diagnose};
 use super::{ConnectOptions, Host, MuxSession, Process};
 use crate::failure::{Failure, Kind};
 use crate::stall;
+use crate::wait::Wait;
 use aws_lc_rs::digest::{Context, SHA256};
 use kq::pacing::Backoff;
 use openssh::Session;
@@ -24,7 +25,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Mutex, OnceLock, PoisonError};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
@@ -130,13 +131,14 @@ fn launch_with_retries(
     options: ConnectOptions,
     parent: &Path,
 ) -> Result<PathBuf, ConnectError> {
-    let deadline = Instant::now() + options.response_timeout();
+    let mut wait = Wait::every(RETRY_BACKOFF.delay(0)).within(options.response_timeout());
     let mut retries = 0;
     loop {
         match launch_master(name, login, options, parent, retries > 0) {
-            Err(ConnectError::Dropped(_)) if Instant::now() < deadline => {
+            Err(ConnectError::Dropped(_)) if !wait.is_expired() => {
                 let random = RandomState::new().hash_one(name);
-                std::thread::sleep(RETRY_BACKOFF.delay(retries).mul_f64(random as f64 / u64::MAX as f64));
+                wait.set_interval(RETRY_BACKOFF.delay(retries).mul_f64(random as f64 / u64::MAX as f64));
+                wait.pause();
                 retries += 1;
             }
             result => return result,

@@ -4,6 +4,7 @@
 use super::source::Event;
 use crate::failure::Failure;
 use crate::fleet::agent::tail::timestamp;
+use crate::wait;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::{Duration, Instant};
@@ -119,7 +120,7 @@ fn follow(
         }
         if !shown {
             sink.flush()?;
-            std::thread::sleep(TICK);
+            wait::pause(TICK);
         }
     }
 }

@@ -5,6 +5,7 @@ use crate::failure::{Failure, Kind};
 use crate::fleet::agent::tail::{Batch, IsDenied, LocateLog, LogPosition, Tail};
 use crate::fleet::host::{Agent, ConnectOptions, Host, connect};
 use crate::fleet::topology::Target;
+use crate::wait;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -56,7 +57,7 @@ fn follow(target: &Target, reach: ConnectOptions, mut question: Tail, events: &S
                     return;
                 }
                 lost = true;
-                std::thread::sleep(RECONNECT_DELAY);
+                wait::pause(RECONNECT_DELAY);
             }
             Ok(Err(failure)) => return drop(say(Event::Failed(failure))),
         }

@@ -6,6 +6,7 @@ use super::redact::redact;
 use crate::client::connection::profile::config_home;
 use crate::failure::{Failure, Kind};
 use crate::time::{format_time, now_ms};
+use crate::wait;
 use kq::collections::SharedSort;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
@@ -166,7 +167,7 @@ impl Journal {
             if tries == LOCK_TRIES {
                 return Err(run.in_progress_failure());
             }
-            std::thread::sleep(Duration::from_millis(10));
+            wait::pause(Duration::from_millis(10));
         }
         let Run { began, outcomes, .. } = run;
         let journal = Journal { id: began.id, began_ms: began.at_ms, file: Mutex::new(file) };

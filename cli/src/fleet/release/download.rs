@@ -3,6 +3,7 @@
 use super::home::cannot;
 use crate::failure::{Failure, Kind};
 use crate::report::Reporter;
+use crate::wait;
 use kq::pacing::Backoff;
 use reqwest::StatusCode;
 use reqwest::blocking::{Client, Response};
@@ -98,7 +99,7 @@ pub fn file(url: &str, path: &Path, reporter: &dyn Reporter, is_complete: impl F
 }
 
 fn back_off(failures: u32) {
-    std::thread::sleep(RETRY_BACKOFF.delay(failures));
+    wait::pause(RETRY_BACKOFF.delay(failures));
 }
 
 /// Appends the body of one response. Returns the length of the whole file, if the server gives it.
@@ -154,7 +155,7 @@ fn check_status(url: &str, response: Response) -> Result<Response, Failure> {
                 || matches!(status, StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS) =>
         {
             let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-            std::thread::sleep(Duration::from_secs(seconds.unwrap_or(0)).min(TIMEOUT));
+            wait::pause(Duration::from_secs(seconds.unwrap_or(0)).min(TIMEOUT));
             Err(failed(url, &io::Error::other(format!("the server returned {status}"))))
         }
         false => Err(Failure::new("MIRROR", format!("{url}: {status}"))

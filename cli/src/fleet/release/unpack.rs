@@ -7,6 +7,7 @@ use super::home::{cannot, damaged, sync};
 use super::keys::hex;
 use super::{Home, Keys, Manifest, Version, links, manifest};
 use crate::failure::Failure;
+use crate::wait;
 use aws_lc_rs::digest::{Context, SHA256};
 use flate2::read::GzDecoder;
 use std::collections::BTreeSet;
@@ -266,7 +267,7 @@ fn check_broker_runs(dir: &Path, manifest: &Manifest) -> Result<(), Failure> {
     for _ in 0..100 {
         match &output {
             Err(error) if error.kind() == io::ErrorKind::ExecutableFileBusy => {
-                std::thread::sleep(Duration::from_millis(10));
+                wait::pause(Duration::from_millis(10));
                 output = Command::new(dir.join("bin/kqd")).arg("--version").output();
             }
             _ => break,

@@ -13,8 +13,8 @@ use crate::fleet::plan::{HostContext, Step};
 use crate::fleet::release::Version;
 use crate::fleet::release_change::check_rolling;
 use crate::fleet::topology::{Node, Role};
+use crate::wait::Wait;
 use serde_json::Value;
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// Selects the nodes to restart.
@@ -111,15 +111,15 @@ impl Restart {
             return Ok(());
         }
         let all = endpoints.len() + 1;
-        let began = Instant::now();
+        let wait = Wait::every(POLL_INTERVAL).within(self.within.max(GRACE_PERIOD));
         loop {
             let there =
                 site.agent.call(&TryConnect(endpoints.clone()))?.iter().filter(|closed| closed.is_none()).count();
             // Also proceed if all others are up, since no more can be started, or if there is no majority to lose.
-            if there > all / 2 || there == all - 1 || (there < all / 2 && began.elapsed() > GRACE_PERIOD) {
+            if there > all / 2 || there == all - 1 || (there < all / 2 && wait.elapsed() > GRACE_PERIOD) {
                 return Ok(());
             }
-            if began.elapsed() > self.within.max(GRACE_PERIOD) {
+            if wait.is_expired() {
                 let message =
                     format!("stopping this node would leave {there} of {all} controllers, which is not a majority");
                 let failure = Failure { kind: Kind::TimedOut, ..Failure::new(PROBE_FAILED, message) };
@@ -128,7 +128,7 @@ impl Restart {
             if on_interrupt == OnInterrupt::Stop {
                 site.check_interrupt()?;
             }
-            sleep(POLL_INTERVAL);
+            wait.pause();
         }
     }
 

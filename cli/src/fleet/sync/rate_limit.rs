@@ -1,5 +1,6 @@
 //! A bandwidth limit shared by all hosts, so that hosts that have finished leave their share to the others.
 
+use crate::wait;
 use kq::pacing::RateLimiter;
 use kq::types::Millis;
 use std::sync::{Mutex, PoisonError};
@@ -27,7 +28,7 @@ impl BandwidthLimit {
 
     /// Accounts for `bytes` sent and sleeps until more may be sent.
     pub fn throttle(&self, bytes: u64) {
-        std::thread::sleep(self.delay(bytes, Instant::now()));
+        wait::pause(self.delay(bytes, Instant::now()));
     }
 
     fn delay(&self, bytes: u64, now: Instant) -> Duration {

@@ -4,6 +4,7 @@ use super::sample::{BROKERS, GROUPS, Sort, TOPICS};
 use crate::client::procedures::activity::{FENCED, Sample};
 use crate::failure::Failure;
 use crate::output::{Section, printable_field, section};
+use crate::wait;
 use ratatui::Frame;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -38,7 +39,7 @@ pub fn run(
     std::thread::spawn(move || {
         let mut pause = interval.min(Duration::from_millis(500));
         loop {
-            std::thread::sleep(pause);
+            wait::pause(pause);
             pause = interval;
             if sender.send(sample()).is_err() {
                 return;

@@ -1,6 +1,7 @@
 //! Runs child processes with a timeout, and kills them when it expires or the user interrupts.
 
 use crate::failure::{Failure, INTERRUPTED, Kind};
+use crate::wait::{Wait, pause_unless};
 use std::io::Read;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -48,11 +49,7 @@ pub fn check_interrupt(stop: &AtomicBool) -> Result<(), Failure> {
 /// # Errors
 /// Fails if `stop` is set.
 pub fn pause(time: Duration, stop: &AtomicBool) -> Result<(), Failure> {
-    let until = Instant::now() + time;
-    while Instant::now() < until {
-        check_interrupt(stop)?;
-        std::thread::sleep(Duration::from_millis(10).min(time));
-    }
+    pause_unless(stop, time);
     check_interrupt(stop)
 }
 
@@ -61,7 +58,7 @@ pub fn pause(time: Duration, stop: &AtomicBool) -> Result<(), Failure> {
 /// # Errors
 /// Fails if `stop` is set or the process status cannot be read.
 pub fn wait(child: &mut Child, timeout: Duration, stop: &AtomicBool) -> Result<Option<ExitStatus>, Failure> {
-    let began = Instant::now();
+    let mut wait = Wait::every(Duration::from_micros(100)).within(timeout).stop_on(stop);
     loop {
         let ended = child
             .try_wait()
@@ -69,12 +66,13 @@ pub fn wait(child: &mut Child, timeout: Duration, stop: &AtomicBool) -> Result<O
         if ended.is_some() {
             return Ok(ended);
         }
-        check_interrupt(stop)?;
-        let age = began.elapsed();
-        if age > timeout {
+        if wait.elapsed() >= FAST_POLL_PERIOD {
+            wait.set_interval(Duration::from_millis(5));
+        }
+        if !wait.next_attempt() {
+            check_interrupt(stop)?;
             return Ok(None);
         }
-        std::thread::sleep(Duration::from_micros(if age < FAST_POLL_PERIOD { 100 } else { 5_000 }));
     }
 }
 

@@ -16,6 +16,7 @@ use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::perf::histogram::Histogram;
 use crate::time::now_ms;
+use crate::wait::{self, Wait};
 use kq::api::heartbeat::{Heartbeat, HeartbeatRequest};
 use kq::api::join_group::{JoinGroup, JoinGroupRequest, JoinGroupRequestProtocol};
 use kq::api::offset_commit::{
@@ -135,7 +136,7 @@ fn member(link: &mut Link, group: &str, members: usize, synced: &SyncedMembers) 
             }
             // A newly created `__consumer_offsets` partition may not have a leader or be loaded yet.
             ErrorCode::NotCoordinator | ErrorCode::CoordinatorLoadInProgress => {
-                thread::sleep(HEARTBEAT_INTERVAL);
+                wait::pause(HEARTBEAT_INTERVAL);
                 continue;
             }
             code => return Err(Failure::from_error_code(code, format!("group {group}"), None)),
@@ -304,6 +305,7 @@ fn fill_offsets(bench: &Bench<'_>, site: &BrokerSetup, groups: u32) -> Result<bo
 /// Fetches all offsets of a group, retrying while the coordinator loads them.
 fn await_offsets(link: &mut Link, group: &str) -> Result<(), Failure> {
     let end = deadline();
+    let wait = Wait::every(Duration::from_millis(1)).until(end);
     loop {
         let asked = OffsetFetchRequestGroup { group_id: group.into(), topics: None, ..Default::default() };
         let request = OffsetFetchRequest { groups: vec![asked], ..Default::default() };
@@ -325,7 +327,7 @@ fn await_offsets(link: &mut Link, group: &str) -> Result<(), Failure> {
                     format!("group {group} has {offsets} offsets instead of {PARTITIONS}"),
                 ));
             }
-            code if code.is_retriable() && Instant::now() < end => thread::sleep(Duration::from_millis(1)),
+            code if code.is_retriable() && !wait.is_expired() => wait.pause(),
             code => return Err(Failure::from_error_code(code, format!("group {group}"), None)),
         }
     }

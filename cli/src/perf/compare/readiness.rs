@@ -10,6 +10,7 @@ use crate::client::records::offsets::{LATEST, list_offsets, select_partitions};
 use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::time::now_ms;
+use crate::wait::Wait;
 use kq::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::error::ErrorCode;
@@ -17,7 +18,7 @@ use kq::record::{Builder, Codec};
 use kq::wire::Records;
 use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::AtomicBool;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Delay between readiness checks while a broker starts.
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(1);
@@ -186,7 +187,7 @@ pub fn wait(
     stop: &AtomicBool,
     alive: &mut dyn FnMut() -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let deadline = Instant::now() + timeout;
+    let wait = Wait::every(ATTEMPT_PAUSE).within(timeout).stop_on(stop);
     loop {
         // A plain connect is a cheap check until the broker is listening.
         let tried = match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
@@ -195,15 +196,14 @@ pub fn wait(
         };
         let Err(last) = tried else { return Ok(()) };
         alive()?;
-        check_interrupt(stop)?;
-        if Instant::now() > deadline {
+        if !wait.next_attempt() {
+            check_interrupt(stop)?;
             let mut failure = Failure::timed_out(format!("{address} did not become ready within {timeout:?}"));
             failure.causes.push(last.message);
             failure.causes.extend(last.causes);
             failure.hint = None;
             return Err(failure);
         }
-        std::thread::sleep(ATTEMPT_PAUSE);
     }
 }
 
@@ -213,7 +213,7 @@ pub fn wait(
 /// Fails if the broker does not respond.
 pub fn has_groups(address: SocketAddr) -> Result<bool, Failure> {
     let mut kafka = client(address)?;
-    let deadline = Instant::now() + Duration::from_secs(20);
+    let wait = Wait::every(Duration::from_millis(100)).within(Duration::from_secs(20));
     loop {
         let request = FindCoordinatorRequest {
             key: "compare".into(),
@@ -228,9 +228,8 @@ pub fn has_groups(address: SocketAddr) -> Result<bool, Failure> {
             return Ok(true);
         }
         // The first FindCoordinator request triggers the creation of `__consumer_offsets`.
-        if !code.is_retriable() || Instant::now() > deadline {
+        if !code.is_retriable() || !wait.next_attempt() {
             return Ok(false);
         }
-        std::thread::sleep(Duration::from_millis(100));
     }
 }

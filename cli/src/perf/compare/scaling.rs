@@ -13,6 +13,7 @@ use super::target::Sample;
 use crate::client::connection::{Kafka, To};
 use crate::client::records::offsets::LATEST;
 use crate::failure::Failure;
+use crate::wait;
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use kq::error::ErrorCode;
 use std::time::{Duration, Instant};
@@ -104,7 +105,7 @@ fn await_end_offsets(kafka: &mut Kafka, topic: &str, partitions: u32) -> Result<
         if !results.any(|result| ErrorCode::from_code(result.error_code).is_retriable()) {
             break;
         }
-        std::thread::sleep(POLL_PAUSE);
+        wait::pause(POLL_PAUSE);
     }
     end_offsets(kafka, topic)
 }

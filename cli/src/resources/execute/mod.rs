@@ -13,10 +13,11 @@ use crate::client::admin::share::wait_settings::{check_wait_settings, ordering_w
 use crate::client::connection::Outcomes;
 use crate::failure::Failure;
 use crate::report::Reporter;
+use crate::wait::{self, Wait};
 use kq::error::ErrorCode;
 use kq::security::acl::Operation;
 use requests::Sender;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// How long the brokers get to show all changes.
 const CONVERGENCE_WAIT: Duration = Duration::from_secs(3);
@@ -100,9 +101,9 @@ impl Run<'_> {
     /// Plans again, because another client may have changed the same resources, or created a topic first.
     fn await_convergence(&self, target: &mut Target) -> Result<(), Failure> {
         let options = Options { reset_passwords: Vec::new(), prune: None, ..self.options.clone() };
-        let deadline = Instant::now() + CONVERGENCE_WAIT;
+        let wait = Wait::every(CONVERGENCE_WAIT / 10).within(CONVERGENCE_WAIT);
         loop {
-            let is_last = Instant::now() >= deadline;
+            let is_last = wait.is_expired();
             let rest = plan::plan(target, self.declared, &options).map_err(|failure| Failure {
                 message: format!("cannot read the cluster after the changes: {failure}"),
                 ..failure
@@ -116,7 +117,7 @@ impl Run<'_> {
                     Failure::new("STILL_DIFFERS", message).hint("another client may be changing it; see `kq diff`")
                 );
             }
-            std::thread::sleep(CONVERGENCE_WAIT / 10);
+            wait.pause();
         }
     }
 }
@@ -156,7 +157,7 @@ fn within_quota(
         }
         pending.retain(|index| outcomes[*index].as_ref().is_err_and(|it| it.is(ErrorCode::ThrottlingQuotaExceeded)));
         fruitless_rounds = if pending.len() == changes.len() { fruitless_rounds + 1 } else { 0 };
-        std::thread::sleep(Duration::from_millis(20) * fruitless_rounds);
+        wait::pause(Duration::from_millis(20) * fruitless_rounds);
     }
     Ok(outcomes)
 }

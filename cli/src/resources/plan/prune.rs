@@ -15,6 +15,7 @@ use crate::resources::change::{Action, Change, Phase, Step};
 use crate::resources::declared::Declared;
 use crate::resources::snapshot::{self, Topic};
 use crate::units::format_size;
+use crate::wait;
 use kq::config::excerpt;
 use kq::config::guard_rails::{PROTECTION, is_protected};
 use kq::error::ErrorCode;
@@ -77,7 +78,9 @@ pub fn topics(
         reasons.is_empty()
     });
     let earlier = snapshot::written(kafka, undeclared.keys())?;
-    std::thread::sleep(if undeclared.is_empty() { Duration::ZERO } else { QUIET_TIME });
+    if !undeclared.is_empty() {
+        wait::pause(QUIET_TIME);
+    }
     let written = snapshot::written(kafka, undeclared.keys())?;
     for (name, _) in undeclared.extract_if(.., |name, _| earlier.get(name) != written.get(name)) {
         plan.keep(&format!("topic {name}"), "a producer writes to it");

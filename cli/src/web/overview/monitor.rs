@@ -5,6 +5,7 @@ use crate::client::connection::Kafka;
 use crate::client::procedures::health::{Health, fetch_health_and_brokers};
 use crate::client::procedures::throughput::{Meter, Rate, Rates, Reading};
 use crate::failure::Failure;
+use crate::wait;
 use crate::web::clients::{Clients, is_broker_lost};
 use crate::web::lock;
 use kq::client::Cluster;
@@ -76,7 +77,7 @@ impl Monitor {
             if viewed_at.elapsed() < HISTORY_MAX && clients.with(|kafka| self.sample(kafka)).is_err() {
                 *lock(&self.latest) = None;
             }
-            std::thread::sleep((begin.elapsed() * 3).clamp(PAUSE_MIN, PAUSE_MAX));
+            wait::pause((begin.elapsed() * 3).clamp(PAUSE_MIN, PAUSE_MAX));
         }
     }
 

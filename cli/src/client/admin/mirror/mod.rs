@@ -7,6 +7,7 @@ use super::security_changes::with_controller;
 use crate::client::connection::{Kafka, To, check};
 use crate::failure::Failure;
 use crate::pattern::Regex;
+use crate::wait::Wait;
 use kq::api::alter_mirror::{AlterMirror, AlterMirrorRequest, MirrorAction, MirrorSetting, MirrorSkip};
 use kq::api::describe_mirrors::{DescribeMirrors, DescribeMirrorsRequest};
 use kq::collections::SharedSort;
@@ -16,7 +17,7 @@ use kq::error::ErrorCode;
 use state::{Mirror, MirrorState};
 use std::collections::BTreeMap;
 use std::str::FromStr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Failure code for a cluster whose brokers do not have mirrors.
 pub const NO_MIRRORS: &str = "MIRRORS_NOT_SUPPORTED";
@@ -172,15 +173,14 @@ pub fn alter_mirror(
 /// # Errors
 /// Those of [`find_mirror`].
 pub fn await_source_contact(kafka: &mut Kafka, name: &str, most: Duration) -> Result<Mirror, Failure> {
-    let until = Instant::now() + most;
+    let wait = Wait::every(POLL_INTERVAL).within(most);
     loop {
         kafka.reset_deadline();
         let mirror = find_mirror(kafka, name)?;
         let is_read = mirror.source_cluster_id.is_some() && mirror.topic_sync_age_ms.is_some();
-        if is_read || !mirror.problems.is_empty() || mirror.state != MirrorState::Mirroring || Instant::now() >= until {
+        if is_read || !mirror.problems.is_empty() || mirror.state != MirrorState::Mirroring || !wait.next_attempt() {
             return Ok(mirror);
         }
-        std::thread::sleep(POLL_INTERVAL);
     }
 }
 

@@ -9,6 +9,7 @@ use crate::client::admin::mirror::{POLL_INTERVAL, Selection, find_mirror, flag};
 use crate::client::connection::{Kafka, To, TopicPartition, UNREACHABLE, is_no_response};
 use crate::failure::Failure;
 use crate::report::Reporter;
+use crate::wait::Wait;
 use kq::error::ErrorCode;
 use kq::security::acl::{Acl, AclFilter, Operation, Permission, ResourceKind};
 use std::collections::BTreeMap;
@@ -29,9 +30,9 @@ pub fn await_stopped(
     timeout: Option<Duration>,
 ) -> Result<Mirror, Failure> {
     let follow_up = format!("the controller continues; follow it with `kq mirror status {name}`");
-    let began = Instant::now();
+    let wait = Wait::every(POLL_INTERVAL).within(timeout);
     let mut shown = None;
-    let mut answered = began;
+    let mut answered = wait.began();
     loop {
         kafka.reset_deadline();
         match find_mirror(kafka, name) {
@@ -62,10 +63,9 @@ pub fn await_stopped(
             }
             Err(failure) => return Err(failure),
         }
-        if timeout.is_some_and(|timeout| began.elapsed() >= timeout) {
+        if !wait.next_attempt() {
             return Err(Failure::timed_out(format!("mirror {name} has not stopped yet")).hint(follow_up));
         }
-        std::thread::sleep(POLL_INTERVAL);
     }
 }
 

@@ -6,6 +6,7 @@ use crate::client::admin::mirror::state::Mirror;
 use crate::client::connection::{Kafka, Origin, To};
 use crate::failure::Failure;
 use crate::report::{ProgressFn, Reporter};
+use crate::wait::{self, Wait};
 use kq::api::Api;
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
 use kq::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};
@@ -48,15 +49,13 @@ impl<'a> Pair<'a> {
     /// # Errors
     /// The clusters cannot be compared, or their mirrors do not fit together.
     pub fn plan(&mut self, failback: &mut Failback) -> Result<Plan, Failure> {
-        let began = Instant::now();
+        let wait = Wait::every(POLL_INTERVAL).within(self.standby.settings().timeout);
         loop {
             match failback.plan(self) {
                 Ok(plan) => return Ok(plan),
                 Err(Error::Refused(why)) => return Err(refusal(&why)),
-                Err(Error::Retry(why)) if began.elapsed() >= self.standby.settings().timeout => {
-                    return Err(Failure::timed_out(why));
-                }
-                Err(Error::Retry(_)) => std::thread::sleep(POLL_INTERVAL),
+                Err(Error::Retry(why)) if wait.is_expired() => return Err(Failure::timed_out(why)),
+                Err(Error::Retry(_)) => wait.pause(),
             }
         }
     }
@@ -98,7 +97,7 @@ impl<'a> Pair<'a> {
                 self.reporter.note(&text);
                 shown.insert(kind, Instant::now());
             }
-            std::thread::sleep(POLL_INTERVAL);
+            wait::pause(POLL_INTERVAL);
         }
     }
 }

@@ -11,6 +11,7 @@ use crate::client::connection::{Kafka, TopicPartition};
 use crate::failure::Failure;
 use crate::loss::{Loss, LossKind};
 use crate::safety::{Safety, UNCHECKED};
+use crate::wait::{self, Wait};
 use kq::error::ErrorCode;
 use kq::mirror::size_limit::{is_warning_of, needed_by};
 use std::collections::{BTreeMap, BTreeSet};
@@ -104,7 +105,7 @@ pub fn check(
                 .hint(format!("`kq mirror status {}` shows why it is not being copied", mirror.name));
             return Ok(Safety::unknown("retention.bytes would delete records that the source still has", cause));
         }
-        std::thread::sleep(POLL_INTERVAL);
+        wait::pause(POLL_INTERVAL);
     }
 }
 
@@ -176,17 +177,17 @@ fn await_copies(
     };
 
     let mut least = i64::MAX;
-    let mut gained_at = Instant::now();
-    while least > 0 && gained_at.elapsed() < PROGRESS_WAIT {
+    let mut wait = Wait::every(POLL_INTERVAL).within(PROGRESS_WAIT);
+    while least > 0 && !wait.is_expired() {
         kafka.reset_deadline();
         let topics = find_mirror(kafka, mirror)?.topics;
         let lag: Option<i64> = topics.iter().filter(|topic| limits.contains_key(&topic.name)).map(lag_of).sum();
         match lag.filter(|lag| *lag < least) {
             Some(lag) => {
                 least = lag;
-                gained_at = Instant::now();
+                wait.restart();
             }
-            None => std::thread::sleep(POLL_INTERVAL),
+            None => wait.pause(),
         }
     }
     Ok(least == 0)

@@ -14,6 +14,7 @@ use crate::client::procedures::throttle;
 use crate::client::procedures::topics::reassign::{Throttle, start};
 use crate::failure::{Failure, INTERRUPTED, Kind, unless_denied};
 use crate::report::Reporter;
+use crate::wait;
 use kq::collections::{CollectMap, CollectSet, SharedSort};
 use kq::error::ErrorCode;
 use kq::pacing::Backoff;
@@ -178,7 +179,7 @@ impl<'a> Execution<'a> {
                     tracing::debug!("rebalance: retrying after: {failure}");
                 }
             }
-            std::thread::sleep(POLL_BACKOFF.delay(idle_polls));
+            wait::pause(POLL_BACKOFF.delay(idle_polls));
             idle_polls = idle_polls.saturating_add(1);
         }
     }

@@ -6,11 +6,12 @@ use crate::client::connection::{Kafka, To, TopicPartition};
 use crate::client::procedures::placement::{Assignments, CandidateBroker, Sizes, Storage};
 use crate::client::procedures::reassignment::{assignments, format_partitions, live_brokers};
 use crate::failure::Failure;
+use crate::wait::Wait;
 use kq::api::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirs, DescribeLogDirsRequest};
 use kq::collections::CollectSet;
 use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Maximum wait for the assignments to stop changing, and for every partition to have a leader.
 const SETTLE_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -35,15 +36,15 @@ impl Snapshot {
     /// # Errors
     /// See [`super::plan`].
     pub fn fetch(kafka: &mut Kafka, drain: &[i32]) -> Result<Snapshot, Failure> {
-        let started = Instant::now();
+        let wait = Wait::every(POLL_INTERVAL).within(SETTLE_WAIT_MAX);
         let mut snapshot = Snapshot::read(kafka, drain)?;
         // A broker's metadata lags behind the controller, so a reassignment that has just completed may still show both
         // its old and new replicas. That would look like a higher replication factor.
         loop {
-            std::thread::sleep(POLL_INTERVAL);
+            wait.pause();
             let earlier = std::mem::replace(&mut snapshot, Snapshot::read(kafka, drain)?);
             let is_settled = earlier.assignments == snapshot.assignments && snapshot.offline().is_empty();
-            if is_settled || started.elapsed() >= SETTLE_WAIT_MAX {
+            if is_settled || wait.is_expired() {
                 break;
             }
         }

@@ -19,6 +19,7 @@ use crate::client::records::offsets::{LATEST, list_offsets};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use crate::time::now_us;
+use crate::wait::Wait;
 use kq::api::alter_backup::AlterBackupRequest;
 use kq::api::describe_backup::{DescribeBackup, DescribeBackupRequest};
 use kq::api::list_backups::{ListBackups, ListBackupsRequest, ListedBackup, ListedTopic};
@@ -29,7 +30,7 @@ use kq::collections::{CollectSet, SharedSort};
 use kq::error::ErrorCode;
 use kq::types::Uuid;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The values of a request's `until` that are not a time.
 const UNTIL_CONSISTENT: i64 = -1;
@@ -160,11 +161,11 @@ pub fn list_with_points(kafka: &mut Kafka) -> Result<Vec<Backup>, Failure> {
 pub fn track(kafka: &mut Kafka, begun: &[String], ended: &[String]) -> Result<(), Failure> {
     kafka.reset_deadline();
     // A controller of release 0.3.0 never becomes active, and a newer one does soon after its election.
-    let deadline = Instant::now() + ACTIVATION_WAIT;
+    let wait = Wait::every(POLL_INTERVAL).within(ACTIVATION_WAIT);
     loop {
         match backup_status(kafka)? {
             Some(status) if status.is_active => break,
-            Some(_) if Instant::now() < deadline => std::thread::sleep(POLL_INTERVAL),
+            Some(_) if !wait.is_expired() => wait.pause(),
             _ => return Ok(()),
         }
     }
@@ -294,14 +295,15 @@ pub fn check_owners_stopped(kafka: &mut Kafka, plan: &[Outcome], reporter: &dyn 
     owners.retain(|owner| owner.heartbeat_expires_at != 0);
     let Some(wait_ms) = owners.iter().map(|owner| heartbeat_ms(kafka, owner.id)).max() else { return Ok(()) };
     reporter.note(&format!("waiting up to {} s to see that the other cluster has stopped", wait_ms.div_ceil(1000)));
-    let deadline = Instant::now() + Duration::from_millis(wait_ms);
+    let mut wait = Wait::every(HEARTBEAT_POLL_INTERVAL).within(Duration::from_millis(wait_ms));
     let has_renewed = |backup: &Backup| {
         owners.iter().any(|owner| {
             owner.id == backup.id && ![0, owner.heartbeat_expires_at].contains(&backup.heartbeat_expires_at)
         })
     };
-    while let Some(left) = deadline.checked_duration_since(Instant::now()) {
-        std::thread::sleep(left.min(HEARTBEAT_POLL_INTERVAL));
+    while !wait.is_expired() {
+        wait.set_interval(wait.left().min(HEARTBEAT_POLL_INTERVAL));
+        wait.pause();
         kafka.reset_deadline();
         if let Some(owner) = list(kafka)?.into_iter().find(has_renewed) {
             let message = format!("cluster {} is still running, and would lose its objects", owner.cluster_id);
@@ -354,12 +356,13 @@ fn submit(
             Err(failure) => return Err(failure),
         };
         is_running = failure.is_none();
+        let wait = Wait::every(POLL_INTERVAL).until(kafka.deadline());
         match failure {
-            Some(failure) if Instant::now() + POLL_INTERVAL >= kafka.deadline() => return Err(failure),
+            Some(failure) if wait.left() <= POLL_INTERVAL => return Err(failure),
             Some(_) => {}
             None => kafka.reset_deadline(),
         }
-        std::thread::sleep(POLL_INTERVAL);
+        wait.pause();
     }
 }
 
@@ -394,8 +397,8 @@ pub fn await_records(kafka: &mut Kafka, outcomes: &mut [Outcome], reporter: &dyn
     let total = remaining(&open);
     let progress = reporter.progress("restoring records", total);
     let timeout = kafka.settings().timeout;
-    let mut advanced_at = Instant::now();
-    while !open.is_empty() && advanced_at.elapsed() < timeout {
+    let mut wait = Wait::every(POLL_INTERVAL).within(timeout);
+    while !open.is_empty() && !wait.is_expired() {
         let before = remaining(&open);
         let partitions = open.keys().cloned().collect::<Vec<_>>();
         let mut names: Vec<&str> = partitions.iter().map(|(name, _)| name.as_str()).collect();
@@ -412,10 +415,10 @@ pub fn await_records(kafka: &mut Kafka, outcomes: &mut [Outcome], reporter: &dyn
             }
         }
         if remaining(&open) < before {
-            advanced_at = Instant::now();
+            wait.restart();
             progress(total - remaining(&open));
         }
-        std::thread::sleep(POLL_INTERVAL);
+        wait.pause();
     }
     for outcome in outcomes.iter_mut().filter(|outcome| outcome.failure.is_none()) {
         let first = open.range((outcome.name.clone(), 0)..=(outcome.name.clone(), i32::MAX)).next();

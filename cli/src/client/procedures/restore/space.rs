@@ -8,8 +8,9 @@ use crate::client::connection::Kafka;
 use crate::client::procedures::placement::Storage;
 use crate::failure::Failure;
 use crate::units::format_size;
+use crate::wait::Wait;
 use kq::placement::bytes_for_restores;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Brokers measure their disks every few seconds, so the space that a deletion has freed appears within this time.
 const MEASUREMENT_WAIT: Duration = Duration::from_secs(12);
@@ -31,10 +32,9 @@ pub(super) fn check(kafka: &mut Kafka, created: &[&Outcome], findings: &mut Find
     let local: Vec<Demand> = copied().filter(|outcome| !outcome.topic.is_tiered).flat_map(demands).collect();
 
     let undoes_deletion = copied().any(|outcome| outcome.topic.deleted_at.is_some());
-    let started = Instant::now();
+    let wait = Wait::every(POLL_INTERVAL).within(MEASUREMENT_WAIT);
     let mut available = available_bytes(kafka)?;
-    while undoes_deletion && !fits(&local, &available) && started.elapsed() < MEASUREMENT_WAIT {
-        std::thread::sleep(POLL_INTERVAL);
+    while undoes_deletion && !fits(&local, &available) && wait.next_attempt() {
         available = available_bytes(kafka)?;
     }
 

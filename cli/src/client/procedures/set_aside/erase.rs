@@ -5,10 +5,11 @@ use super::{check_broker, registered};
 use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
 use crate::stall;
+use crate::wait::Wait;
 use kq::api::erase_records::{AT_CONTROLLER, BEGIN, CHECK, EraseRecords, EraseRecordsRequest, FINISH, POLL};
 use kq::error::ErrorCode;
 use kq::types::{NodeId, TopicId};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -41,10 +42,10 @@ impl<'a> Erasure<'a> {
 
     /// `deleted_id` is that of a topic that the caller has just deleted, or zero.
     pub fn complete(&self, kafka: &mut Kafka, deleted_id: TopicId, timeout: Duration) -> Result<(), Failure> {
-        let started = Instant::now();
+        let wait = Wait::every(POLL_INTERVAL).within(timeout);
         self.brokers.iter().try_for_each(|id| self.call(kafka, *id, BEGIN, deleted_id).map(drop))?;
         loop {
-            std::thread::sleep(POLL_INTERVAL);
+            wait.pause();
             let mut pending = None;
             let steps = self.brokers.first().map(|id| (*id, AT_CONTROLLER)).into_iter();
             for (id, step) in steps.chain(self.brokers.iter().map(|id| (*id, POLL))) {
@@ -54,11 +55,11 @@ impl<'a> Erasure<'a> {
                 None => {
                     return self.brokers.iter().try_for_each(|id| self.call(kafka, *id, FINISH, deleted_id).map(drop));
                 }
-                Some(what) if started.elapsed() > timeout => {
+                Some(what) if wait.is_expired() => {
                     let failure = Failure::timed_out(format!("not erased yet: {what}"));
                     return Err(failure.hint("repeat the command; `kq cluster health` shows what holds it up"));
                 }
-                Some(what) => stall::retrying(started, format!("not erased yet: {what}")),
+                Some(what) => stall::retrying(wait.began(), format!("not erased yet: {what}")),
             }
         }
     }

@@ -7,12 +7,13 @@ pub mod erased;
 use crate::client::admin::brokers;
 use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
+use crate::wait::{self, Wait};
 use kq::api::manage_set_aside::{DISCARD, LIST, ManageSetAside, ManageSetAsideRequest, ManageSetAsideResponse, READ};
 use kq::error::ErrorCode;
 use kq::record::crc::crc32c;
 use kq::types::{NodeId, TopicId};
 use std::ops::Range;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const DISCARD_WAIT: Duration = Duration::from_secs(30);
@@ -112,7 +113,7 @@ pub fn list(kafka: &mut Kafka) -> Result<(Vec<Entry>, Vec<Failure>), Failure> {
         let mut result = list_of(kafka, id);
         // A broker lists its directories just after it has started.
         if matches!(result, Ok((_, false))) {
-            std::thread::sleep(5 * POLL_INTERVAL);
+            wait::pause(5 * POLL_INTERVAL);
             result = list_of(kafka, id);
         }
         match result {
@@ -148,18 +149,16 @@ pub fn find(kafka: &mut Kafka, ids: &[String]) -> Result<Vec<Entry>, Failure> {
 pub fn discard(kafka: &mut Kafka, entries: &[Entry]) -> Result<(), Failure> {
     entries.iter().try_for_each(|entry| call(kafka, entry.broker, &entry.request(DISCARD), |_| ()))?;
     let mut left = entries.to_vec();
-    let mut progress_at = Instant::now();
+    let mut wait = Wait::every(POLL_INTERVAL).within(DISCARD_WAIT);
     while let Some(first) = left.first().cloned() {
         let paths: Vec<String> = list_of(kafka, first.broker)?.0.into_iter().map(|it| it.path).collect();
         let count = left.len();
         left.retain(|entry| entry.broker != first.broker || paths.contains(&entry.path));
         if left.len() < count {
-            progress_at = Instant::now();
-        } else if progress_at.elapsed() > DISCARD_WAIT {
+            wait.restart();
+        } else if !wait.next_attempt() {
             let failure = Failure::timed_out(format!("broker {} has not removed {}", first.broker, first.path));
             return Err(failure.hint("`kq logs --level warn` shows why"));
-        } else {
-            std::thread::sleep(POLL_INTERVAL);
         }
     }
     Ok(())

@@ -8,6 +8,7 @@ use crate::client::connection::{FETCH_VERSION_MAX, Kafka, Link, Retry};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use crate::stall;
+use crate::wait;
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::client::{Response, Verdict, verdict};
 use kq::collections::{CollectMap, CollectSet};
@@ -368,7 +369,7 @@ impl Fetcher {
             self.in_flight.extract_if(.., |id, _| !leads(id)).for_each(|(id, _)| drop(self.links.remove(&id)));
         }
         if answers.is_empty() && !self.in_flight.is_empty() {
-            std::thread::sleep(next_poll.saturating_duration_since(Instant::now()));
+            wait::pause(next_poll.saturating_duration_since(Instant::now()));
         }
         Ok(answers)
     }
@@ -511,7 +512,7 @@ impl Fetcher {
                 reporter.warn(&format!("{failure}; retrying"));
             }
             // One attempt per poll, so that the caller can stop while the cluster is down.
-            std::thread::sleep(RETRY_BACKOFF);
+            wait::pause(RETRY_BACKOFF);
             kafka.reset_deadline();
             return match kafka.refresh(&self.topics()) {
                 Err(failure) if failure.is_authentication() => Err(failure),

@@ -12,6 +12,7 @@ use crate::client::connection::{Kafka, Settings};
 use crate::client::records::commits::{Committed, Offsets};
 use crate::failure::Failure;
 use crate::report::Reporter;
+use crate::wait::{self, Wait};
 use kq::collections::{CollectMap, CollectSet};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -147,7 +148,7 @@ impl GroupConsumer {
             return match self.join(kafka) {
                 Err(failure) if self.limits.retry_forever && is_transient(&failure) => {
                     reporter.warn(&format!("{failure}; retrying"));
-                    std::thread::sleep(JOIN_BACKOFF);
+                    wait::pause(JOIN_BACKOFF);
                     Ok(Next::More)
                 }
                 result => result,
@@ -156,7 +157,7 @@ impl GroupConsumer {
         if !fetcher.is_empty() {
             return fetcher.poll(kafka, reporter, show);
         }
-        std::thread::sleep(IDLE_SLEEP);
+        wait::pause(IDLE_SLEEP);
         // With a bounded range, an empty assignment means that there is nothing left to read.
         Ok(if self.range.to.is_some() { Next::Done } else { Next::More })
     }
@@ -244,7 +245,9 @@ impl GroupConsumer {
         let mut committed = Ok(());
         while written && self.settings.commit.is_some() {
             let word = self.commit(kafka);
-            if !matches!(word, Ok(MemberStatus::CoordinatorUnreachable)) || Instant::now() >= kafka.deadline() {
+            // This wait has no stop flag, because the last commit usually follows Ctrl-C.
+            let wait = Wait::every(IDLE_SLEEP).until(kafka.deadline());
+            if !matches!(word, Ok(MemberStatus::CoordinatorUnreachable)) || !wait.next_attempt() {
                 committed = word.and_then(|word| match word {
                     MemberStatus::Stable => Ok(()),
                     MemberStatus::CoordinatorUnreachable | MemberStatus::Rejoin => {
@@ -254,7 +257,6 @@ impl GroupConsumer {
                 });
                 break;
             }
-            std::thread::sleep(IDLE_SLEEP);
         }
         self.member.leave(kafka);
         let interrupted = self.interrupted.load(Ordering::Relaxed);

@@ -8,6 +8,7 @@ use super::tail::tail_starts;
 use crate::client::connection::{Kafka, UNREACHABLE};
 use crate::failure::Failure;
 use crate::report::Reporter;
+use crate::wait::Wait;
 use kq::collections::CollectSet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -45,13 +46,11 @@ impl StandaloneConsumer {
         let metadata_age = kafka.settings().number(kq::declared!(Client, "metadata.max.age.ms"))?.unwrap_or(300_000);
         let topics: BTreeSet<&str> = partitions.iter().map(|topic_partition| topic_partition.0.as_str()).collect_set();
         let topics: Vec<&str> = topics.into_iter().collect();
-        let since = Instant::now();
+        let wait = Wait::every(LEADER_WAIT / 10).within(LEADER_WAIT);
         let is_led = |kafka: &Kafka, topic_partition: &TopicPartition| {
             kafka.cluster.leader(&topic_partition.0, topic_partition.1).is_ok()
         };
-        while !partitions.iter().all(|topic_partition| is_led(kafka, topic_partition)) && since.elapsed() < LEADER_WAIT
-        {
-            std::thread::sleep(LEADER_WAIT / 10);
+        while !partitions.iter().all(|topic_partition| is_led(kafka, topic_partition)) && wait.next_attempt() {
             kafka.refresh(&topics)?;
         }
         let (led, absent): (Vec<TopicPartition>, Vec<TopicPartition>) =

@@ -5,6 +5,7 @@ use crate::failure::{
     Failure, INVALID_SCHEMA, Kind, NOT_SOFT_DELETED, REGISTRY_AUTHENTICATION_FAILED, REGISTRY_AUTHORIZATION_FAILED,
     REGISTRY_ERROR, REGISTRY_UNREACHABLE, ROUTE_NOT_FOUND,
 };
+use crate::wait::Wait;
 use kq::config::excerpt;
 use kq::config::security::{Credentials, Secret, TlsSettings, TrustStore};
 use kq_registry::Error;
@@ -16,7 +17,7 @@ use serde_json::Value;
 use std::io::Read;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const RESPONSE_BYTES_MAX: u64 = 256 << 20;
@@ -108,9 +109,8 @@ impl Registry {
         if let Some(name) = path.iter().find(|name| matches!(**name, "" | "." | "..")) {
             return Err(Failure::usage(format!("'{name}' cannot be the name of a subject")));
         }
-        let deadline = Instant::now() + self.settings.timeout;
+        let wait = Wait::every(RETRY_BACKOFF).within(self.settings.timeout);
         let mut attempts = 0;
-        let began = Instant::now();
         loop {
             let index = self.current.load(Ordering::Relaxed);
             let mut url = self.urls[index].clone();
@@ -119,9 +119,8 @@ impl Registry {
                 url.query_pairs_mut().extend_pairs(query);
             }
             let origin = url.origin().ascii_serialization();
-            let request =
-                self.request(method.clone(), url, body)?.timeout(deadline.saturating_duration_since(Instant::now()));
-            let wait = crate::stall::blocked(format!("the schema registry at {origin} has not responded"));
+            let request = self.request(method.clone(), url, body)?.timeout(wait.left());
+            let blocked = crate::stall::blocked(format!("the schema registry at {origin} has not responded"));
             let failure = match send(request) {
                 Ok((status, answer)) => {
                     self.has_answered.store(true, Ordering::Relaxed);
@@ -133,18 +132,16 @@ impl Registry {
                 }
                 Err(error) => unreachable_registry(&origin, &*error),
             };
-            drop(wait);
-            crate::stall::retrying(began, crate::stall::describe(&failure));
+            drop(blocked);
+            crate::stall::retrying(wait.began(), crate::stall::describe(&failure));
             attempts += 1;
             self.current.store((index + 1) % self.urls.len(), Ordering::Relaxed);
             let has_tried_all = attempts % self.urls.len() == 0;
-            if Instant::now() + RETRY_BACKOFF >= deadline
-                || (has_tried_all && !self.has_answered.load(Ordering::Relaxed))
-            {
+            if wait.left() <= RETRY_BACKOFF || (has_tried_all && !self.has_answered.load(Ordering::Relaxed)) {
                 return Err(failure);
             }
             if has_tried_all {
-                std::thread::sleep(RETRY_BACKOFF);
+                wait.pause();
             }
         }
     }

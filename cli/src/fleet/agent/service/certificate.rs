@@ -6,6 +6,7 @@ use super::{Deployment, http};
 use crate::failure::{Failure, Kind, TIMED_OUT};
 use crate::fleet::agent::{AgentRequest, Link};
 use crate::fleet::secrets::{AUTHORITY_FILE, KEY_STORE_FILE, Trust};
+use crate::wait::Wait;
 use kq::collections::CollectSet;
 use kq::config::Listener;
 use kq::config::security::{KeyStore, TlsSettings, TrustStore};
@@ -21,8 +22,7 @@ use std::error::Error;
 use std::fs;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Interval between handshakes while kqd still serves the old certificate.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -140,7 +140,7 @@ impl AgentRequest for AwaitCertificate {
         };
         let config = kq_connect::tls::client_config(&client).map_err(|error| unusable(error.to_string()))?;
         let settings = http::settings(&self.deployment)?;
-        let deadline = Instant::now() + self.within;
+        let wait = Wait::every(POLL_INTERVAL).within(self.within);
         let listeners = settings.listeners.iter().chain(&settings.cluster.controller_listeners);
         let mut names = Vec::new();
         for (listener, security) in listeners.zip(&settings.security.listeners) {
@@ -149,14 +149,13 @@ impl AgentRequest for AwaitCertificate {
             }
             let trust = security.tls.as_ref().filter(|tls| tls.truststore == client.truststore).map(|_| &trust);
             while let Err(why) = check_served(listener, &config, &wanted, trust) {
-                if Instant::now() > deadline {
+                if !wait.next_attempt() {
                     let message =
                         format!("{} does not serve the new certificate after {:?}", listener.name, self.within);
                     return Err(Failure { kind: Kind::TimedOut, ..Failure::new(TIMED_OUT, message) }
                         .because(why)
                         .hint("`kq logs` shows why kqd rejects a store; a new listener needs `kq cluster apply`"));
                 }
-                sleep(POLL_INTERVAL);
             }
             names.push(listener.name.clone());
         }

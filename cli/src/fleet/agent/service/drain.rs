@@ -4,6 +4,7 @@ use super::state::{kqd, proc};
 use super::{Deployment, http};
 use crate::failure::Failure;
 use crate::fleet::agent::{AgentRequest, Link, daemons};
+use crate::wait::Wait;
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 
@@ -36,7 +37,7 @@ impl AgentRequest for Drain {
 
     fn handle(self, _: &mut Link) -> Result<Option<u64>, Failure> {
         let Some(address) = own_address(&self.place) else { return Ok(None) };
-        let deadline = Instant::now() + self.within.min(WAIT_MAX);
+        let wait = Wait::every(POLL_INTERVAL).within(self.within.min(WAIT_MAX));
         let mut fewest = u64::MAX;
         let mut gained_at = Instant::now();
         loop {
@@ -47,10 +48,9 @@ impl AgentRequest for Drain {
                 fewest = undrained_records;
                 gained_at = Instant::now();
             }
-            if undrained_records == 0 || gained_at.elapsed() > PATIENCE || Instant::now() > deadline {
+            if undrained_records == 0 || gained_at.elapsed() > PATIENCE || !wait.next_attempt() {
                 return Ok(Some(undrained_records));
             }
-            std::thread::sleep(POLL_INTERVAL);
         }
     }
 }

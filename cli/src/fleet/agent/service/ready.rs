@@ -5,6 +5,7 @@ use super::state::{kqd, supervisor_pid};
 use super::{Deployment, ServiceStatus, unit};
 use crate::failure::{Failure, Kind, PROBE_FAILED, TIMED_OUT};
 use crate::fleet::agent::{AgentRequest, Link};
+use crate::wait::Wait;
 use kq::collections::CollectSet;
 use kq::placement::redundancy::WAITING_DOES_NOT_HELP;
 use reqwest::StatusCode;
@@ -12,7 +13,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// Interval between readiness checks.
@@ -44,7 +44,7 @@ impl AgentRequest for Ready {
         let Ready { place: deployment, within } = self;
         let settings = http::settings(&deployment)?;
         let pages = http::listener_address(&deployment, &settings);
-        let deadline = Instant::now() + within;
+        let wait = Wait::every(POLL_INTERVAL).within(within);
         let mut seen = Instant::now();
         loop {
             let pid = kqd(&deployment);
@@ -72,7 +72,7 @@ impl AgentRequest for Ready {
                     reason => return Err(startup_failure(&deployment, reason.flatten())),
                 }
             }
-            if Instant::now() > deadline {
+            if wait.is_expired() {
                 let message = format!("kqd is not ready after {within:?}");
                 let failure = Failure { kind: Kind::TimedOut, ..Failure::new(TIMED_OUT, message) };
                 return Err(failure.because(why_not_ready(pages.as_ref())).hint(
@@ -80,7 +80,7 @@ impl AgentRequest for Ready {
                 ));
             }
             link.explain_wait(|| format!("kqd is not ready: {}", why_not_ready(pages.as_ref())));
-            sleep(POLL_INTERVAL);
+            wait.pause();
         }
     }
 }
@@ -160,7 +160,7 @@ impl AgentRequest for Probe {
             )
             .hint("set http.listener to 127.0.0.1:9644; until then, apply or upgrade with --skip-probe, or restart without --rolling"));
         };
-        let deadline = Instant::now() + self.within;
+        let wait = Wait::every(PROBE_INTERVAL).within(self.within);
         loop {
             let answer = http::get(&address, &self.page);
             let report = answer.as_ref().and_then(|(_, body)| serde_json::from_str::<Value>(body).ok());
@@ -170,13 +170,13 @@ impl AgentRequest for Probe {
             let reasons = report.as_ref().and_then(|report| report["reasons"].as_array()).cloned().unwrap_or_default();
             let reasons: Vec<&str> = reasons.iter().filter_map(Value::as_str).collect();
             let why = if reasons.is_empty() { "kqd does not respond".to_owned() } else { reasons.join("; ") };
-            if Instant::now() > deadline {
+            if wait.is_expired() {
                 let message = format!("kqd's {} still fails after {:?}", self.page, self.within);
                 let failure = Failure { kind: Kind::TimedOut, ..Failure::new(PROBE_FAILED, message) };
                 return Err(failure.because(why).hint(probe_hint(&report.unwrap_or_default())));
             }
             link.explain_wait(|| why);
-            sleep(PROBE_INTERVAL);
+            wait.pause();
         }
     }
 }

@@ -8,13 +8,13 @@ use super::unit::{UNIT, is_ours, systemctl};
 use super::{Deployment, http};
 use crate::failure::{Failure, Kind, TIMED_OUT};
 use crate::fleet::agent::{AgentRequest, Link};
+use crate::wait::Wait;
 use kq::log::checkpoint::CLEAN_SHUTDOWN;
 use kq_connect::mounts::Mount;
 use rustix::process::{Signal, kill_process};
 use serde::{Deserialize, Serialize};
 use std::fs;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Interval between checks for the process exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -106,13 +106,13 @@ fn has_clean_markers(deployment: &Deployment) -> bool {
 }
 
 fn wait_for_exit(deployment: &Deployment, within: Duration, link: &mut Link) -> bool {
-    let deadline = Instant::now() + within;
+    let wait = Wait::every(POLL_INTERVAL).within(within);
     while kqd(deployment).is_some() || supervisor_pid(deployment).is_some() {
-        if Instant::now() > deadline {
+        if wait.is_expired() {
             return false;
         }
         link.explain_wait(|| "kqd is handing over its partitions, or writing its logs to disk".to_owned());
-        sleep(POLL_INTERVAL);
+        wait.pause();
     }
     true
 }

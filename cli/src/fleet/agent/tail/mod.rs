@@ -13,6 +13,7 @@ pub use series::copy_end;
 use super::{AgentRequest, Link};
 use crate::failure::Failure;
 use crate::pattern::{Regex, compile};
+use crate::wait;
 use serde::{Deserialize, Serialize};
 use series::{OpenLogFile, newer, series};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -131,7 +132,7 @@ fn stream_lines(filter: &Filter<'_>, link: &mut Link) -> io::Result<()> {
         link.send_json(&Batch { place: LogPosition::default(), live: true, last: false })?;
         link.send(&[])?;
         link.flush()?;
-        std::thread::sleep(KEEPALIVE_INTERVAL);
+        wait::pause(KEEPALIVE_INTERVAL);
         files = series(&question.path)?;
     }
     let known = question.after.and_then(|after| {
@@ -181,7 +182,7 @@ fn stream_lines(filter: &Filter<'_>, link: &mut Link) -> io::Result<()> {
         if reader.last_sent.elapsed() >= KEEPALIVE_INTERVAL {
             reader.batch(link, &[], true)?;
         }
-        std::thread::sleep(POLL_INTERVAL);
+        wait::pause(POLL_INTERVAL);
     }
 }
 

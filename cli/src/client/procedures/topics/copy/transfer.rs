@@ -8,14 +8,12 @@ use crate::client::records::producer::config::ProducerConfig;
 use crate::client::records::producer::sender::{Acknowledgement, Sender};
 use crate::failure::{Failure, INTERRUPTED, Kind};
 use crate::report::Reporter;
+use crate::wait;
 use kq::record::builder::Builder;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
-
-/// The longest sleep between two checks for Ctrl-C.
-const SLEEP_MAX: Duration = Duration::from_millis(100);
 
 pub struct Progress {
     /// The offsets that are not known to be copied.
@@ -108,7 +106,8 @@ pub fn transfer(
             if let Some(rate) = bytes_per_second {
                 sender.send_lingered(&mut target.kafka, reporter)?;
                 show_progress(done + written.len() as u64);
-                sleep_until(began + Duration::from_secs_f64(bytes as f64 / rate as f64), stop);
+                let due = Duration::from_secs_f64(bytes as f64 / rate as f64);
+                wait::pause_unless(stop, due.saturating_sub(began.elapsed()));
             }
             Ok(if stop.load(Ordering::Relaxed) { Next::Done } else { Next::More })
         });
@@ -147,10 +146,4 @@ fn write(
     sender.push(&mut target.kafka, reporter, Some(place), record.timestamp, record.key, record.value, &headers)?;
     sender.check_failures()?;
     Ok(bytes)
-}
-
-fn sleep_until(due: Instant, stop: &AtomicBool) {
-    while Instant::now() < due && !stop.load(Ordering::Relaxed) {
-        std::thread::sleep(due.saturating_duration_since(Instant::now()).min(SLEEP_MAX));
-    }
 }

@@ -11,6 +11,7 @@ use crate::client::connection::{Kafka, Link, Settings, TopicPartition};
 use crate::failure::{Failure, Kind, PROTOCOL_ERROR};
 use crate::shell::quoted;
 use crate::stall;
+use crate::wait::Wait;
 use kq::api::Api;
 use kq::api::heartbeat::{Heartbeat, HeartbeatRequest};
 use kq::api::join_group::{JoinGroup, JoinGroupRequest, JoinGroupRequestProtocol};
@@ -98,22 +99,22 @@ impl Member {
         kafka: &mut Kafka,
         topics: &BTreeSet<String>,
     ) -> Result<Option<Vec<TopicPartition>>, Failure> {
-        let mut deadline = Instant::now() + kafka.settings().timeout;
+        let timeout = kafka.settings().timeout;
+        let mut wait = Wait::every(POLL_INTERVAL).within(timeout);
         loop {
-            kafka.set_deadline(deadline);
+            kafka.set_deadline(wait.began() + timeout);
             match self.attempt(kafka, topics) {
                 Ok(Attempt::Joined(partitions)) => return Ok(Some(partitions)),
                 Ok(Attempt::Interrupted) => return Ok(None),
                 // Another rebalance or a new member ID counts as progress, so the deadline is extended.
-                Ok(Attempt::Retry) => deadline = Instant::now() + kafka.settings().timeout,
+                Ok(Attempt::Retry) => wait.restart(),
                 Ok(Attempt::CoordinatorLost(failure)) => {
                     tracing::debug!("{}; rediscovering the coordinator", failure.message);
-                    stall::retrying(deadline - kafka.settings().timeout, stall::describe(&failure));
+                    stall::retrying(wait.began(), stall::describe(&failure));
                     self.link = None;
-                    if Instant::now() >= deadline {
+                    if !wait.next_attempt() {
                         return Err(failure);
                     }
-                    std::thread::sleep(POLL_INTERVAL);
                 }
                 Err(failure) => return Err(failure),
             }

@@ -13,6 +13,7 @@ use crate::client::records::transactions::explain;
 use crate::failure::{Failure, INTERRUPTED, Kind};
 use crate::report::Reporter;
 use crate::stall;
+use crate::wait;
 use kq::client::{Verdict, verdict};
 use kq::error::ErrorCode;
 use kq::record::batch::add_sequence;
@@ -108,7 +109,7 @@ impl Sender {
             let message = format!("interrupted while records for {} were being retried", self.topic);
             return Err(Failure { kind: Kind::Interrupted, ..Failure::new(INTERRUPTED, message) });
         }
-        std::thread::sleep(self.config.backoff);
+        wait::pause(self.config.backoff);
         for (at, batch) in std::mem::take(&mut self.to_retry) {
             self.queues[at].ready.push_back(batch);
         }
