@@ -12,6 +12,7 @@ mod removal;
 mod settings;
 mod text;
 mod tree;
+mod waits;
 
 /// Fails with one line for each violation.
 fn none(wrong: &[String], what_next: &str) {
