@@ -4,7 +4,8 @@ use super::restore_backup::error_fields;
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, cx, respond};
 use crate::message;
-use crate::meta::{Controller, Refusal, Reply};
+use crate::meta::controller::health::set_demoted;
+use crate::meta::{ControllerContext, Refusal, Reply};
 use crate::step::Effect;
 use crate::wire::Str;
 
@@ -38,8 +39,8 @@ message! {
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: AlterDemotionRequest, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
-    let decide = move |controller: &mut Controller| {
-        controller.set_demoted(request.broker_id, request.is_demoted).map(|()| (Vec::new(), Reply::Done))
+    let decide = move |controller: &mut ControllerContext| {
+        set_demoted(controller, request.broker_id, request.is_demoted).map(|()| (Vec::new(), Reply::Done))
     };
     let done = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let refusal = (!matches!(reply, Some(Reply::Done))).then(|| Refusal::of(reply));

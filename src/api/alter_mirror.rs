@@ -6,9 +6,10 @@ use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
 use crate::message;
+use crate::meta::controller::mirror::decide_mirror_change;
 pub use crate::meta::mirror::MirrorAction;
 use crate::meta::mirror::MirrorChange;
-use crate::meta::{Controller, Refusal, Reply};
+use crate::meta::{ControllerContext, Refusal, Reply};
 use crate::step::Effect;
 use crate::wire::Str;
 
@@ -83,8 +84,8 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: AlterMirrorR
     };
     let validate_only = request.validate_only;
     let wall_clock = broker.state.clocks().1;
-    let decide = move |controller: &mut Controller| {
-        let records = controller.decide_mirror_change(wall_clock, change)?;
+    let decide = move |controller: &mut ControllerContext| {
+        let records = decide_mirror_change(controller, wall_clock, change)?;
         Ok((if validate_only { Vec::new() } else { records }, Reply::Done))
     };
     let done = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| match reply {

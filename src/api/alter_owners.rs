@@ -6,7 +6,7 @@ use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
 use crate::message;
 use crate::meta::owners::{Claim, OwnedKind};
-use crate::meta::{Controller, Refusal, Reply};
+use crate::meta::{ControllerContext, Refusal, Reply};
 use crate::step::Effect;
 use crate::wire::Str;
 
@@ -57,10 +57,10 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: AlterOwnersR
     };
     let changes = Some(request.changes).filter(|changes| changes.len() <= CHANGES_MAX);
     let changes: Option<Vec<_>> = changes.and_then(|changes| changes.into_iter().map(change).collect());
-    let decide = move |controller: &mut Controller| {
+    let decide = move |controller: &mut ControllerContext| {
         let invalid =
             || Refusal::new(ErrorCode::InvalidRequest, "The request has an unknown kind, or too many changes.");
-        let records = controller.state().owner_records(changes.ok_or_else(invalid)?)?;
+        let records = controller.image().owner_records(changes.ok_or_else(invalid)?)?;
         Ok((if validate_only { Vec::new() } else { records }, Reply::Done))
     };
     let done = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {

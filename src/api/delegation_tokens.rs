@@ -9,7 +9,7 @@ use crate::broker::security::Quoted;
 use crate::broker::{Access, Broker, cx, respond};
 use crate::error::ErrorCode;
 use crate::meta::delegation_token::{DelegationToken, TokenDecision, Tokens, hmac_of};
-use crate::meta::{Controller, Refusal, Reply};
+use crate::meta::{ControllerContext, Refusal, Reply};
 use crate::security::principal::Principal;
 use crate::step::Effect;
 use crate::types::Millis;
@@ -89,7 +89,11 @@ pub(super) fn submit(
         Some(Reply::Done) => then(outcome, out),
         other => then(Err(Refusal::of(other).code), out),
     };
-    broker.metadata.submit_decision(cx!(broker, out), |_: &mut Controller| Ok((records, Reply::Done)), respond(done));
+    broker.metadata.submit_decision(
+        cx!(broker, out),
+        |_: &mut ControllerContext| Ok((records, Reply::Done)),
+        respond(done),
+    );
 }
 
 /// The error code and the expiry timestamp of a response.

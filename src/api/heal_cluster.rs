@@ -5,8 +5,8 @@ use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
 use crate::message;
-use crate::meta::controller::heal::HealingStatus;
-use crate::meta::{Controller, Refusal, Reply};
+use crate::meta::controller::heal::{Healer, HealingStatus};
+use crate::meta::{ControllerContext, Refusal, Reply};
 use crate::step::Effect;
 use crate::wire::Str;
 
@@ -66,11 +66,11 @@ message! {
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: HealClusterRequest, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
-    let decide = move |controller: &mut Controller| {
+    let decide = move |healer: &mut Healer, controller: &ControllerContext| {
         let records = match request.action {
             DESCRIBE => Vec::new(),
-            PAUSE | RESUME => controller.decide_healing_pause(request.action == PAUSE),
-            MARK_MAINTENANCE => controller.decide_maintenance(request.broker_id, request.duration_ms)?,
+            PAUSE | RESUME => healer.decide_pause(controller, request.action == PAUSE),
+            MARK_MAINTENANCE => healer.decide_maintenance(controller, request.broker_id, request.duration_ms)?,
             _ => return Err(Refusal::new(ErrorCode::InvalidRequest, "The self-healing action is unknown.")),
         };
         Ok((records, Reply::Done))
@@ -85,7 +85,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: HealClusterR
         };
         to.reply(&response, out);
     };
-    broker.metadata.submit_decision(cx!(broker, out), decide, respond(done));
+    broker.metadata.submit_healing(cx!(broker, out), decide, respond(done));
 }
 
 fn describe(status: HealingStatus) -> HealClusterResponse<'static> {

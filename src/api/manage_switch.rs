@@ -8,10 +8,10 @@ use crate::message;
 use crate::meta::backup::RestoredTopic;
 use crate::types::Uuid;
 
-use crate::meta::controller::mirror_switch::{Beginning, SwitchStep};
+use crate::meta::controller::mirror::switch::{Beginning, SwitchStep, decide_switch_step};
 use crate::meta::mirror::State;
 use crate::meta::mirror::entries::EntryKey;
-use crate::meta::{Controller, Image, Refusal, Reply, check_topic_name};
+use crate::meta::{ControllerContext, Image, Refusal, Reply, check_topic_name};
 use crate::step::Effect;
 use crate::wire::Str;
 
@@ -111,8 +111,8 @@ pub(super) fn handle(
         return to.reply(&refused(Refusal::new(ErrorCode::InvalidRequest, message)), out);
     };
     let wall_clock = broker.state.clocks().1;
-    let decide = move |controller: &mut Controller| {
-        Ok((controller.decide_switch_step(wall_clock, (&name, epoch), step)?, Reply::Done))
+    let decide = move |controller: &mut ControllerContext| {
+        Ok((decide_switch_step(controller, wall_clock, (&name, epoch), step)?, Reply::Done))
     };
     let done = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| match reply {
         Some(Reply::Done) => to.reply(&ManageSwitchResponse::default(), out),

@@ -58,6 +58,7 @@ pub use codec::{decode_records, encode_records};
 pub use commit_set::commit_set_record;
 pub use metadata_record::MetadataRecord;
 
+pub(crate) use controller::ControllerContext;
 pub(crate) use controller::security::SECURITY_CHANGES_MAX;
 pub(crate) use first_use::FirstUse;
 pub(crate) use security::SCRAM_USER_BYTES_MAX;

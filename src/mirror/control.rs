@@ -18,7 +18,7 @@ use crate::api::report_mirrors::{MirrorProgress, MirrorReport};
 use crate::broker::{NodeState, respond};
 use crate::event::Level;
 use crate::log_message::LogMessage;
-use crate::meta::{Controller, MetadataRecord, Reply};
+use crate::meta::{ControllerContext, MetadataRecord, Reply};
 use crate::types::{Millis, NodeId};
 use promotion::Promoter;
 use reports::Reports;
@@ -82,8 +82,8 @@ impl Control {
 }
 
 /// Submits the records that `decide` returns. Nothing waits for them: the next plan shows whether they were committed.
-fn decide(cx: &mut Cx<'_, '_>, decide: impl FnOnce(&mut Controller) -> Vec<MetadataRecord>) {
-    let decide = |controller: &mut Controller| Ok((decide(controller), Reply::Done));
+fn decide(cx: &mut Cx<'_, '_>, decide: impl FnOnce(&mut ControllerContext) -> Vec<MetadataRecord>) {
+    let decide = |controller: &mut ControllerContext| Ok((decide(controller), Reply::Done));
     cx.metadata.submit_decision(&mut cx.base, decide, respond(|_, _, _| {}));
 }
 

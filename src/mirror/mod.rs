@@ -24,7 +24,7 @@ pub mod size_limit;
 mod source;
 mod task;
 
-pub use crate::meta::controller::mirror_settings::copied_min_isr;
+pub use crate::meta::controller::mirror::settings::copied_min_isr;
 pub use crate::step::{ResponseCheck, SourceEvent, SourceId, SourceRequest, SourceSecurity};
 pub(crate) use context::Cx;
 pub use response::check_response;

@@ -5,7 +5,7 @@ use crate::config::key::declared;
 use crate::config::{Source, excerpt, topic};
 use crate::group::OFFSETS_TOPIC;
 use crate::meta::METADATA_TOPIC;
-use crate::meta::controller::mirror_settings::{EFFECTIVE, is_local_setting};
+use crate::meta::controller::mirror::settings::{EFFECTIVE, is_local_setting};
 use crate::share::SHARE_STATE_TOPIC;
 use crate::txn::STATE_TOPIC;
 use std::collections::BTreeMap;

@@ -13,7 +13,8 @@ use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::backup::TopicBackup;
 use crate::meta::backup_state::{BackupField, set};
-use crate::meta::{Controller, Image, MetadataRecord, Refusal, Reply, SecurityChange, decode_records, encode_records};
+use crate::meta::controller::backup::{decide_backup_write, merge_backup};
+use crate::meta::{Image, MetadataRecord, Refusal, Reply, SecurityChange, decode_records, encode_records};
 use crate::remote::format::{confirmed, damaged, read_bytes, read_text, seal, unseal, write_bytes};
 use crate::remote::{PutMode, Store, StoreError, StoreErrorKind, StoreResult, delete_obsolete};
 use crate::removal::ObsoleteObjects;
@@ -192,7 +193,7 @@ impl MetadataUploader {
         } else if cx.image.takes_backup_reports(cx.node) || cx.image.backup_state().is_stored {
             self.find_version(cx, parts)
         } else {
-            parts.decide(cx, Controller::decide_backup_write, resume(Outcome::Decided));
+            parts.decide(cx, decide_backup_write, resume(Outcome::Decided));
             Phase::Announcing
         };
     }
@@ -207,7 +208,7 @@ impl MetadataUploader {
             (Phase::Reading(id), Outcome::Read(Ok(existing))) => {
                 let own = cx.image.backup_writes().unwrap_or(0);
                 let survived = cx.image.backup_state().recovered;
-                parts.decide(cx, Controller::decide_backup_write, resume(Outcome::Decided));
+                parts.decide(cx, decide_backup_write, resume(Outcome::Decided));
                 Phase::Confirming { id, existing, own, survived }
             }
             (Phase::Confirming { id, existing, own, survived }, Outcome::Decided(Ok(()))) => {
@@ -302,7 +303,7 @@ impl MetadataUploader {
         };
         self.written.records = records;
         // A node whose log has this number has all that the backup has.
-        parts.decide(cx, Controller::decide_backup_write, resume(Outcome::Decided));
+        parts.decide(cx, decide_backup_write, resume(Outcome::Decided));
         Phase::Numbering { id, mode, taken_at: cx.state.clocks().1 }
     }
 
@@ -372,7 +373,7 @@ fn merge(
         cx.log(Level::Warn, message.to_owned());
         report_lost_partitions(cx, TopicBackup::all(newer).collect());
     }
-    parts.decide(cx, |controller| Ok((controller.merge_backup(newer), Reply::Done)), resume(Outcome::Decided));
+    parts.decide(cx, |controller| Ok((merge_backup(controller, newer), Reply::Done)), resume(Outcome::Decided));
     Phase::Merging(id, existing)
 }
 

@@ -45,7 +45,7 @@ use crate::change_log::Change;
 use crate::config::RemoteSettings;
 use crate::error::ErrorCode;
 use crate::event::Level;
-use crate::meta::{Controller, MetadataRecord, Refusal, Reply};
+use crate::meta::{ControllerContext, MetadataRecord, Refusal, Reply};
 use crate::metrics::{self, Sink};
 use crate::remote::{StoreError, StoreErrorKind, StoreResult};
 use crate::types::{LogId, Millis, Uuid};
@@ -369,7 +369,7 @@ impl Parts<'_> {
     fn decide(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        decide: impl FnOnce(&mut Controller) -> Result<(Vec<MetadataRecord>, Reply), Refusal>,
+        decide: impl FnOnce(&mut ControllerContext) -> Result<(Vec<MetadataRecord>, Reply), Refusal>,
         operation: Callback<Decided>,
     ) {
         self.metadata.submit_decision(cx, decide, map(operation, |reply| accepted(reply).map(drop)));

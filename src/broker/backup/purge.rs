@@ -10,6 +10,7 @@ use super::{BackupResult, Decided, Parts, Task, is_due, refusal_of, warn};
 use crate::broker::continuation::to_backups;
 use crate::broker::{Callback, Cx, Pool};
 use crate::meta::backup::{RestoredTopic, TopicBackup};
+use crate::meta::controller::backup::{decide_copied, decide_purge, decide_purged, only_for_existing_rows};
 use crate::meta::{Refusal, Reply};
 use crate::remote::erasure::keys_by_partition;
 use crate::remote::{Store, StoreResult, delete_obsolete, load_manifest, manifest_key, mark_deleted};
@@ -93,7 +94,11 @@ impl Purger {
     ) {
         self.phase = match (std::mem::take(&mut self.phase), outcome) {
             (Phase::CheckingCopy(id), Outcome::Checked(Ok(CopyState::Complete { has_gaps }))) => {
-                parts.decide(cx, |controller| Ok(controller.decide_copied(id, has_gaps)), resume(Outcome::Decided));
+                parts.decide(
+                    cx,
+                    |controller| Ok(decide_copied(controller.image(), id, has_gaps)),
+                    resume(Outcome::Decided),
+                );
                 Phase::RecordingCopy(id)
             }
             (Phase::CheckingCopy(id), Outcome::Checked(result)) => {
@@ -114,7 +119,7 @@ impl Purger {
                 Phase::Deleting(id, name)
             }
             (Phase::Deleting(id, name), Outcome::Deleted(Ok(false))) => {
-                parts.decide(cx, |controller| Ok(controller.decide_purged(id)), resume(Outcome::Decided));
+                parts.decide(cx, |controller| Ok(decide_purged(controller.image(), id)), resume(Outcome::Decided));
                 Phase::RemovingRow(name)
             }
             (Phase::Deleting(_, name), Outcome::Deleted(result)) => {
@@ -178,7 +183,11 @@ impl Purger {
             return self.begin_purges(cx, parts, after, expired);
         }
         let operation = resume(Outcome::Decided);
-        parts.decide(cx, |controller| Ok((controller.only_for_existing_rows(records), Reply::Done)), operation);
+        parts.decide(
+            cx,
+            |controller| Ok((only_for_existing_rows(controller.image(), records), Reply::Done)),
+            operation,
+        );
         Phase::RecordingTime(after, expired)
     }
 
@@ -197,7 +206,7 @@ impl Purger {
 
     fn purge_next(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>) -> Phase {
         let Some(topic) = self.expired.pop_front() else { return self.pause(cx.now, parts) };
-        parts.decide(cx, |controller| controller.decide_purge(&topic), resume(Outcome::Decided));
+        parts.decide(cx, |controller| decide_purge(controller.image(), &topic), resume(Outcome::Decided));
         Phase::Marking(topic.id, topic.name)
     }
 

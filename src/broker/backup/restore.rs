@@ -9,9 +9,10 @@ use crate::broker::continuation::to_backups;
 use crate::broker::{Callback, Cx, Pool};
 use crate::config::CommitRule;
 use crate::error::ErrorCode;
-use crate::meta::Controller;
+use crate::meta::ControllerContext;
 use crate::meta::backup_state::{BackupField, set};
 use crate::meta::commit_set::default_rule_record;
+use crate::meta::controller::backup::{decide_restore_configs, decide_restore_security};
 use crate::meta::{MetadataRecord, Refusal, SECURITY_CHANGES_MAX, SecurityChange};
 use crate::remote::{Store, StoreResult};
 use crate::types::{Millis, TopicId, Uuid};
@@ -199,8 +200,8 @@ impl Restorer {
         // A restore never weakens the rule of the topics that are here already.
         let has_promised_all = topics.backup.image.default_commit_rule() == CommitRule::All;
         let rule = Vec::from_iter(has_promised_all.then(|| default_rule_record(CommitRule::All)));
-        let decide = |controller: &mut Controller| {
-            let (records, reply) = controller.decide_restore_configs(configs);
+        let decide = |controller: &mut ControllerContext| {
+            let (records, reply) = decide_restore_configs(controller, configs);
             Ok(([records, owners, rule].concat(), reply))
         };
         parts.decide(cx, decide, operation);
@@ -281,7 +282,7 @@ pub(super) fn add_security(
     operation: Callback<Decided>,
 ) -> Vec<SecurityChange> {
     let rest = changes.split_off(changes.len().min(SECURITY_CHANGES_MAX));
-    parts.decide(cx, |controller| controller.decide_restore_security(changes), operation);
+    parts.decide(cx, |controller| decide_restore_security(controller.image(), changes), operation);
     rest
 }
 

@@ -17,7 +17,7 @@ use crate::config::key::declared;
 use crate::error::ErrorCode;
 use crate::meta::backup::{RestoredTopic, TopicBackup};
 use crate::meta::backup_state::keep_longer;
-use crate::meta::controller::restore::{Restore, RestoreMethod};
+use crate::meta::controller::backup::{Restore, RestoreMethod, decide_backup_write, decide_restore};
 use crate::meta::{DryRun, Refusal, Reply, TOPIC_PARTITIONS_MAX};
 use crate::record::transactions::Cut;
 use crate::remote::{Manifest, PutMode, Store, StoreError, StoreErrorKind, StoreResult, adopt, join_all, manifest_key};
@@ -270,8 +270,8 @@ impl TopicRestorer {
         parts.metadata.submit_decision(
             cx,
             move |controller| {
-                let (_, reply) = controller.decide_restore(checked, DryRun::Yes)?;
-                Ok((if validate_only { Vec::new() } else { controller.decide_backup_write()?.0 }, reply))
+                let (_, reply) = decide_restore(controller, checked, DryRun::Yes)?;
+                Ok((if validate_only { Vec::new() } else { decide_backup_write(controller)?.0 }, reply))
             },
             scope.resume(Outcome::Checked),
         );
@@ -294,7 +294,7 @@ impl TopicRestorer {
 
     fn create(&self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, scope: Scope<'_>, mut restore: Restore) -> Phase {
         restore.origin.offsets = self.plan.partitions.iter().map(|part| part.offsets.clone()).collect();
-        parts.decide(cx, |controller| controller.decide_restore(restore, DryRun::No), scope.resume(Outcome::Created));
+        parts.decide(cx, |controller| decide_restore(controller, restore, DryRun::No), scope.resume(Outcome::Created));
         Phase::Creating
     }
 }

@@ -25,7 +25,7 @@ impl MetadataLog {
     }
 
     pub fn set_initial_features(&mut self, features: crate::meta::InitialFeatures) {
-        self.controller.set_initial_features(features);
+        self.controller.bootstrap_mut().set_features(features);
     }
 
     pub fn mark_joined(&mut self) {

@@ -21,11 +21,12 @@ use crate::collections::SmallMap;
 use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
 use crate::event::{DisconnectReason, StorageError};
-use crate::meta::Controller;
+use crate::meta::controller::heal::Healer;
 use crate::meta::quorum::{
     BadMessage, Entry, Index, Quorum, QuorumStatus, Ready, Restored, SnapshotData, Term, epoch_of,
 };
 use crate::meta::{self, Command, Image, MetaLog, MetadataRecord, Refusal, Reply, SecurityChange, record::BadRecord};
+use crate::meta::{Controller, ControllerContext};
 use crate::removal::Trim;
 use crate::step::Effect;
 use crate::types::ConnId;
@@ -210,7 +211,7 @@ enum CommittedItem {
 impl MetadataLog {
     /// Number of unclean leader elections by the local controller since startup.
     pub fn unclean_elections(&self) -> u64 {
-        self.controller.unclean_elections
+        self.controller.unclean_elections()
     }
 
     /// The embedded quorum, if there is one and its log is open.
@@ -278,7 +279,7 @@ impl MetadataLog {
             cx.emit(Event::DriveQuorum);
         }
         self.tick_copy(cx);
-        let notes = self.controller.take_notes();
+        let notes = self.controller.take_log_messages();
         cx.out.extend(notes.into_iter().map(|(level, message)| Effect::Log { level, message }));
         let waits = self.voter_changes.deadline().is_some_and(|at| at <= cx.now);
         let Some(log) = &mut self.log else { return };
@@ -336,13 +337,23 @@ impl MetadataLog {
     }
 
     /// As [`MetadataLog::submit`], for a decision that no [`Command`] describes.
-    pub fn submit_decision(
+    pub(crate) fn submit_decision(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        decide: impl FnOnce(&mut Controller) -> Result<(Vec<MetadataRecord>, Reply), Refusal>,
+        decide: impl FnOnce(&mut ControllerContext) -> Result<(Vec<MetadataRecord>, Reply), Refusal>,
         operation: Callback<Option<Reply>>,
     ) {
         self.submit_with(cx, operation, |controller, now, token| controller.submit_decision(now, token, decide));
+    }
+
+    /// As [`MetadataLog::submit`], for an operator's request to self-healing.
+    pub(crate) fn submit_healing(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        decide: impl FnOnce(&mut Healer, &ControllerContext) -> Result<(Vec<MetadataRecord>, Reply), Refusal>,
+        operation: Callback<Option<Reply>>,
+    ) {
+        self.submit_with(cx, operation, |controller, now, token| controller.submit_healing(now, token, decide));
     }
 
     pub(crate) fn healing_status(&self) -> meta::controller::heal::HealingStatus {
@@ -351,12 +362,12 @@ impl MetadataLog {
 
     /// Sets the random bytes from which the controller derives the salts of the initial SCRAM users.
     pub fn set_entropy(&mut self, entropy: [u8; 32]) {
-        self.controller.set_entropy(entropy);
+        self.controller.bootstrap_mut().set_entropy(entropy);
     }
 
     /// Sets the SCRAM users that the log directories were formatted with.
     pub fn set_initial_credentials(&mut self, credentials: Vec<meta::InitialCredential>) {
-        self.controller.set_initial_credentials(credentials);
+        self.controller.bootstrap_mut().set_credentials(credentials);
     }
 
     fn submit_with(

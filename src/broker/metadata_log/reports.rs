@@ -42,14 +42,8 @@ impl MetadataLog {
         // A standalone node keeps the rest of a full disk for the deletions that free it.
         let is_full = !cx.settings.cluster.is_cluster() && report.dirs.iter().any(|dir| dir.is_full);
         if self.is_controller_active() && !is_full {
-            self.controller.record_shortened_starts(id, epoch, &report.shortened_starts);
-            self.controller.on_offers(id, epoch, std::mem::take(&mut report.offers));
-            let changes = std::mem::take(&mut report.commit_sets);
-            let ends = std::mem::take(&mut report.final_ends);
             self.controller.set_voter_support(self.voter_support(cx));
-            self.controller.on_commit_sets(id, epoch, changes, ends);
-            self.controller.record_usage(cx.now, &used_topics);
-            self.controller.record_dir_epochs(id, epoch, &report.dirs);
+            self.controller.record_report(cx.now, id, epoch, &mut report, &used_topics);
             cx.emit(Event::DriveQuorum);
         }
         if self.is_controller_active() && !report.dirs.is_empty() {

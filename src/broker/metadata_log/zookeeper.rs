@@ -84,8 +84,8 @@ impl MetadataLog {
     pub(super) fn tick_controller(&mut self, cx: &Cx<'_, '_>) {
         let wait_ms = cx.settings.cluster.broker_session_timeout_ms / 2;
         if let Some(backend) = self.log.as_mut().and_then(MetaLog::ensemble)
-            && self.controller.is_unreached(cx.now)
-            && backend.abstain(cx.now, wait_ms, self.controller.was_reached())
+            && self.controller.is_isolated(cx.now)
+            && backend.abstain(cx.now, wait_ms, self.controller.has_had_contact())
         {
             return;
         }

@@ -3,10 +3,10 @@
 //!
 //! Unlike in Kafka, a replica may also leave the ISR or depose its leader: see [`IsrIntent`].
 
-use super::Context;
-use super::Controller;
 use super::command::{IsrChange, PartitionState, Reply};
+use super::context::ControllerContext;
 use super::elect::{ElectionMode, PartitionChangeBuilder};
+use super::replication_policy::ReplicationPolicy;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::MetadataRecord;
@@ -17,134 +17,132 @@ use crate::meta::record::PartitionChangeRecord;
 use crate::types::{NodeId, Partition, TopicId};
 use std::collections::BTreeSet;
 
-impl Controller {
-    pub(super) fn decide_alter(
-        &mut self,
-        broker: NodeId,
-        epoch: i64,
-        parts: Vec<IsrChange>,
-    ) -> (Vec<MetadataRecord>, Reply) {
-        if let Err(refusal) = self.check_broker_epoch(broker, epoch) {
-            return (Vec::new(), Reply::Refused(refusal));
-        }
-        let mut records = Vec::new();
-        let mut results = Vec::new();
-        let mut seen: BTreeSet<(TopicId, Partition)> = BTreeSet::new();
-        for part in parts {
-            // A second proposal for the same partition is based on an epoch that the first one made stale.
-            let first = seen.insert((part.topic, part.partition));
-            let result =
-                if first { self.alter_one(broker, part, &mut records) } else { Err(ErrorCode::InvalidUpdateVersion) };
-            results.push(result.and_then(IsrOutcome::into_reply));
-        }
-        (records, Reply::Altered(results))
+pub(super) fn decide_alter(
+    cx: &mut ControllerContext,
+    broker: NodeId,
+    epoch: i64,
+    parts: Vec<IsrChange>,
+) -> (Vec<MetadataRecord>, Reply) {
+    if let Err(refusal) = cx.check_broker_epoch(broker, epoch) {
+        return (Vec::new(), Reply::Refused(refusal));
+    }
+    let mut records = Vec::new();
+    let mut results = Vec::new();
+    let mut seen: BTreeSet<(TopicId, Partition)> = BTreeSet::new();
+    for part in parts {
+        // A second proposal for the same partition is based on an epoch that the first one made stale.
+        let first = seen.insert((part.topic, part.partition));
+        let result =
+            if first { alter_one(cx, broker, part, &mut records) } else { Err(ErrorCode::InvalidUpdateVersion) };
+        results.push(result.and_then(IsrOutcome::into_reply));
+    }
+    (records, Reply::Altered(results))
+}
+
+fn alter_one(
+    cx: &mut ControllerContext,
+    broker: NodeId,
+    part: IsrChange,
+    records: &mut Vec<MetadataRecord>,
+) -> Result<IsrOutcome, ErrorCode> {
+    let (_, partition) = find(cx.image(), &part)?;
+    match check(broker, &part, partition)? {
+        IsrIntent::Set | IsrIntent::Resign => change_isr(cx, broker, part, records),
+        IsrIntent::DeposeLeader => depose_leader(cx, broker, part, records),
+    }
+}
+
+fn depose_leader(
+    cx: &mut ControllerContext,
+    broker: NodeId,
+    part: IsrChange,
+    records: &mut Vec<MetadataRecord>,
+) -> Result<IsrOutcome, ErrorCode> {
+    let (topic, partition) = find(cx.image(), &part)?;
+    if !cx.may_serve(broker, partition.directory(broker)) {
+        return Err(ErrorCode::IneligibleReplica);
     }
 
-    fn alter_one(
-        &mut self,
-        broker: NodeId,
-        part: IsrChange,
-        records: &mut Vec<MetadataRecord>,
-    ) -> Result<IsrOutcome, ErrorCode> {
-        let (_, partition) = find(&self.state, &part)?;
-        match check(broker, &part, partition)? {
-            IsrIntent::Set | IsrIntent::Resign => self.change_isr(broker, part, records),
-            IsrIntent::DeposeLeader => self.depose_leader(broker, part, records),
-        }
+    let index = part.partition;
+    let former = partition.leader;
+    let message = format!(
+        "broker {former} lacks committed records of {}-{index}, so broker {broker}, which has them, takes over (hint: check the disk of broker {former})",
+        topic.name
+    );
+    // The other followers may have truncated those records already.
+    if !cx.image().commit_set(part.topic, index).is_empty() {
+        records.push(commit_set_record(part.topic, index, &[]));
     }
+    records.push(MetadataRecord::PartitionChange(PartitionChangeRecord {
+        partition_id: index,
+        topic_id: part.topic,
+        leader: broker,
+        isr: Some(vec![broker]),
+        eligible_leader_replicas: Some(Vec::new()),
+        ..PartitionChangeRecord::default()
+    }));
+    cx.log(Level::Error, message);
+    Ok(IsrOutcome::NewLeader)
+}
 
-    fn depose_leader(
-        &mut self,
-        broker: NodeId,
-        part: IsrChange,
-        records: &mut Vec<MetadataRecord>,
-    ) -> Result<IsrOutcome, ErrorCode> {
-        let (topic, partition) = find(&self.state, &part)?;
-        if !self.may_serve(broker, partition.directory(broker)) {
-            return Err(ErrorCode::IneligibleReplica);
-        }
-
-        let index = part.partition;
-        let former = partition.leader;
-        let message = format!(
-            "broker {former} lacks committed records of {}-{index}, so broker {broker}, which has them, takes over (hint: check the disk of broker {former})",
-            topic.name
-        );
-        // The other followers may have truncated those records already.
-        if !self.state.commit_set(part.topic, index).is_empty() {
-            records.push(commit_set_record(part.topic, index, &[]));
-        }
-        records.push(MetadataRecord::PartitionChange(PartitionChangeRecord {
-            partition_id: index,
+fn change_isr(
+    cx: &mut ControllerContext,
+    broker: NodeId,
+    part: IsrChange,
+    records: &mut Vec<MetadataRecord>,
+) -> Result<IsrOutcome, ErrorCode> {
+    let (topic, partition) = find(cx.image(), &part)?;
+    if cx.elections.expels_successors(&cx.observer, broker, &part, partition) {
+        // A duplicate may be accepted later. That is safe, because the leader then waits for a larger ISR.
+        return Err(ErrorCode::OperationNotAttempted);
+    }
+    let are_eligible = part.isr.iter().all(|(id, epoch)| may_be_in_sync(cx, *id, *epoch, partition));
+    let policy = ReplicationPolicy::of(cx, &topic.name);
+    let min_isr = partition.effective_min_isr(policy.min_isr_for(crate::meta::NO_LEADER));
+    if !are_eligible
+        || cx.elections.adds_stalled_replica(cx, &part, partition)
+        || cx.elections.adds_lagging_replica(&part, partition, min_isr)
+    {
+        // A duplicate of this proposal may still be in flight. Bump the partition epoch so that it is rejected too.
+        let newer = PartitionChangeRecord {
+            partition_id: part.partition,
             topic_id: part.topic,
-            leader: broker,
-            isr: Some(vec![broker]),
-            eligible_leader_replicas: Some(Vec::new()),
             ..PartitionChangeRecord::default()
-        }));
-        self.log(Level::Error, message);
-        Ok(IsrOutcome::NewLeader)
+        };
+        records.push(MetadataRecord::PartitionChange(newer));
+        return Err(ErrorCode::IneligibleReplica);
     }
+    let name = topic.name.clone();
+    let mut change = PartitionChangeBuilder::new(cx.image(), (part.topic, part.partition), partition, &policy);
+    change.isr = part.isr.iter().map(|(id, _)| *id).collect();
+    change.recovering = part.recovering;
+    if policy.settings.unclean_leader_election_enable {
+        change.mode = ElectionMode::Unclean;
+    }
+    let built = change.build(&|id, directory| cx.may_serve(id, directory));
+    let leader = partition.leader;
+    let mut state = partition.clone();
+    if let Some(change) = built {
+        change.record.iter().for_each(|record| state.replay(record));
+        records.extend(cx.accept_change(&name, change));
+    }
+    if state.leader != leader {
+        // The leader removed itself from the ISR, added a better leader, or completed a reassignment.
+        return Ok(IsrOutcome::NewLeader);
+    }
+    Ok(IsrOutcome::SameLeader(PartitionState {
+        leader: state.leader,
+        leader_epoch: state.leader_epoch,
+        partition_epoch: state.partition_epoch,
+        isr: state.isr,
+        recovering: state.recovering,
+    }))
+}
 
-    fn change_isr(
-        &mut self,
-        broker: NodeId,
-        part: IsrChange,
-        records: &mut Vec<MetadataRecord>,
-    ) -> Result<IsrOutcome, ErrorCode> {
-        let (topic, partition) = find(&self.state, &part)?;
-        if self.elections.expels_successors(&self.observer, broker, &part, partition) {
-            // A duplicate may be accepted later. That is safe, because the leader then waits for a larger ISR.
-            return Err(ErrorCode::OperationNotAttempted);
-        }
-        let are_eligible = part.isr.iter().all(|(id, epoch)| self.may_be_in_sync(*id, *epoch, partition));
-        let rules = self.replication_policy(&topic.name);
-        let min_isr = partition.effective_min_isr(rules.min_isr_for(crate::meta::NO_LEADER));
-        if !are_eligible
-            || self.elections.adds_stalled_replica(self, &part, partition)
-            || self.elections.adds_lagging_replica(&part, partition, min_isr)
-        {
-            // A duplicate of this proposal may still be in flight. Bump the partition epoch so that it is rejected too.
-            let newer = PartitionChangeRecord {
-                partition_id: part.partition,
-                topic_id: part.topic,
-                ..PartitionChangeRecord::default()
-            };
-            records.push(MetadataRecord::PartitionChange(newer));
-            return Err(ErrorCode::IneligibleReplica);
-        }
-        let name = topic.name.clone();
-        let mut change = PartitionChangeBuilder::new(&self.state, (part.topic, part.partition), partition, &rules);
-        change.isr = part.isr.iter().map(|(id, _)| *id).collect();
-        change.recovering = part.recovering;
-        if rules.settings.unclean_leader_election_enable {
-            change.mode = ElectionMode::Unclean;
-        }
-        let built = change.build(&|id, directory| self.may_serve(id, directory));
-        let leader = partition.leader;
-        let mut state = partition.clone();
-        if let Some(change) = built {
-            change.record.iter().for_each(|record| state.replay(record));
-            records.extend(self.accept_change(&name, change));
-        }
-        if state.leader != leader {
-            // The leader removed itself from the ISR, added a better leader, or completed a reassignment.
-            return Ok(IsrOutcome::NewLeader);
-        }
-        Ok(IsrOutcome::SameLeader(PartitionState {
-            leader: state.leader,
-            leader_epoch: state.leader_epoch,
-            partition_epoch: state.partition_epoch,
-            isr: state.isr,
-            recovering: state.recovering,
-        }))
-    }
-
-    fn may_be_in_sync(&self, id: NodeId, epoch: i64, partition: &PartitionImage) -> bool {
-        let known = self.state.broker(id);
-        self.may_serve(id, partition.directory(id))
-            && known.is_none_or(|known| epoch == UNCHECKED_BROKER_EPOCH || known.epoch == epoch)
-    }
+fn may_be_in_sync(cx: &ControllerContext, id: NodeId, epoch: i64, partition: &PartitionImage) -> bool {
+    let known = cx.image().broker(id);
+    cx.may_serve(id, partition.directory(id))
+        && known.is_none_or(|known| epoch == UNCHECKED_BROKER_EPOCH || known.epoch == epoch)
 }
 
 fn find<'a>(image: &'a Image, part: &IsrChange) -> Result<(&'a TopicImage, &'a PartitionImage), ErrorCode> {

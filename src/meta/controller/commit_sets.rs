@@ -2,8 +2,9 @@
 //! that would ignore them.
 
 use super::command::{ConfigChange, Refusal};
+use super::context::ControllerContext;
 use super::elect::PartitionChangeBuilder;
-use super::{Context, Controller};
+use super::replication_policy::{ReplicationPolicy, has_own_unclean_elections};
 use crate::config::CommitRule;
 use crate::error::ErrorCode;
 use crate::meta::MetadataRecord;
@@ -24,73 +25,77 @@ fn supports_commit_sets(features: &[(String, i16, i16)]) -> bool {
     features.iter().any(|(name, ..)| name == COMMIT_SETS_FEATURE)
 }
 
-impl Controller {
-    pub(crate) fn set_voter_support(&mut self, support: VoterSupport) {
-        self.voter_support = support;
+/// Handles the changes of commit sets and the final log ends that arrive with a heartbeat.
+pub(super) fn on_commit_sets(
+    cx: &mut ControllerContext,
+    id: NodeId,
+    epoch: i64,
+    changes: Vec<CommitSetChange>,
+    ends: FinalEnds,
+) {
+    if cx.check_broker_epoch(id, epoch).is_err() {
+        return;
+    }
+    cx.elections.set_final_ends(id, ends);
+    // Leaders propose sets only while this is recorded, and withdraw theirs otherwise.
+    let have_voters_support =
+        voter_without_commit_sets(cx).is_none() && cx.settings.cluster.is_cluster() && !has_own_unclean_elections(cx);
+    if have_voters_support != cx.image().commit_defaults().have_voters_support {
+        cx.apply(vec![voters_support_record(have_voters_support)]);
     }
 
-    /// Takes what a heartbeat says about commit sets, before the heartbeat itself.
-    pub(crate) fn on_commit_sets(&mut self, id: NodeId, epoch: i64, changes: Vec<CommitSetChange>, ends: FinalEnds) {
-        if !self.active || self.check_broker_epoch(id, epoch).is_err() {
-            return;
-        }
-        self.elections.set_final_ends(id, ends);
-        // Leaders propose sets only while this is recorded, and give theirs up otherwise.
-        let have_voters_support = self.voter_without_commit_sets().is_none()
-            && self.settings.cluster.is_cluster()
-            && !self.has_own_unclean_elections();
-        if have_voters_support != self.state.commit_defaults().have_voters_support {
-            self.apply(vec![voters_support_record(have_voters_support)]);
-        }
-
-        let is_supported = !changes.is_empty() && self.state.supports_commit_sets();
-        for change in changes {
-            let records = self.decide_commit_set(id, change, is_supported);
-            self.apply(records);
-        }
+    let is_supported = !changes.is_empty() && cx.image().supports_commit_sets();
+    for change in changes {
+        let records = decide_commit_set(cx, id, change, is_supported);
+        cx.apply(records);
     }
+}
 
-    /// A change always bumps the partition epoch, so the leader knows that any duplicate of it is stale.
-    fn decide_commit_set(&mut self, id: NodeId, wanted: CommitSetChange, is_supported: bool) -> Vec<MetadataRecord> {
-        let CommitSetChange { topic, partition: index, partition_epoch, takes_isr } = wanted;
-        let current =
-            self.state.partition(topic, index).filter(|it| (it.leader, it.partition_epoch) == (id, partition_epoch));
-        let Some((known, partition)) = self.state.topic_by_id(topic).zip(current) else { return Vec::new() };
-        let members = if takes_isr && is_supported { partition.isr.clone() } else { Vec::new() };
+/// A change always bumps the partition epoch, so the leader knows that any duplicate of it is stale.
+fn decide_commit_set(
+    cx: &mut ControllerContext,
+    id: NodeId,
+    wanted: CommitSetChange,
+    is_supported: bool,
+) -> Vec<MetadataRecord> {
+    let CommitSetChange { topic, partition: index, partition_epoch, takes_isr } = wanted;
+    let current =
+        cx.image().partition(topic, index).filter(|it| (it.leader, it.partition_epoch) == (id, partition_epoch));
+    let Some((known, partition)) = cx.image().topic_by_id(topic).zip(current) else { return Vec::new() };
+    let members = if takes_isr && is_supported { partition.isr.clone() } else { Vec::new() };
 
-        let name = known.name.clone();
-        let policy = self.replication_policy(&name);
-        let mut change = PartitionChangeBuilder::new(&self.state, (topic, index), partition, &policy);
-        change.replace_commit_set(members);
-        let built = change.build(&|id, directory| self.may_serve(id, directory));
-        built.map(|built| self.accept_change(&name, built)).unwrap_or_default()
+    let name = known.name.clone();
+    let policy = ReplicationPolicy::of(cx, &name);
+    let mut change = PartitionChangeBuilder::new(cx.image(), (topic, index), partition, &policy);
+    change.replace_commit_set(members);
+    let built = change.build(&|id, directory| cx.may_serve(id, directory));
+    built.map(|built| cx.accept_change(&name, built)).unwrap_or_default()
+}
+
+/// A voter that is down counts as it did when all were last in contact.
+fn voter_without_commit_sets(cx: &ControllerContext) -> Option<NodeId> {
+    match cx.voter_support {
+        VoterSupport::Complete => None,
+        VoterSupport::Unknown(id) => (!cx.image().commit_defaults().have_voters_support).then_some(id),
+        VoterSupport::Lacking(id) => Some(id),
     }
+}
 
-    /// A voter that is down counts as it did when all were last in contact.
-    fn voter_without_commit_sets(&self) -> Option<NodeId> {
-        match self.voter_support {
-            VoterSupport::Complete => None,
-            VoterSupport::Unknown(id) => (!self.state.commit_defaults().have_voters_support).then_some(id),
-            VoterSupport::Lacking(id) => Some(id),
-        }
-    }
+fn node_without_commit_sets(cx: &ControllerContext) -> Option<NodeId> {
+    let broker = cx.image().brokers().find(|broker| !supports_commit_sets(&broker.features));
+    broker.map(|broker| broker.id).or(voter_without_commit_sets(cx))
+}
 
-    fn node_without_commit_sets(&self) -> Option<NodeId> {
-        let broker = self.state.brokers().find(|broker| !supports_commit_sets(&broker.features));
-        broker.map(|broker| broker.id).or(self.voter_without_commit_sets())
-    }
-
-    /// Refuses to choose a rule that could not apply. It can always be switched off.
-    pub(super) fn check_commit_rule_change(&self, changes: &[ConfigChange]) -> Option<Refusal> {
-        let (name, _) = changes.iter().flat_map(|change| &change.values).find(|(name, value)| {
-            CommitRule::SETTINGS.contains(&name.as_str())
-                && value.as_deref().and_then(CommitRule::parse) == Some(CommitRule::AllButOne)
-        })?;
-        let message = format!(
-            "{name}=all-but-one needs release 0.7.0 or later on every node, which node {} has not shown. Upgrade, start or \
-             remove it first.",
-            self.node_without_commit_sets()?
-        );
-        Some(Refusal::new(ErrorCode::InvalidConfig, message))
-    }
+/// Refuses to choose a rule that could not apply. It can always be switched off.
+pub(super) fn check_commit_rule_change(cx: &ControllerContext, changes: &[ConfigChange]) -> Option<Refusal> {
+    let (name, _) = changes.iter().flat_map(|change| &change.values).find(|(name, value)| {
+        CommitRule::SETTINGS.contains(&name.as_str())
+            && value.as_deref().and_then(CommitRule::parse) == Some(CommitRule::AllButOne)
+    })?;
+    let message = format!(
+        "{name}=all-but-one needs release 0.7.0 or later on every node, which node {} has not shown. Upgrade, start or \
+         remove it first.",
+        node_without_commit_sets(cx)?
+    );
+    Some(Refusal::new(ErrorCode::InvalidConfig, message))
 }

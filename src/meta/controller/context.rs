@@ -1,113 +1,123 @@
-//! What the controller lends to its components: self-healing, elections and the observer. They see nothing else of it.
+//! [`ControllerContext`]: everything that a decision of the controller depends on.
+//!
+//! A decision is a function that takes the context and returns metadata records. One that takes `&ControllerContext`
+//! changes nothing. One that takes `&mut` may also log, draw an id, apply records, or call a transition of a part. Each
+//! part keeps its fields private and changes only itself.
 
-use super::Controller;
-use super::elect::{BuiltChange, Cleanness};
-use super::replication_policy::ReplicationPolicy;
+use super::command::Refusal;
+use super::commit_sets::VoterSupport;
+use super::elect::{BuiltChange, Cleanness, Elections};
+use super::handover::end_of_handover;
+use super::history::history_records;
+use super::observer::Observer;
+use super::seeds::Seeds;
+use super::sessions::BrokerSessions;
+use super::topic_usage::usage_records;
+use super::uncommitted::UncommittedMetadata;
 use crate::config::BrokerSettings;
+use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::flow::Tuning;
 use crate::meta::healing::HealthReport;
-use crate::meta::{Image, MetadataRecord};
-use crate::types::{Millis, NodeId, Partition, Uuid};
+use crate::meta::{BrokerImage, Image, MetadataRecord, directory};
+use crate::types::{Millis, NodeId, Uuid};
+use std::sync::Arc;
 
-/// The methods without a comment are those of [`Controller`].
-pub(super) trait Context {
-    /// The time of the current command or tick.
-    fn now(&self) -> Millis;
-    fn settings(&self) -> &BrokerSettings;
-    fn tuning(&self) -> &Tuning;
-    /// The metadata, with the records that are not committed yet.
-    fn image(&self) -> &Image;
-    /// A broker's latest health report, unless it is stale.
-    fn report(&self, id: NodeId) -> Option<&HealthReport>;
-    fn is_active_broker(&self, id: NodeId) -> bool;
-    fn is_registered(&self, id: NodeId) -> bool;
-    fn is_directory_online(&self, id: NodeId, directory: Uuid) -> bool;
-    fn may_serve(&self, id: NodeId, directory: Uuid) -> bool;
-    fn has_recent_heartbeat(&self, id: NodeId) -> bool;
-    /// For how long each broker has been unfenced under this controller.
-    fn serving_ms(&self) -> Vec<(NodeId, Millis)>;
-    fn replication_policy(&self, topic: &str) -> ReplicationPolicy;
-    fn apply(&mut self, records: Vec<MetadataRecord>);
-    fn log(&mut self, level: Level, message: String);
-    fn reassign_for_healing(
-        &mut self,
-        topic: String,
-        index: Partition,
-        target: Vec<NodeId>,
-    ) -> Option<Vec<MetadataRecord>>;
+#[derive(Debug)]
+pub(crate) struct ControllerContext {
+    pub(super) node: NodeId,
+    pub(super) settings: Arc<BrokerSettings>,
+    pub(super) tuning: Tuning,
+    /// The time of the last command or tick.
+    pub(super) now: Millis,
+    pub(super) voter_support: VoterSupport,
 
-    /// Returns the records of a change. An unclean election is logged and counted.
-    fn accept_change(&mut self, topic: &str, change: BuiltChange) -> Vec<MetadataRecord>;
+    pub(super) metadata: UncommittedMetadata,
+    pub(super) sessions: BrokerSessions,
+    pub(super) elections: Elections,
+    pub(super) observer: Observer,
+    pub(super) seeds: Seeds,
+
+    unclean_elections: u64,
+    log_messages: Vec<(Level, String)>,
 }
 
-impl Context for Controller {
-    fn now(&self) -> Millis {
-        self.now
+impl ControllerContext {
+    pub(super) fn new(node: NodeId, settings: Arc<BrokerSettings>, seed: [u64; 2]) -> ControllerContext {
+        ControllerContext {
+            node,
+            settings,
+            tuning: Tuning::DEFAULT,
+            now: 0,
+            voter_support: VoterSupport::default(),
+            metadata: UncommittedMetadata::default(),
+            sessions: BrokerSessions::default(),
+            elections: Elections::default(),
+            observer: Observer::default(),
+            seeds: Seeds::new(seed),
+            unclean_elections: 0,
+            log_messages: Vec::new(),
+        }
     }
 
-    fn settings(&self) -> &BrokerSettings {
-        &self.settings
+    /// The metadata, including the records that are not committed yet.
+    pub(crate) fn image(&self) -> &Image {
+        self.metadata.image()
     }
 
-    fn tuning(&self) -> &Tuning {
-        &self.tuning
+    /// Whether a broker may lead and be in sync. While no broker is registered, the local node counts as the only
+    /// broker.
+    pub(super) fn is_active_broker(&self, id: NodeId) -> bool {
+        match self.image().broker(id) {
+            Some(broker) => broker.is_active(),
+            None => id == self.node && self.image().brokers().next().is_none(),
+        }
     }
 
-    fn image(&self) -> &Image {
-        &self.state
+    pub(super) fn is_registered(&self, id: NodeId) -> bool {
+        self.image().broker(id).is_some() || self.is_active_broker(id)
     }
 
-    fn report(&self, id: NodeId) -> Option<&HealthReport> {
+    /// Whether a broker's log directory is online, as far as the controller knows.
+    pub(super) fn is_directory_online(&self, id: NodeId, dir: Uuid) -> bool {
+        self.image().broker(id).is_none_or(|broker| directory::is_online(dir, &broker.log_dirs))
+    }
+
+    /// Whether a replica may lead and be in sync.
+    pub(super) fn may_serve(&self, id: NodeId, dir: Uuid) -> bool {
+        self.is_active_broker(id) && self.is_directory_online(id, dir)
+    }
+
+    pub(super) fn check_broker_epoch(&self, id: NodeId, epoch: i64) -> Result<&BrokerImage, Refusal> {
+        let stale = |message: String| Err(Refusal::new(ErrorCode::StaleBrokerEpoch, message));
+        match self.image().broker(id) {
+            Some(broker) if broker.epoch == epoch => Ok(broker),
+            Some(broker) => {
+                stale(format!("Expected broker epoch {}, but got broker epoch {epoch} instead.", broker.epoch))
+            }
+            None => stale(format!("No broker registration found for broker id {id}")),
+        }
+    }
+
+    /// A broker's latest health report, unless it is stale.
+    pub(super) fn report(&self, id: NodeId) -> Option<&HealthReport> {
         self.observer.report(self, id)
     }
 
-    fn is_active_broker(&self, id: NodeId) -> bool {
-        Controller::is_active_broker(self, id)
+    /// Applies records to the image and adds them to the next batch. Each is followed by the records that it implies for
+    /// the topic's history, the topic's usage and a pending handover, so that no decision has to remember those.
+    pub(super) fn apply(&mut self, records: Vec<MetadataRecord>) {
+        for record in records {
+            let history = [history_records(self, &record), usage_records(self, &record)].concat();
+            let handover = end_of_handover(self.image(), &record);
+            for record in std::iter::once(record).chain(history).chain(handover) {
+                self.metadata.append(record);
+            }
+        }
     }
 
-    fn is_registered(&self, id: NodeId) -> bool {
-        Controller::is_registered(self, id)
-    }
-
-    fn is_directory_online(&self, id: NodeId, directory: Uuid) -> bool {
-        Controller::is_directory_online(self, id, directory)
-    }
-
-    fn may_serve(&self, id: NodeId, directory: Uuid) -> bool {
-        Controller::may_serve(self, id, directory)
-    }
-
-    fn has_recent_heartbeat(&self, id: NodeId) -> bool {
-        Controller::has_recent_heartbeat(self, id)
-    }
-
-    fn serving_ms(&self) -> Vec<(NodeId, Millis)> {
-        self.sessions.iter().map(|(id, session)| (*id, self.now.saturating_sub(session.serving_since))).collect()
-    }
-
-    fn replication_policy(&self, topic: &str) -> ReplicationPolicy {
-        Controller::replication_policy(self, topic)
-    }
-
-    fn apply(&mut self, records: Vec<MetadataRecord>) {
-        Controller::apply(self, records);
-    }
-
-    fn log(&mut self, level: Level, message: String) {
-        Controller::log(self, level, message);
-    }
-
-    fn reassign_for_healing(
-        &mut self,
-        topic: String,
-        index: Partition,
-        target: Vec<NodeId>,
-    ) -> Option<Vec<MetadataRecord>> {
-        Controller::reassign_for_healing(self, topic, index, target)
-    }
-
-    fn accept_change(&mut self, topic: &str, change: BuiltChange) -> Vec<MetadataRecord> {
+    /// Returns the records of a change. An unclean election is logged and counted.
+    pub(super) fn accept_change(&mut self, topic: &str, change: BuiltChange) -> Vec<MetadataRecord> {
         if let (Some(record), Cleanness::Unclean) = (&change.record, change.cleanness) {
             let message = format!(
                 "unclean election: broker {} is the new leader of {topic}-{}; any acknowledged records that it does \
@@ -117,6 +127,18 @@ impl Context for Controller {
             self.log(Level::Error, message);
             self.unclean_elections += 1;
         }
-        change.into_records(&self.state)
+        change.into_records(self.image())
+    }
+
+    pub(super) fn unclean_elections(&self) -> u64 {
+        self.unclean_elections
+    }
+
+    pub(super) fn log(&mut self, level: Level, message: String) {
+        self.log_messages.push((level, message));
+    }
+
+    pub(super) fn take_log_messages(&mut self) -> Vec<(Level, String)> {
+        std::mem::take(&mut self.log_messages)
     }
 }

@@ -1,8 +1,8 @@
 //! Limits on the number of replicas (`max.partitions.per.log.dir` per log directory of a broker) and on the size of
 //! dynamic configs, which every node keeps in memory and reloads at startup.
 
-use super::Controller;
 use super::command::{ConfigChange, Refusal};
+use super::context::ControllerContext;
 use super::topics::Placement;
 use crate::error::ErrorCode;
 use crate::meta::image::{Image, Overrides};
@@ -33,17 +33,17 @@ impl ReplicaBudget {
     ///
     /// # Errors
     /// POLICY_VIOLATION if a broker would exceed its limit. Nothing is reserved in that case.
-    pub fn reserve(&mut self, controller: &Controller, new: &[Placement]) -> Result<(), Refusal> {
-        let each = controller.settings.max_partitions_per_log_dir;
-        let state = &controller.state;
+    pub fn reserve(&mut self, cx: &ControllerContext, new: &[Placement]) -> Result<(), Refusal> {
+        let each = cx.settings.max_partitions_per_log_dir;
+        let image = cx.image();
         let each = usize::try_from(each).unwrap_or(usize::MAX);
         let mut wanted: BTreeMap<NodeId, usize> = BTreeMap::new();
         for id in new.iter().flat_map(|(replicas, _)| replicas) {
             *wanted.entry(*id).or_default() += 1;
         }
         for (id, more) in wanted {
-            let count = self.load(state, id).replicas + more;
-            let dirs = state.broker(id).map_or(1, |broker| broker.log_dirs.len().max(1));
+            let count = self.load(image, id).replicas + more;
+            let dirs = image.broker(id).map_or(1, |broker| broker.log_dirs.len().max(1));
             if count > each.saturating_mul(dirs) {
                 let message = format!(
                     "Broker {id} would hold {count} partitions in {dirs} log directories; max.partitions.per.log.dir \
@@ -57,37 +57,35 @@ impl ReplicaBudget {
     }
 }
 
-impl Controller {
-    /// Rejects config changes that exceed the size limits. The resource name counts toward every entry, because it is
-    /// stored with each one and group names are arbitrary.
-    pub(super) fn check_config_size(&self, changes: &[ConfigChange]) -> Option<Refusal> {
-        let size = |of: &str, name: &str, value: &str| of.len() + name.len() + value.len();
-        let mut all = 0;
-        let mut new = 0;
-        for change in changes {
-            for (name, value) in &change.values {
-                let bytes = size(&change.name, name, value.as_deref().unwrap_or_default());
-                all += bytes;
-                new += if value.is_some() { bytes } else { 0 };
-            }
+/// Rejects config changes that exceed the size limits. The resource name counts toward every entry, because it is
+/// stored with each one and group names are arbitrary.
+pub(super) fn check_config_size(image: &Image, changes: &[ConfigChange]) -> Option<Refusal> {
+    let size = |of: &str, name: &str, value: &str| of.len() + name.len() + value.len();
+    let mut all = 0;
+    let mut new = 0;
+    for change in changes {
+        for (name, value) in &change.values {
+            let bytes = size(&change.name, name, value.as_deref().unwrap_or_default());
+            all += bytes;
+            new += if value.is_some() { bytes } else { 0 };
         }
-        let refuse = |message: String| Some(Refusal::new(ErrorCode::PolicyViolation, message));
-        if all > CHANGE_BYTES_MAX {
-            return refuse(format!(
-                "The config changes in this request total {all} bytes, including resource names; the limit per \
-                 request is {CHANGE_BYTES_MAX}."
-            ));
-        }
-        let of = |(_, of, overrides): (_, &str, &Overrides)| -> usize {
-            overrides.iter().map(|(name, value)| size(of, name, value)).sum()
-        };
-        let held: usize = if new > 0 { self.state.configs().map(of).sum() } else { 0 };
-        if held + new > CONFIG_BYTES_MAX {
-            return refuse(format!(
-                "Topic, group and broker configs would total {} bytes; the limit is {CONFIG_BYTES_MAX}.",
-                held + new
-            ));
-        }
-        None
     }
+    let refuse = |message: String| Some(Refusal::new(ErrorCode::PolicyViolation, message));
+    if all > CHANGE_BYTES_MAX {
+        return refuse(format!(
+            "The config changes in this request total {all} bytes, including resource names; the limit per \
+             request is {CHANGE_BYTES_MAX}."
+        ));
+    }
+    let of = |(_, of, overrides): (_, &str, &Overrides)| -> usize {
+        overrides.iter().map(|(name, value)| size(of, name, value)).sum()
+    };
+    let held: usize = if new > 0 { image.configs().map(of).sum() } else { 0 };
+    if held + new > CONFIG_BYTES_MAX {
+        return refuse(format!(
+            "Topic, group and broker configs would total {} bytes; the limit is {CONFIG_BYTES_MAX}.",
+            held + new
+        ));
+    }
+    None
 }

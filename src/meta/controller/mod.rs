@@ -1,50 +1,59 @@
 //! The controller: turns commands into metadata records and publishes them once they are committed.
 //!
-//! `decide` is pure except for seeds and sessions, which replay does not depend on. Only [`Image::apply`] changes the
-//! state that decisions are based on. That state includes uncommitted records, so nothing in it is exposed before
-//! [`Controller::commit_batch`] returns it, and each reply waits for its records.
+//! Only the active controller makes decisions. This is the quorum leader, after [`Controller::activate`]. A decision is a
+//! function that takes the [`ControllerContext`] and returns records. Each subject has a file of such functions, and
+//! `decide` at the end of this file leads from a [`Command`] to its function.
 //!
-//! Only the active controller makes decisions. This is the quorum leader, after [`Controller::activate`]. In-memory
-//! state, such as heartbeat times, is reset on every activation.
+//! Decisions are based on an image that includes uncommitted records. Nothing in it is exposed before
+//! [`Controller::commit_batch`] returns it, and each reply waits for its records. All other state exists only in memory,
+//! and replay does not depend on it.
+//!
+//! [`Controller`] itself only passes inputs and timers to these parts:
+//!
+//! | Part | State |
+//! |---|---|
+//! | `UncommittedMetadata` | The image, and the records and replies that wait for a commit |
+//! | `BrokerSessions` | The brokers' heartbeats, and how much metadata each has replayed |
+//! | `Elections` | The log ends and ranks of candidates, and the timers of periodic elections |
+//! | `Observer` | The brokers' health reports and faults |
+//! | `Seeds` | The randomness of ids and of replica placement |
+//! | `Healer` | The progress of self-healing |
+//! | `Bootstrap` | The features and users that a new cluster starts with |
+//! | `TokenExpiry` | The timer that deletes expired delegation tokens |
+//!
+//! The first five are in the context, because decisions depend on them. The others make decisions of their own.
 
 mod alter;
-mod backup;
+pub(crate) mod backup;
+mod bootstrap;
 mod brokers;
 mod command;
 mod commit_sets;
-mod commit_wait;
+mod configs;
 mod context;
 pub(crate) mod cordon;
-mod health;
-mod observer;
-
 mod dirs;
 mod elect;
 mod features;
 mod guard_rails;
 mod handover;
 pub(crate) mod heal;
+pub(crate) mod health;
 mod history;
-
 mod limits;
-mod mirror;
-mod mirror_entries;
-mod mirror_reversal;
-mod mirror_revocations;
-pub(crate) mod mirror_settings;
-pub(crate) mod mirror_switch;
-pub(crate) mod mirror_sync;
+pub(crate) mod mirror;
+mod observer;
 mod place;
+mod producer_ids;
 mod reassignment;
 mod replication_policy;
-
-pub(crate) mod restore;
 pub(crate) mod security;
-
-mod tables;
+mod seeds;
+mod sessions;
 mod token_expiry;
 mod topic_usage;
 mod topics;
+mod uncommitted;
 
 #[cfg(test)]
 mod tests;
@@ -56,387 +65,381 @@ pub use command::{
     PartitionSelection, PartitionState, Reassignment, Refusal, Registration, Reply,
 };
 pub(crate) use commit_sets::VoterSupport;
+pub(crate) use context::ControllerContext;
+pub use producer_ids::PRODUCER_ID_BLOCK;
 pub use replication_policy::static_config_features;
 pub(crate) use replication_policy::{registered_min_isr, selects_page_cache, static_min_isr};
 pub use topics::{TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name};
 
-use super::image::{BrokerImage, Image, ResourceType};
-use super::security::InitialCredential;
-use super::{InitialFeatures, MetadataRecord, NO_LEADER};
-use crate::collections::SmallMap;
-use crate::config::key::declared;
-use crate::config::{BrokerSettings, TopicSettings};
-use crate::error::ErrorCode;
-use crate::event::Level;
+use super::commit_set::default_rule_record;
+use super::healing::HealthReport;
+use super::{Image, MetadataRecord, NO_LEADER, SecurityChange};
+use crate::config::{BrokerSettings, CommitRule};
+use crate::event::{DisconnectReason, Level};
 use crate::flow::Tuning;
-use crate::types::{Millis, NodeId, Offset, Uuid};
-use brokers::Session;
+use crate::health::Problem;
+use crate::types::{Millis, NodeId, Offset, TopicId, Uuid};
+use bootstrap::Bootstrap;
 use command::CommittedBatch;
-use context::Context;
 use elect::Elections;
+use heal::{Healer, HealingStatus};
 use observer::Observer;
-use security::Entropy;
+use producer_ids::LOST_PRODUCER_IDS;
 use std::sync::Arc;
-
-const MIN_INSYNC_REPLICAS: &str = declared!(Topic, "min.insync.replicas");
-const UNCLEAN_LEADER_ELECTION_ENABLE: &str = declared!(Topic, "unclean.leader.election.enable");
-
-/// Number of producer ids in a block allocated to a broker.
-pub const PRODUCER_ID_BLOCK: i64 = 1000;
-/// Number of producer ids to skip after metadata loss. It exceeds what the lost records can have allocated.
-const LOST_PRODUCER_IDS: i64 = 1 << 32;
+use token_expiry::TokenExpiry;
 
 /// The controller state machine.
 #[derive(Debug)]
 pub struct Controller {
-    node: NodeId,
-    settings: Arc<BrokerSettings>,
-    state: Image,
-    /// Records and replies that have not been proposed to the log yet.
-    pending_records: Vec<MetadataRecord>,
-    pending_replies: Vec<(u64, Reply)>,
-    /// The batch in flight.
-    in_flight: Option<InFlightBatch>,
-    /// Seed for topic ids.
-    seed: [u64; 2],
-    /// Seed for breaking ties in replica placement.
-    place_seed: u64,
-    healer: heal::Healer,
-    entropy: Entropy,
-    initial_features: InitialFeatures,
-    /// Initial users in addition to those of `sasl.scram.initial.users`.
-    initial_credentials: Vec<InitialCredential>,
-    /// The initial users have not been applied since activation.
-    initial_users_due: bool,
-    active: bool,
-    /// This node was still starting when it became the controller, as after a restart of the whole cluster.
-    elected_at_startup: bool,
-    /// The time of the last command or tick.
-    now: Millis,
-    /// In-memory heartbeat state of each broker.
-    sessions: SmallMap<NodeId, Session>,
-    observer: Observer,
-    elections: Elections,
-    /// From each broker's last heartbeat.
-    stop_offers: SmallMap<NodeId, handover::StopOffers>,
-    voter_support: VoterSupport,
-    tuning: Tuning,
-    /// Number of unclean elections performed by this controller.
-    pub unclean_elections: u64,
-
-    /// Time of the next check for expired delegation tokens.
-    token_check_at: Option<Millis>,
-    log_messages: Vec<(Level, String)>,
-}
-
-#[derive(Debug)]
-struct InFlightBatch {
-    records: Vec<MetadataRecord>,
-    replies: Vec<(u64, Reply)>,
-    /// When the timers stop, unless the batch is committed first.
-    overdue_at: Option<Millis>,
+    cx: ControllerContext,
+    healer: Healer,
+    bootstrap: Bootstrap,
+    token_expiry: TokenExpiry,
+    is_active: bool,
 }
 
 impl Controller {
     /// Creates an inactive controller with empty state. `seed` is used to generate topic ids.
     pub fn new(node: NodeId, settings: Arc<BrokerSettings>, seed: [u64; 2]) -> Self {
         Controller {
-            node,
-            settings,
-            now: 0,
-            state: Image::default(),
-            pending_records: Vec::new(),
-            pending_replies: Vec::new(),
-            in_flight: None,
-            seed,
-            place_seed: seed[0].rotate_left(29) ^ seed[1],
-            healer: heal::Healer::default(),
-            entropy: Entropy::default(),
-            initial_features: InitialFeatures::default(),
-            initial_credentials: Vec::new(),
-            initial_users_due: false,
-            active: false,
-            elected_at_startup: false,
-            sessions: SmallMap::new(),
-            observer: Observer::default(),
-            elections: Elections::default(),
-            stop_offers: SmallMap::new(),
-            voter_support: VoterSupport::default(),
-            tuning: Tuning::DEFAULT,
-            unclean_elections: 0,
-
-            token_check_at: None,
-            log_messages: Vec::new(),
+            cx: ControllerContext::new(node, settings, seed),
+            healer: Healer::default(),
+            bootstrap: Bootstrap::default(),
+            token_expiry: TokenExpiry::default(),
+            is_active: false,
         }
+    }
+
+    pub(crate) fn bootstrap_mut(&mut self) -> &mut Bootstrap {
+        &mut self.bootstrap
     }
 
     /// Updates the broker settings, which supply the topic defaults.
     pub fn set_settings(&mut self, settings: Arc<BrokerSettings>) {
-        if settings.topic.unclean_leader_election_enable && !self.settings.topic.unclean_leader_election_enable {
+        if settings.topic.unclean_leader_election_enable && !self.cx.settings.topic.unclean_leader_election_enable {
             // Unclean election was just enabled, so run it immediately.
-            self.elections.retry_unclean(0);
+            self.cx.elections.retry_unclean(0);
         }
-        self.settings = settings;
-        self.with_healer(|healer, cx| healer.wake(cx, cx.now()));
+        self.cx.settings = settings;
+        self.healer.wake(&self.cx, self.cx.now);
     }
 
     pub(crate) fn set_tuning(&mut self, tuning: Tuning) {
-        self.tuning = tuning;
+        self.cx.tuning = tuning;
+    }
+
+    pub(crate) fn set_voter_support(&mut self, support: VoterSupport) {
+        self.cx.voter_support = support;
     }
 
     /// Makes this node the active controller, starting from the state committed below `end`. Every broker gets a full
     /// session timeout to find the new controller.
     pub fn activate(&mut self, now: Millis, state: Image, end: Offset) {
-        assert!(
-            self.in_flight.is_none() && self.pending_records.is_empty(),
-            "pending commands must be abandoned before activation"
-        );
-        self.state = state;
-        self.active = true;
-        self.begin_sessions(now, end);
-        self.observer = Observer::new(self, now);
-        let ranks = elect::current_ranks(self, &self.observer);
-        self.elections.activate(now, &self.settings, ranks);
-        self.with_healer(|healer, cx| healer.reset(cx, now));
-        let has_tokens = self.state.tables().delegation_tokens.count() > 0;
-        self.token_check_at = (has_tokens || self.settings.tokens.is_some()).then_some(now);
-        self.apply_initial_features();
-        self.initial_users_due =
-            !self.settings.security.initial_users.is_empty() || !self.initial_credentials.is_empty();
-        self.apply_initial_users();
-        self.create_decoy_key();
+        let cx = &mut self.cx;
+        cx.metadata.reset(state);
+        self.is_active = true;
+        cx.sessions.activate(cx.metadata.image(), now, end);
+        cx.observer = Observer::new(cx, now);
+        let ranks = elect::current_ranks(cx, &cx.observer);
+        cx.elections.activate(now, &cx.settings, ranks);
+        self.healer.reset(cx, now);
+        self.token_expiry.activate(cx, now);
+
+        self.bootstrap.apply_features(cx);
+        self.bootstrap.apply_users(cx);
+        self.bootstrap.create_decoy_key(cx);
     }
 
-    /// Notes whether this node was still starting when it became the controller.
+    /// Records whether this node was still starting when it became the controller.
     pub(crate) fn set_elected_at_startup(&mut self, is_starting: bool) {
-        self.elected_at_startup = is_starting;
-    }
-
-    /// Skips far ahead in the producer id space because allocation records may have been lost. If an id were reused,
-    /// partitions would treat the new producer's batches as duplicates.
-    pub fn skip_producer_ids(&mut self, node: NodeId) {
-        let next = self.state.next_producer_id().saturating_add(LOST_PRODUCER_IDS);
-        self.apply(vec![MetadataRecord::producer_ids(node, next)]);
+        self.cx.sessions.set_elected_at_startup(is_starting);
     }
 
     /// Records the cluster id: the one that the operator has named, or else a random one.
     pub(crate) fn record_cluster_id(&mut self, named: Option<Uuid>) {
-        let id = named.unwrap_or_else(|| self.new_id());
-        self.apply(vec![MetadataRecord::cluster_id(id)]);
+        let cx = &mut self.cx;
+        let id = named.unwrap_or_else(|| cx.seeds.new_id(cx.metadata.image()));
+        cx.apply(vec![MetadataRecord::cluster_id(id)]);
+    }
+
+    /// Gives a cluster that has never had a broker or a topic the commit rule of new clusters.
+    pub(crate) fn apply_initial_commit_rule(&mut self) {
+        let image = self.cx.image();
+        let is_new = image.last_broker_epoch() == 0 && image.topic_count() == 0;
+        if is_new && image.default_commit_rule() != CommitRule::AllButOne {
+            self.cx.apply(vec![default_rule_record(CommitRule::AllButOne)]);
+        }
+    }
+
+    /// Skips far ahead in the producer id space, because allocation records may have been lost.
+    pub fn skip_producer_ids(&mut self, node: NodeId) {
+        let next = self.cx.image().next_producer_id().saturating_add(LOST_PRODUCER_IDS);
+        self.cx.apply(vec![MetadataRecord::producer_ids(node, next)]);
     }
 
     /// Stops being the active controller. Returns the tokens of the commands that will get no reply.
     pub fn deactivate(&mut self) -> Vec<u64> {
-        self.active = false;
-        self.initial_users_due = false;
-        self.sessions.clear();
-        self.stop_offers.clear();
-        self.elections = Elections::default();
-        self.abandon()
-    }
-
-    /// The current state, including uncommitted records. It must not be exposed before it is committed.
-    pub fn state(&self) -> &Image {
-        &self.state
-    }
-
-    /// Whether this node is the active controller.
-    pub fn is_active(&self) -> bool {
-        self.active
+        self.is_active = false;
+        self.cx.sessions.deactivate();
+        self.cx.elections = Elections::default();
+        self.cx.metadata.abandon()
     }
 
     /// Processes a command. Its reply is returned under `token` with the batch that commits its records.
     pub fn submit(&mut self, now: Millis, token: u64, command: Command) {
-        self.now = now;
-        let (records, reply) = self.decide(now, command);
-        self.apply(records);
-        self.apply_initial_users();
-        self.create_decoy_key();
-        self.pending_replies.push((token, reply));
+        self.cx.now = now;
+        let (records, reply) = decide(&mut self.cx, command);
+        self.cx.apply(records);
+        self.bootstrap.create_decoy_key(&mut self.cx);
+        self.cx.metadata.defer_reply(token, reply);
     }
 
-    /// Expires sessions and runs periodic leader elections.
+    /// As [`Controller::submit`], for validated security changes. All of them are applied, or none.
+    pub fn submit_security(&mut self, now: Millis, token: u64, changes: Vec<SecurityChange>) {
+        self.cx.now = now;
+        let reply = match security::decide_security(self.cx.image(), changes) {
+            Ok(records) => {
+                self.cx.apply(records);
+                self.bootstrap.create_decoy_key(&mut self.cx);
+                Reply::Done
+            }
+            Err(refusal) => Reply::Refused(refusal),
+        };
+        self.cx.metadata.defer_reply(token, reply);
+    }
+
+    /// As [`Controller::submit`], for a decision that no [`Command`] describes.
+    pub(crate) fn submit_decision(
+        &mut self,
+        now: Millis,
+        token: u64,
+        decide: impl FnOnce(&mut ControllerContext) -> Result<(Vec<MetadataRecord>, Reply), Refusal>,
+    ) {
+        run_decision(&mut self.cx, now, token, decide);
+    }
+
+    /// As [`Controller::submit_decision`], for an operator's request to self-healing.
+    pub(crate) fn submit_healing(
+        &mut self,
+        now: Millis,
+        token: u64,
+        decide: impl FnOnce(&mut Healer, &ControllerContext) -> Result<(Vec<MetadataRecord>, Reply), Refusal>,
+    ) {
+        let healer = &mut self.healer;
+        run_decision(&mut self.cx, now, token, |cx| decide(healer, cx));
+    }
+
+    /// Records that the broker's connection was lost, or that connecting to it was refused.
+    pub fn broker_gone(&mut self, now: Millis, id: NodeId, reason: DisconnectReason) {
+        self.cx.sessions.on_disconnect(self.cx.metadata.image(), now, id, reason);
+    }
+
+    /// Writes the parts of a broker's report that belong in the metadata, before the heartbeat that carries the report.
+    /// The offers, commit sets and final log ends are taken out of `report`.
+    pub(crate) fn record_report(
+        &mut self,
+        now: Millis,
+        id: NodeId,
+        epoch: i64,
+        report: &mut HealthReport,
+        used_topics: &[TopicId],
+    ) {
+        let cx = &mut self.cx;
+        history::record_shortened_starts(cx, id, epoch, &report.shortened_starts);
+        let offers = std::mem::take(&mut report.offers);
+        let changes = std::mem::take(&mut report.commit_sets);
+        let ends = std::mem::take(&mut report.final_ends);
+        if self.is_active {
+            handover::on_offers(cx, id, epoch, offers);
+            commit_sets::on_commit_sets(cx, id, epoch, changes, ends);
+        }
+
+        cx.now = now;
+        topic_usage::record_usage(cx, used_topics);
+        dirs::record_dir_epochs(cx, id, epoch, &report.dirs);
+    }
+
+    /// Passes a broker's report to the observer, and reviews the brokers if that is due.
+    pub(crate) fn on_health_report(&mut self, now: Millis, id: NodeId, epoch: i64, report: HealthReport) {
+        let cx = &mut self.cx;
+        if !self.is_active || cx.check_broker_epoch(id, epoch).is_err() {
+            return;
+        }
+        cx.now = now;
+        if cx.observer.receive(now, id, epoch, report, &cx.tuning) {
+            health::review_brokers(cx);
+        }
+    }
+
+    /// Expires sessions, and runs self-healing and the periodic leader elections.
+    ///
+    /// These timers stop while a commit is overdue. A broker sends a heartbeat only after the reply to its previous one,
+    /// and replies wait for the commit, so that time says nothing about the brokers.
     pub fn tick(&mut self, now: Millis) {
-        if !self.active {
+        if !self.is_active {
             return;
         }
-        self.now = now;
-        if self.is_commit_overdue(now) {
+        let cx = &mut self.cx;
+        cx.now = now;
+        if cx.metadata.is_commit_overdue(now) {
             return;
         }
-        self.expire_sessions(now);
-        self.apply_initial_users();
-        self.create_decoy_key();
-        if self.elections.take_due_unclean(now) {
-            let records = elect::elect_where_unclean_is_allowed(self);
-            self.apply(records);
+
+        brokers::fence_expired(cx);
+        self.bootstrap.create_decoy_key(cx);
+        if cx.elections.take_due_unclean(now) {
+            let records = elect::elect_where_unclean_is_allowed(cx);
+            cx.apply(records);
         }
-        self.with_healer(|healer, cx| healer.tick(cx, now));
-        if self.elections.take_due_preferred(now, &self.settings) {
-            let records = elect::elect_preferred_everywhere(self);
-            self.apply(records);
+        self.healer.tick(cx, now);
+        if cx.elections.take_due_preferred(now, &cx.settings) {
+            let records = elect::elect_preferred_everywhere(cx);
+            cx.apply(records);
         }
     }
 
     /// When [`Controller::tick`] is due next.
     pub fn deadline(&self) -> Option<Millis> {
-        if !self.active || self.is_commit_overdue(self.now) {
+        let cx = &self.cx;
+        if !self.is_active || cx.metadata.is_commit_overdue(cx.now) {
             return None;
         }
-        [self.session_deadline(), self.elections.deadline(), self.healer.deadline()].into_iter().flatten().min()
+        [cx.sessions.deadline(cx), cx.elections.deadline(), self.healer.deadline()].into_iter().flatten().min()
+    }
+
+    /// Deletes delegation tokens that have expired by `wall_clock`.
+    pub(crate) fn remove_expired_tokens(&mut self, now: Millis, wall_clock: Millis) {
+        self.token_expiry.remove_expired(&mut self.cx, now, wall_clock);
+    }
+
+    /// When [`Controller::remove_expired_tokens`] is due next.
+    pub(crate) fn token_deadline(&self) -> Option<Millis> {
+        self.token_expiry.deadline().filter(|_| self.is_active)
     }
 
     /// Returns the next batch to propose, unless one is in flight. A batch may hold only replies, in which case
     /// [`Controller::commit_batch`] can be called immediately.
     pub(crate) fn next_batch(&mut self) -> Option<&[MetadataRecord]> {
-        if self.in_flight.is_some() || (self.pending_records.is_empty() && self.pending_replies.is_empty()) {
-            return None;
+        self.cx.metadata.next_batch()
+    }
+
+    /// Records that the batch in flight has been proposed to the log.
+    pub(crate) fn begin_commit_wait(&mut self, now: Millis) {
+        self.cx.metadata.begin_commit_wait(now, &self.cx.settings);
+    }
+
+    /// Extends the sessions and the delay of self-healing by the time for which the commit was overdue. The time before
+    /// that counts, so that a busy or slow controller still fences a dead broker.
+    pub(crate) fn end_commit_wait(&mut self, now: Millis) {
+        if let Some(overdue_ms) = self.cx.metadata.end_commit_wait(now) {
+            self.cx.now = now;
+            self.cx.sessions.extend(now, overdue_ms);
+            self.healer.postpone(now, overdue_ms);
         }
-        let records = std::mem::take(&mut self.pending_records);
-        let flight = InFlightBatch { records, replies: std::mem::take(&mut self.pending_replies), overdue_at: None };
-        Some(&self.in_flight.insert(flight).records)
     }
 
     /// Marks the batch in flight as committed. A broker that has replayed the log up to `end` has seen it.
     pub(crate) fn commit_batch(&mut self, end: Offset) -> Option<CommittedBatch> {
-        let flight = self.in_flight.take()?;
-        for record in &flight.records {
-            self.on_record_committed(record, end);
-            self.with_healer(|healer, cx| healer.notify(cx, record));
+        let (records, replies) = self.cx.metadata.commit()?;
+        for record in &records {
+            self.cx.sessions.on_record_committed(record, end);
+            self.healer.notify(&self.cx, record);
         }
-        Some((flight.records, flight.replies))
-    }
-
-    /// Discards uncommitted records. Returns the tokens of the commands that will get no reply.
-    pub fn abandon(&mut self) -> Vec<u64> {
-        self.pending_records.clear();
-        let flight = self.in_flight.take().map(|flight| flight.replies).unwrap_or_default();
-        flight.into_iter().chain(self.pending_replies.drain(..)).map(|(token, _)| token).collect()
+        Some((records, replies))
     }
 
     /// Takes the log messages produced since the last call.
-    pub fn take_notes(&mut self) -> Vec<(Level, String)> {
-        std::mem::take(&mut self.log_messages)
+    pub fn take_log_messages(&mut self) -> Vec<(Level, String)> {
+        self.cx.take_log_messages()
     }
 
-    fn log(&mut self, level: Level, message: String) {
-        self.log_messages.push((level, message));
+    /// The current state, including uncommitted records. It must not be exposed before it is committed.
+    pub fn state(&self) -> &Image {
+        self.cx.image()
     }
 
-    fn apply(&mut self, records: Vec<MetadataRecord>) {
-        for record in records {
-            let history = [self.history_of(&record), self.usage_of(&record)].concat();
-            let handover = self.end_of_handover(&record);
-            for record in std::iter::once(record).chain(history).chain(handover) {
-                self.state.apply(&record);
-                self.pending_records.push(record);
-            }
+    /// Number of unclean elections performed by this controller.
+    pub fn unclean_elections(&self) -> u64 {
+        self.cx.unclean_elections()
+    }
+
+    /// Whether the heartbeats of all other brokers have stopped, which suggests that this node is cut off.
+    pub(crate) fn is_isolated(&self, now: Millis) -> bool {
+        self.cx.sessions.is_isolated(&self.cx, now)
+    }
+
+    /// Whether another broker has made contact since this controller took over.
+    pub(crate) fn has_had_contact(&self) -> bool {
+        self.cx.sessions.has_contact_besides(self.cx.node)
+    }
+
+    pub(crate) fn healing_status(&self) -> HealingStatus {
+        self.healer.status(&self.cx)
+    }
+
+    /// The demoted brokers, the brokers that elections wait for, and the replicas that self-healing moves or waits to move.
+    pub(crate) fn problems(&self) -> Vec<Problem> {
+        let cx = &self.cx;
+        let mut problems = cx.observer.problems(cx);
+        if self.is_active {
+            // These are warnings, because the controller itself works. The partitions count as unavailable.
+            problems.extend(cx.image().election_waits().into_iter().map(|wait| Problem {
+                node: cx.node,
+                kind: "election_waits",
+                is_warning: true,
+                cause: wait.cause,
+                hint: wait.hint,
+            }));
+            problems.extend(self.healer.problems(cx));
         }
+        problems
     }
 
-    fn decide(&mut self, now: Millis, command: Command) -> (Vec<MetadataRecord>, Reply) {
-        match command {
-            Command::CreateTopics { topics, dry_run } => self.decide_create(topics, dry_run),
-            Command::DeleteTopics(ids) => self.decide_delete(ids),
-            Command::CreatePartitions { topics, dry_run } => self.decide_partitions(topics, dry_run),
-            Command::SetConfigs(changes) => self.decide_client_configs(now, changes),
-            Command::AllocateProducerIds { broker, epoch } => {
-                if epoch != -1
-                    && let Err(refusal) = self.check_broker_epoch(broker, epoch)
-                {
-                    return (Vec::new(), Reply::Refused(refusal));
-                }
-                let first = self.first_free_producer_id();
-                let record = MetadataRecord::producer_ids(broker, first + PRODUCER_ID_BLOCK);
-                (vec![record], Reply::ProducerIds(first))
-            }
-            Command::BumpLeaderEpochs(partitions) => {
-                let led = partitions.into_iter().filter_map(|(id, index)| {
-                    let leader = self.state.partition(id, index)?.leader;
-                    (leader != NO_LEADER).then(|| MetadataRecord::new_leader(id, index, leader))
-                });
-                (led.collect(), Reply::Done)
-            }
-            Command::RegisterBroker(registration) => self.decide_register(now, registration),
-            Command::Heartbeat(heartbeat) => self.decide_heartbeat(now, heartbeat),
-            Command::UnregisterBroker(id) => self.decide_unregister(id),
-            Command::BrokerGone(id, reason) => {
-                self.broker_gone(now, id, reason);
-                (Vec::new(), Reply::Done)
-            }
-            Command::AlterPartition { broker, epoch, parts } => self.decide_alter(broker, epoch, parts),
-            Command::AssignDirectories { broker, epoch, replicas } => self.decide_assign(broker, epoch, replicas),
-            Command::ElectLeaders { election, partitions } => elect::decide_elect(self, election, partitions),
-            Command::Reassign { partitions, factor_change } => self.decide_reassign(partitions, factor_change),
-            Command::UpdateFeatures { updates, dry_run } => self.decide_features(updates, dry_run),
-            Command::ListReassignments(chosen) => (Vec::new(), Reply::Reassignments(self.ongoing(chosen))),
+    pub(crate) fn check_healing_invariants(&self) {
+        self.healer.check_invariants(&self.cx);
+    }
+}
+
+fn run_decision(
+    cx: &mut ControllerContext,
+    now: Millis,
+    token: u64,
+    decide: impl FnOnce(&mut ControllerContext) -> Result<(Vec<MetadataRecord>, Reply), Refusal>,
+) {
+    cx.now = now;
+    let (records, reply) = decide(cx).unwrap_or_else(|refusal| (Vec::new(), Reply::Refused(refusal)));
+    cx.apply(records);
+    cx.metadata.defer_reply(token, reply);
+}
+
+fn decide(cx: &mut ControllerContext, command: Command) -> (Vec<MetadataRecord>, Reply) {
+    match command {
+        Command::CreateTopics { topics, dry_run } => topics::decide_create(cx, topics, dry_run),
+        Command::DeleteTopics(ids) => topics::decide_delete(cx, ids),
+        Command::CreatePartitions { topics, dry_run } => topics::decide_partitions(cx, topics, dry_run),
+        Command::SetConfigs(changes) => configs::decide_client_configs(cx, changes),
+        Command::AllocateProducerIds { broker, epoch } => producer_ids::decide_allocate(cx, broker, epoch),
+        Command::BumpLeaderEpochs(partitions) => {
+            let led = partitions.into_iter().filter_map(|(id, index)| {
+                let leader = cx.image().partition(id, index)?.leader;
+                (leader != NO_LEADER).then(|| MetadataRecord::new_leader(id, index, leader))
+            });
+            (led.collect(), Reply::Done)
         }
-    }
-
-    fn decide_configs(&mut self, now: Millis, changes: Vec<ConfigChange>) -> (Vec<MetadataRecord>, Reply) {
-        let refusal = self.check_config_size(&changes).or_else(|| self.check_flush_change(&changes));
-        if let Some(refusal) = refusal.or_else(|| self.check_commit_rule_change(&changes)) {
-            return (Vec::new(), Reply::Refused(refusal));
+        Command::RegisterBroker(registration) => brokers::decide_register(cx, registration),
+        Command::Heartbeat(heartbeat) => brokers::decide_heartbeat(cx, heartbeat),
+        Command::UnregisterBroker(id) => brokers::decide_unregister(cx, id),
+        Command::BrokerGone(id, reason) => {
+            cx.sessions.on_disconnect(cx.metadata.image(), cx.now, id, reason);
+            (Vec::new(), Reply::Done)
         }
-        let new_epochs = self.fence_page_cache_followers(&changes);
-        let mut records = Vec::new();
-        for ConfigChange { resource, name, values } in changes {
-            for (key, value) in values {
-                match key.as_str() {
-                    // The ELR was computed under the old value (KIP-966). With a lower one, a smaller ISR can
-                    // acknowledge records that ELR members lack.
-                    MIN_INSYNC_REPLICAS => {
-                        let topic = if resource == ResourceType::Topic { name.as_str() } else { "" };
-                        let wanted = value.as_deref().and_then(|value| value.trim().parse::<usize>().ok());
-                        let falls =
-                            wanted.is_none_or(|wanted| wanted < self.replication_policy(topic).min_isr_for(NO_LEADER));
-                        records.extend((falls && self.has_elr(topic)).then(|| MetadataRecord::clear_elr(topic)));
-                    }
-                    UNCLEAN_LEADER_ELECTION_ENABLE => self.elections.retry_unclean(now),
-                    _ => {}
-                }
-                records.push(MetadataRecord::config(resource, &name, key, value));
-            }
+        Command::AlterPartition { broker, epoch, parts } => alter::decide_alter(cx, broker, epoch, parts),
+        Command::AssignDirectories { broker, epoch, replicas } => dirs::decide_assign(cx, broker, epoch, replicas),
+        Command::ElectLeaders { election, partitions } => elect::decide_elect(cx, election, partitions),
+        Command::Reassign { partitions, factor_change } => reassignment::decide_reassign(cx, partitions, factor_change),
+        Command::UpdateFeatures { updates, dry_run } => features::decide_features(cx, updates, dry_run),
+        Command::ListReassignments(chosen) => {
+            (Vec::new(), Reply::Reassignments(reassignment::ongoing_reassignments(cx, chosen)))
         }
-        records.extend(new_epochs);
-        (records, Reply::Done)
-    }
-
-    /// Whether a topic (any topic, if the name is empty) has partitions with eligible leader replicas.
-    fn has_elr(&self, topic: &str) -> bool {
-        let mut topics = self.state.topics().filter(|known| topic.is_empty() || known.name == topic);
-        topics.any(|topic| topic.partitions.iter().any(|p| !p.elr.is_empty() || !p.last_known_elr.is_empty()))
-    }
-
-    /// Whether a broker may lead and be in sync. While no broker is registered, the local node counts as the only
-    /// broker.
-    fn is_active_broker(&self, id: NodeId) -> bool {
-        match self.state.broker(id) {
-            Some(broker) => broker.is_active(),
-            None => id == self.node && self.state.brokers().next().is_none(),
-        }
-    }
-
-    fn is_registered(&self, id: NodeId) -> bool {
-        self.state.broker(id).is_some() || self.is_active_broker(id)
-    }
-
-    fn check_broker_epoch(&self, id: NodeId, epoch: i64) -> Result<&BrokerImage, Refusal> {
-        let stale = |message: String| Err(Refusal::new(ErrorCode::StaleBrokerEpoch, message));
-        match self.state.broker(id) {
-            Some(broker) if broker.epoch == epoch => Ok(broker),
-            Some(broker) => {
-                stale(format!("Expected broker epoch {}, but got broker epoch {epoch} instead.", broker.epoch))
-            }
-            None => stale(format!("No broker registration found for broker id {id}")),
-        }
-    }
-
-    fn topic_settings(&self, topic: &str) -> TopicSettings {
-        let overrides = self.state.overrides(ResourceType::Topic, topic);
-        if overrides.is_empty() {
-            return self.settings.topic.clone();
-        }
-        TopicSettings::in_force(&self.settings, overrides)
     }
 }

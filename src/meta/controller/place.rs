@@ -1,13 +1,12 @@
 //! Describes the brokers to the [placement policy](crate::placement), for new partitions.
 
-use super::Context;
-use super::Controller;
+use super::context::ControllerContext;
 use super::cordon::is_fully_cordoned;
 use super::limits::ReplicaBudget;
 use crate::collections::CollectMap;
 use crate::meta::healing::DirReport;
 use crate::meta::{BrokerImage, directory};
-use crate::placement::{Capacity, DiskLimit, Space, UsableBroker, Usage, place_new};
+use crate::placement::{Capacity, DiskLimit, Space, UsableBroker, Usage};
 use crate::types::NodeId;
 use std::collections::BTreeMap;
 
@@ -29,32 +28,30 @@ fn capacity(broker: &BrokerImage, dirs: &[DirReport], limit: DiskLimit) -> Optio
     Some(Capacity { bytes, space: if is_full { Space::NearlyFull } else { space } })
 }
 
-impl Controller {
-    /// Chooses the replicas of new partitions, leader first.
-    pub(super) fn choose_replicas(
-        &mut self,
-        partitions: usize,
-        factor: usize,
-        budget: &ReplicaBudget,
-    ) -> Result<Vec<Vec<NodeId>>, String> {
-        let limit = self.settings.healing.disk_limit;
-        let usable = |broker: &BrokerImage| {
-            let report = self.report(broker.id).filter(|_| broker.is_active());
-            let capacity = report.and_then(|report| capacity(broker, &report.dirs, limit));
-            let load = budget.load(&self.state, broker.id);
-            UsableBroker { id: broker.id, rack: broker.rack.clone(), active: broker.is_active(), capacity, load }
-        };
-        let open = self.state.brokers().filter(|broker| !is_fully_cordoned(&self.state, broker));
-        let mut brokers: Vec<UsableBroker> = open.map(usable).collect();
-        let total = self.state.brokers().count();
-        if brokers.len() < factor.min(total) {
-            return Err(format!("{} of {total} broker(s) have only cordoned log directories.", total - brokers.len()));
-        }
-        if total == 0 {
-            // The local node is the only broker until it registers. See `is_active_broker`.
-            let load = budget.load(&self.state, self.node);
-            brokers.push(UsableBroker { id: self.node, rack: None, active: true, capacity: None, load });
-        }
-        place_new(brokers, partitions, factor, &mut self.place_seed)
+/// Chooses the replicas of new partitions, leader first.
+pub(super) fn choose_replicas(
+    cx: &mut ControllerContext,
+    partitions: usize,
+    factor: usize,
+    budget: &ReplicaBudget,
+) -> Result<Vec<Vec<NodeId>>, String> {
+    let limit = cx.settings.healing.disk_limit;
+    let usable = |broker: &BrokerImage| {
+        let report = cx.report(broker.id).filter(|_| broker.is_active());
+        let capacity = report.and_then(|report| capacity(broker, &report.dirs, limit));
+        let load = budget.load(cx.image(), broker.id);
+        UsableBroker { id: broker.id, rack: broker.rack.clone(), active: broker.is_active(), capacity, load }
+    };
+    let open = cx.image().brokers().filter(|broker| !is_fully_cordoned(cx.image(), broker));
+    let mut brokers: Vec<UsableBroker> = open.map(usable).collect();
+    let total = cx.image().brokers().count();
+    if brokers.len() < factor.min(total) {
+        return Err(format!("{} of {total} broker(s) have only cordoned log directories.", total - brokers.len()));
     }
+    if total == 0 {
+        // The local node is the only broker until it registers. See `is_active_broker`.
+        let load = budget.load(cx.image(), cx.node);
+        brokers.push(UsableBroker { id: cx.node, rack: None, active: true, capacity: None, load });
+    }
+    cx.seeds.place(brokers, partitions, factor)
 }

@@ -5,9 +5,10 @@
 //! registers two static settings as features: its `min.insync.replicas`, and whether it flushes records before
 //! acknowledging them.
 
-use super::Controller;
 use super::command::{ConfigChange, Refusal, Registration};
+use super::context::ControllerContext;
 use super::elect::{BrokerLogs, LeaderRanks};
+use super::guard_rails::pin_retention;
 use crate::config::key::declared;
 use crate::config::{BrokerSettings, TopicSettings};
 use crate::error::ErrorCode;
@@ -82,6 +83,22 @@ pub(super) struct ReplicationPolicy {
 }
 
 impl ReplicationPolicy {
+    pub fn of(cx: &ControllerContext, topic: &str) -> ReplicationPolicy {
+        let settings = topic_settings(cx, topic);
+        let by_file = |names: &[&str]| is_static(cx.image(), topic, names);
+        let in_sync = |broker: &BrokerImage| Some((broker.id, static_min_isr(broker)?));
+        let static_min_isr =
+            if by_file(&[MIN_ISR]) { cx.image().brokers().filter_map(in_sync).collect() } else { Vec::new() };
+        ReplicationPolicy {
+            settings,
+            logs: cx.elections.logs(cx),
+            ranks: cx.elections.ranks(),
+            has_mirror: cx.image().mirror_state(topic).is_some(),
+            static_min_isr,
+            flush_is_static: by_file(&FLUSH),
+        }
+    }
+
     /// The minimum ISR size that this leader needs to acknowledge writes. For `NO_LEADER`, the maximum over all
     /// brokers.
     pub fn min_isr_for(&self, leader: NodeId) -> usize {
@@ -102,130 +119,119 @@ impl ReplicationPolicy {
     }
 }
 
-impl Controller {
-    /// The records for a running broker that registers again, because a reload has changed its defaults for retention or has
-    /// raised its minimum ISR.
-    pub(super) fn update_reloaded_defaults(
-        &mut self,
-        mut broker: BrokerImage,
-        registration: &Registration,
-    ) -> Vec<MetadataRecord> {
-        let min_isr = |features: &Features| feature_level(features, MIN_ISR_FEATURE);
-        let has_same_retention = registered_retention(&broker.features) == registered_retention(&registration.features);
-        if has_same_retention && min_isr(&broker.features) >= min_isr(&registration.features) {
-            return Vec::new();
+/// The records for a running broker that registers again, because a reload has changed its defaults for retention or has
+/// raised its minimum ISR.
+pub(super) fn update_reloaded_defaults(
+    cx: &mut ControllerContext,
+    mut broker: BrokerImage,
+    registration: &Registration,
+) -> Vec<MetadataRecord> {
+    let min_isr = |features: &Features| feature_level(features, MIN_ISR_FEATURE);
+    let has_same_retention = registered_retention(&broker.features) == registered_retention(&registration.features);
+    if has_same_retention && min_isr(&broker.features) >= min_isr(&registration.features) {
+        return Vec::new();
+    }
+    let is_reloaded = |feature: &(String, i16, i16)| is_retention_feature(feature) || feature.0 == MIN_ISR_FEATURE;
+    broker.features.retain(|feature| !is_reloaded(feature));
+    broker.features.extend(registration.features.iter().filter(|feature| is_reloaded(feature)).cloned());
+    let mut records = pin_retention(cx, registration);
+    records.push(broker.record());
+    records
+}
+
+fn topic_settings(cx: &ControllerContext, topic: &str) -> TopicSettings {
+    let overrides = cx.image().overrides(ResourceType::Topic, topic);
+    if overrides.is_empty() {
+        return cx.settings.topic.clone();
+    }
+    TopicSettings::in_force(&cx.settings, overrides)
+}
+
+/// Whether only the file of this controller, which is no broker, may allow unclean elections. Leaders cannot know of that.
+pub(super) fn has_own_unclean_elections(cx: &ControllerContext) -> bool {
+    let is_overridden = cx.image().overrides(ResourceType::Broker, "").contains_key(UNCLEAN_ELECTIONS);
+    cx.settings.topic.unclean_leader_election_enable && !cx.settings.cluster.roles.broker && !is_overridden
+}
+
+/// The topics whose flush setting these changes may replace with a value for which `is_wanted` holds. `None` stands for
+/// the removal of an override.
+fn topics_with_new_flush_setting<'a>(
+    image: &'a Image,
+    changes: &[ConfigChange],
+    is_wanted: impl Fn(Option<&str>) -> bool,
+) -> Vec<&'a TopicImage> {
+    let matches =
+        |(name, value): &(String, Option<String>)| FLUSH.contains(&name.as_str()) && is_wanted(value.as_deref());
+    let mut topics = Vec::new();
+    for change in changes.iter().filter(|change| change.values.iter().any(matches)) {
+        let has_no_override =
+            |topic: &&TopicImage| !image.overrides(ResourceType::Topic, &topic.name).contains_key(FLUSH[0]);
+        match change.resource {
+            ResourceType::Topic => topics.extend(image.topic(&change.name)),
+            _ => topics.extend(image.topics().filter(has_no_override)),
         }
-        let is_reloaded = |feature: &(String, i16, i16)| is_retention_feature(feature) || feature.0 == MIN_ISR_FEATURE;
-        broker.features.retain(|feature| !is_reloaded(feature));
-        broker.features.extend(registration.features.iter().filter(|feature| is_reloaded(feature)).cloned());
-        let mut records = self.pin_retention(registration);
-        records.push(broker.record());
-        records
     }
+    topics
+}
 
-    /// The replication policy of a topic.
-    pub(super) fn replication_policy(&self, topic: &str) -> ReplicationPolicy {
-        let settings = self.topic_settings(topic);
-        let by_file = |names: &[&str]| is_static(&self.state, topic, names);
-        let in_sync = |broker: &BrokerImage| Some((broker.id, static_min_isr(broker)?));
-        let static_min_isr =
-            if by_file(&[MIN_ISR]) { self.state.brokers().filter_map(in_sync).collect() } else { Vec::new() };
-        ReplicationPolicy {
-            settings,
-            logs: self.elections.logs(self),
-            ranks: self.elections.ranks(),
-            has_mirror: self.state.mirror_state(topic).is_some(),
-            static_min_isr,
-            flush_is_static: by_file(&FLUSH),
-        }
-    }
+/// The topics that these changes may put in disk mode.
+fn topics_set_to_disk_mode<'a>(cx: &'a ControllerContext, changes: &[ConfigChange]) -> Vec<&'a TopicImage> {
+    let by_file = || {
+        let flushes_before_ack =
+            |broker: &BrokerImage| feature_level(&broker.features, FLUSH_BEFORE_ACK_FEATURE) == Some(1);
+        cx.settings.topic.flush_messages == FLUSH_EVERY_MESSAGE || cx.image().brokers().any(flushes_before_ack)
+    };
+    topics_with_new_flush_setting(cx.image(), changes, |value| value.map_or_else(by_file, flushes_every_message))
+}
 
-    /// Whether only the file of this controller, which is no broker, may allow unclean elections. Leaders cannot know of that.
-    pub(super) fn has_own_unclean_elections(&self) -> bool {
-        let is_overridden = self.state.overrides(ResourceType::Broker, "").contains_key(UNCLEAN_ELECTIONS);
-        self.settings.topic.unclean_leader_election_enable && !self.settings.cluster.roles.broker && !is_overridden
-    }
-
-    /// The topics whose flush setting these changes may replace with a value for which `is_wanted` holds. `None` stands for
-    /// the removal of an override.
-    fn topics_with_new_flush_setting(
-        &self,
-        changes: &[ConfigChange],
-        is_wanted: impl Fn(Option<&str>) -> bool,
-    ) -> Vec<&TopicImage> {
-        let matches =
-            |(name, value): &(String, Option<String>)| FLUSH.contains(&name.as_str()) && is_wanted(value.as_deref());
-        let mut topics = Vec::new();
-        for change in changes.iter().filter(|change| change.values.iter().any(matches)) {
-            let has_no_override =
-                |topic: &&TopicImage| !self.state.overrides(ResourceType::Topic, &topic.name).contains_key(FLUSH[0]);
-            match change.resource {
-                ResourceType::Topic => topics.extend(self.state.topic(&change.name)),
-                _ => topics.extend(self.state.topics().filter(has_no_override)),
+/// Starts a new leader epoch wherever these changes let a leader and a follower disagree on what a sync is. A follower in
+/// page-cache mode reports unsynced records as synced, and the new epoch keeps those fetches from counting while only one
+/// of the two has read the change.
+pub(super) fn fence_page_cache_followers(cx: &ControllerContext, changes: &[ConfigChange]) -> Vec<MetadataRecord> {
+    let mut fenced = BTreeSet::new();
+    for topic in topics_set_to_disk_mode(cx, changes) {
+        let policy = ReplicationPolicy::of(cx, &topic.name);
+        let was_in_page_cache_mode =
+            |id: &NodeId| cx.image().broker(*id).is_some_and(|broker| !policy.flushed_before_ack(broker));
+        for (index, partition) in (0..).zip(&topic.partitions) {
+            if partition.replicas.len() > 1 && partition.replicas.iter().any(was_in_page_cache_mode) {
+                fenced.insert((topic.id, index, partition.leader));
             }
         }
-        topics
     }
 
-    /// The topics that these changes may put in disk mode.
-    fn topics_set_to_disk_mode(&self, changes: &[ConfigChange]) -> Vec<&TopicImage> {
-        let by_file = || {
-            let flushes_before_ack =
-                |broker: &BrokerImage| feature_level(&broker.features, FLUSH_BEFORE_ACK_FEATURE) == Some(1);
-            self.settings.topic.flush_messages == FLUSH_EVERY_MESSAGE || self.state.brokers().any(flushes_before_ack)
+    // In the other direction, only a leader that spares its own sync relies on those of its followers.
+    for topic in topics_with_new_flush_setting(cx.image(), changes, |value| !value.is_some_and(flushes_every_message)) {
+        for (index, partition) in (0..).zip(&topic.partitions) {
+            if !cx.image().commit_set(topic.id, index).is_empty() {
+                fenced.insert((topic.id, index, partition.leader));
+            }
+        }
+    }
+
+    let with_leader = fenced.into_iter().filter(|(.., leader)| *leader != NO_LEADER);
+    with_leader.map(|(topic, index, leader)| MetadataRecord::new_leader(topic, index, leader)).collect()
+}
+
+/// Rejects enabling flush-before-acknowledge while an ISR or ELR member that acknowledged without flushing is down.
+/// That broker would be assumed to have all its records on disk, and could be elected without them.
+pub(super) fn check_flush_change(cx: &ControllerContext, changes: &[ConfigChange]) -> Option<Refusal> {
+    let mut down = BTreeSet::new();
+    for topic in topics_set_to_disk_mode(cx, changes) {
+        let policy = ReplicationPolicy::of(cx, &topic.name);
+        let lost = |id: &NodeId| {
+            cx.image().broker(*id).is_some_and(|broker| !broker.is_active() && !policy.flushed_before_ack(broker))
         };
-        self.topics_with_new_flush_setting(changes, |value| value.map_or_else(by_file, flushes_every_message))
+        let eligible = topic.partitions.iter().flat_map(|p| p.isr.iter().chain(&p.elr)).copied();
+        down.extend(eligible.filter(lost));
     }
-
-    /// Starts a new leader epoch wherever these changes let a leader and a follower disagree on what a sync is. A follower in
-    /// page-cache mode reports unsynced records as synced, and the new epoch keeps those fetches from counting while only one
-    /// of the two has read the change.
-    pub(super) fn fence_page_cache_followers(&self, changes: &[ConfigChange]) -> Vec<MetadataRecord> {
-        let mut fenced = BTreeSet::new();
-        for topic in self.topics_set_to_disk_mode(changes) {
-            let rules = self.replication_policy(&topic.name);
-            let was_in_page_cache_mode =
-                |id: &NodeId| self.state.broker(*id).is_some_and(|broker| !rules.flushed_before_ack(broker));
-            for (index, partition) in (0..).zip(&topic.partitions) {
-                if partition.replicas.len() > 1 && partition.replicas.iter().any(was_in_page_cache_mode) {
-                    fenced.insert((topic.id, index, partition.leader));
-                }
-            }
-        }
-
-        // In the other direction, only a leader that spares its own sync relies on those of its followers.
-        for topic in self.topics_with_new_flush_setting(changes, |value| !value.is_some_and(flushes_every_message)) {
-            for (index, partition) in (0..).zip(&topic.partitions) {
-                if !self.state.commit_set(topic.id, index).is_empty() {
-                    fenced.insert((topic.id, index, partition.leader));
-                }
-            }
-        }
-
-        let with_leader = fenced.into_iter().filter(|(.., leader)| *leader != NO_LEADER);
-        with_leader.map(|(topic, index, leader)| MetadataRecord::new_leader(topic, index, leader)).collect()
-    }
-
-    /// Rejects enabling flush-before-acknowledge while an ISR or ELR member that acknowledged without flushing is down.
-    /// That broker would be assumed to have all its records on disk, and could be elected without them.
-    pub(super) fn check_flush_change(&self, changes: &[ConfigChange]) -> Option<Refusal> {
-        let mut down = BTreeSet::new();
-        for topic in self.topics_set_to_disk_mode(changes) {
-            let rules = self.replication_policy(&topic.name);
-            let lost = |id: &NodeId| {
-                self.state.broker(*id).is_some_and(|broker| !broker.is_active() && !rules.flushed_before_ack(broker))
-            };
-            let eligible = topic.partitions.iter().flat_map(|p| p.isr.iter().chain(&p.elr)).copied();
-            down.extend(eligible.filter(lost));
-        }
-        let names: Vec<String> = down.iter().map(NodeId::to_string).collect();
-        (!names.is_empty()).then(|| {
-            let message = format!(
-                "cannot set flush.messages = 1 while these brokers are down, because they may have lost unflushed \
-                 records: {} (hint: start them, or remove them permanently with kq broker decommission)",
-                names.join(", ")
-            );
-            Refusal::new(ErrorCode::InvalidConfig, message)
-        })
-    }
+    let names: Vec<String> = down.iter().map(NodeId::to_string).collect();
+    (!names.is_empty()).then(|| {
+        let message = format!(
+            "cannot set flush.messages = 1 while these brokers are down, because they may have lost unflushed \
+             records: {} (hint: start them, or remove them permanently with kq broker decommission)",
+            names.join(", ")
+        );
+        Refusal::new(ErrorCode::InvalidConfig, message)
+    })
 }

@@ -1,6 +1,7 @@
-//! Deletes expired delegation tokens. That only frees their memory: logins check the expiry themselves.
+//! [`TokenExpiry`]: deletes expired delegation tokens periodically. That only frees their memory: logins check the expiry
+//! themselves.
 
-use super::Controller;
+use super::context::ControllerContext;
 use crate::event::Level;
 use crate::log_message::LogMessage;
 use crate::meta::delegation_token::DelegationToken;
@@ -11,27 +12,36 @@ const REMOVALS_MAX: usize = 1_000;
 /// The time until the next check if expired tokens may be left.
 const BACKLOG_INTERVAL_MS: Millis = 1_000;
 
-impl Controller {
-    /// When [`Controller::remove_expired_tokens`] is due next.
-    pub(crate) fn token_deadline(&self) -> Option<Millis> {
-        self.token_check_at.filter(|_| self.active)
+#[derive(Debug, Default)]
+pub(super) struct TokenExpiry {
+    check_at: Option<Millis>,
+}
+
+impl TokenExpiry {
+    /// Schedules a check at once. A cluster that neither has nor issues tokens gets no timer.
+    pub fn activate(&mut self, cx: &ControllerContext, now: Millis) {
+        let has_tokens = cx.image().tables().delegation_tokens.count() > 0;
+        self.check_at = (has_tokens || cx.settings.tokens.is_some()).then_some(now);
     }
 
-    /// Deletes tokens that have expired by `wall_clock`.
-    pub(crate) fn remove_expired_tokens(&mut self, now: Millis, wall_clock: Millis) {
-        let expired = DelegationToken::all(&self.state).filter(|token| token.is_expired(wall_clock));
-        let removals: Vec<_> = expired.take(REMOVALS_MAX).map(|token| token.removal(&self.state)).collect();
+    pub fn deadline(&self) -> Option<Millis> {
+        self.check_at
+    }
+
+    /// Deletes tokens that have expired by `wall_clock`, and schedules the next check.
+    pub fn remove_expired(&mut self, cx: &mut ControllerContext, now: Millis, wall_clock: Millis) {
+        let image = cx.image();
+        let expired = DelegationToken::all(image).filter(|token| token.is_expired(wall_clock));
+        let removals: Vec<_> = expired.take(REMOVALS_MAX).map(|token| token.removal(image)).collect();
         let interval_ms = match removals.len() {
             REMOVALS_MAX => Some(BACKLOG_INTERVAL_MS),
-            _ => self.settings.tokens.as_ref().map(|settings| settings.check_interval_ms),
+            _ => cx.settings.tokens.as_ref().map(|settings| settings.check_interval_ms),
         };
-        self.token_check_at = interval_ms.map(|interval_ms| now.saturating_add(interval_ms));
+        self.check_at = interval_ms.map(|interval_ms| now.saturating_add(interval_ms));
         if !removals.is_empty() {
-            self.log(
-                Level::Info,
-                LogMessage::new("expired delegation tokens deleted").field("count", removals.len()).finish(),
-            );
-            self.apply(removals.into_iter().flatten().collect());
+            let message = LogMessage::new("expired delegation tokens deleted").field("count", removals.len());
+            cx.log(Level::Info, message.finish());
+            cx.apply(removals.into_iter().flatten().collect());
         }
     }
 }

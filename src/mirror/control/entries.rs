@@ -9,6 +9,7 @@ use crate::api::list_config_resources::{ListConfigResources, ListConfigResources
 use crate::collections::CollectMap;
 use crate::config::{self, excerpt, group_config};
 use crate::error::ErrorCode;
+use crate::meta::controller::mirror::entries::decide_mirrored_entries;
 use crate::meta::mirror::entries::{EntryKey, EntryKind, Listing, entry_of};
 use crate::meta::{ResourceType, SecurityChange};
 use crate::mirror::Cx;
@@ -126,7 +127,7 @@ impl EntryRound {
     ) -> Result<(), String> {
         let mut result = Ok(false);
         decide(cx, |controller| {
-            match controller.decide_mirrored_entries(&plan.name, kind, plan.mirror.is_merging(), &mut listing) {
+            match decide_mirrored_entries(controller, &plan.name, kind, plan.mirror.is_merging(), &mut listing) {
                 Ok((records, is_done)) => {
                     result = Ok(is_done);
                     records

@@ -7,6 +7,7 @@ use super::topics::{TopicSync, is_wanted};
 use super::{decide, log};
 use crate::collections::CollectMap;
 use crate::event::Level;
+use crate::meta::controller::mirror::sync::{decide_mirror_rows, decide_promotion_refused};
 use crate::meta::mirror::{MirroredTopic, Promotion, State};
 use crate::mirror::Cx;
 use crate::mirror::source::{Purpose, Source};
@@ -170,7 +171,7 @@ fn record_growth(cx: &mut Cx<'_, '_>, plan: &Plan, ends: &Ends) {
         return;
     }
     decide(cx, |controller| {
-        controller.decide_mirror_rows(&plan.name, |mirror, topics| {
+        decide_mirror_rows(controller, &plan.name, |mirror, topics| {
             for (name, topic) in topics.iter_mut().filter(|_| !mirror.wants_merge) {
                 let grown = unrecorded(name, topic);
                 topic.source_ends.extend(grown);
@@ -285,7 +286,7 @@ fn check_copy(
 fn proceed(cx: &mut Cx<'_, '_>, plan: &Plan, ends: &Ends, is_last: bool) {
     let wall_clock = cx.wall_clock();
     decide(cx, |controller| {
-        controller.decide_mirror_rows(&plan.name, |mirror, topics| {
+        decide_mirror_rows(controller, &plan.name, |mirror, topics| {
             let Some(promotion) = mirror.promotion.filter(|_| mirror.promotions == plan.mirror.promotions) else {
                 return;
             };
@@ -309,5 +310,5 @@ fn proceed(cx: &mut Cx<'_, '_>, plan: &Plan, ends: &Ends, is_last: bool) {
 
 fn refuse(cx: &mut Cx<'_, '_>, plan: &Plan, why: &str) {
     log(cx, Level::Warn, "a promotion is refused", plan, |line| line.field("reason", why));
-    decide(cx, |controller| controller.decide_promotion_refused(&plan.name, plan.mirror.promotions, why));
+    decide(cx, |controller| decide_promotion_refused(controller, &plan.name, plan.mirror.promotions, why));
 }

@@ -4,6 +4,7 @@ use super::reports::{Reports, indexes};
 use super::{decide, log};
 use crate::event::Level;
 use crate::meta::Image;
+use crate::meta::controller::mirror::sync::decide_mirror_rows;
 use crate::meta::mirror::{MirroredTopic, State};
 use crate::mirror::Cx;
 use crate::mirror::task::Plan;
@@ -24,9 +25,9 @@ pub(super) fn record_failures(cx: &mut Cx<'_, '_>, plan: &Plan, reports: &Report
     }
     let mut failed = Vec::new();
     decide(cx, |controller| {
-        controller.decide_mirror_rows(&plan.name, |_, topics| {
+        decide_mirror_rows(controller, &plan.name, |_, topics| {
             for (name, topic) in topics {
-                for (index, why) in unrecorded(controller.state(), topic).into_iter().take(FAILURES_MAX - failed.len())
+                for (index, why) in unrecorded(controller.image(), topic).into_iter().take(FAILURES_MAX - failed.len())
                 {
                     failed.push((name.clone(), index, why.clone()));
                     topic.failures.insert(index, why);
@@ -49,8 +50,8 @@ pub(super) fn advance(cx: &mut Cx<'_, '_>, plan: &Plan, reports: &Reports) {
     }
     let mut stopped = Vec::new();
     decide(cx, |controller| {
-        let image = controller.state();
-        controller.decide_mirror_rows(&plan.name, |_, topics| {
+        let image = controller.image();
+        decide_mirror_rows(controller, &plan.name, |_, topics| {
             for (name, topic) in topics.iter_mut().filter(|(_, topic)| is_step_done(image, reports, topic)) {
                 if topic.state == State::Sealing {
                     topic.state = State::Stopped;
@@ -91,8 +92,8 @@ pub(super) fn finish_replacing(cx: &mut Cx<'_, '_>, plan: &Plan, reports: &Repor
     }
     let wall_clock = cx.wall_clock();
     decide(cx, |controller| {
-        controller.decide_mirror_rows(&plan.name, |_, topics| {
-            let replaced = topics.iter_mut().filter(|(_, topic)| is_replaced(controller.state(), topic));
+        decide_mirror_rows(controller, &plan.name, |_, topics| {
+            let replaced = topics.iter_mut().filter(|(_, topic)| is_replaced(controller.image(), topic));
             replaced.for_each(|(_, topic)| topic.finish_replacing(wall_clock));
         })
     });

@@ -10,7 +10,7 @@ use crate::config::excerpt;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::ResourceType;
-use crate::meta::controller::mirror_sync::SourceTopic;
+use crate::meta::controller::mirror::sync::{SourceTopic, decide_mirror_rows, decide_mirrored_topic};
 use crate::meta::mirror::{MirroredTopic, State};
 use crate::mirror::source::{Purpose, Reply, Source};
 use crate::mirror::task::Plan;
@@ -167,7 +167,9 @@ impl TopicSync {
                     round.is_complete &= entries.is_complete;
                     if self.is_merging && entries.is_complete && result.is_ok() {
                         decide(cx, |controller| {
-                            controller.decide_mirror_rows(&plan.name, |mirror, _| mirror.is_merged = mirror.wants_merge)
+                            decide_mirror_rows(controller, &plan.name, |mirror, _| {
+                                mirror.is_merged = mirror.wants_merge
+                            })
                         });
                     }
                     return Some(result);
@@ -198,7 +200,7 @@ impl TopicSync {
         let has_news = plan.topics.iter().any(|(name, topic)| lacks_id(topic) || is_back(name, topic));
         if plan.mirror.source_cluster.is_none() || !failed.is_empty() || has_news {
             decide(cx, |controller| {
-                controller.decide_mirror_rows(&plan.name, |mirror, topics| {
+                decide_mirror_rows(controller, &plan.name, |mirror, topics| {
                     mirror.source_cluster = mirror.source_cluster.take().or(cluster.id.clone());
                     for (name, topic) in topics.iter_mut().filter(|(_, topic)| topic.state < State::Stopping) {
                         if let Some(found) = cluster.topics.get(name).filter(|_| lacks_id(topic)) {
@@ -303,7 +305,7 @@ impl TopicSync {
                     name: topic.name,
                 };
                 decide(cx, |controller| {
-                    controller.decide_mirrored_topic(&plan.name, factor, wall_clock, described).unwrap_or_else(
+                    decide_mirrored_topic(controller, &plan.name, factor, wall_clock, described).unwrap_or_else(
                         |refusal| {
                             problem = Some(match refusal.code {
                                 ErrorCode::TopicAlreadyExists => format!("{EXISTS} ({EXCLUDE_HINT})"),

@@ -5,6 +5,7 @@ use super::reports::{Reports, indexes};
 use super::{decide, log};
 use crate::collections::CollectMap;
 use crate::event::Level;
+use crate::meta::controller::mirror::sync::decide_mirror_rows;
 use crate::mirror::Cx;
 use crate::mirror::groups::read::Reader;
 use crate::mirror::partition::deleted_before_copy;
@@ -97,7 +98,7 @@ impl Trims {
             trim.gap_from.is_some() && cx.now - *self.behind_since.entry(key).or_insert(since) >= BEHIND_MS_MAX
         });
         decide(cx, |controller| {
-            controller.decide_mirror_rows(&plan.name, |_, topics| {
+            decide_mirror_rows(controller, &plan.name, |_, topics| {
                 for (trim, is_passed) in
                     passed.iter().map(|trim| (trim, true)).chain(failed.iter().map(|trim| (trim, false)))
                 {

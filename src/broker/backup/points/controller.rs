@@ -10,7 +10,8 @@ use crate::collections::SmallMap;
 use crate::config::key::declared;
 use crate::error::ErrorCode;
 use crate::meta::backup_state::{BackupField, keep_longer, set};
-use crate::meta::{Controller, Image, MetadataRecord, NO_LEADER, Refusal, ResourceType};
+use crate::meta::controller::backup::decide_backup_write;
+use crate::meta::{Image, MetadataRecord, NO_LEADER, Refusal, ResourceType};
 use crate::pacing::Backoff;
 use crate::remote::{Store, StoreResult};
 use crate::types::{Millis, NodeId, Uuid};
@@ -439,7 +440,7 @@ fn resume<T: 'static>(outcome: impl FnOnce(T) -> Outcome + Send + 'static) -> Ca
 }
 
 fn number_point(cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, backup: Uuid) -> Stage {
-    parts.decide(cx, Controller::decide_backup_write, resume(Outcome::Decided));
+    parts.decide(cx, decide_backup_write, resume(Outcome::Decided));
     Stage::Numbering(backup)
 }
 

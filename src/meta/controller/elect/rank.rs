@@ -9,8 +9,9 @@ use crate::collections::SmallMap;
 use crate::event::Level;
 use crate::log_message::LogMessage;
 use crate::meta::controller::command::IsrChange;
-use crate::meta::controller::context::Context;
+use crate::meta::controller::context::ControllerContext;
 use crate::meta::controller::observer::Observer;
+use crate::meta::controller::replication_policy::ReplicationPolicy;
 use crate::meta::healing::isr_size_without_slow;
 use crate::meta::image::PartitionImage;
 use crate::meta::{MetadataRecord, NO_LEADER, directory};
@@ -71,7 +72,7 @@ impl LeaderRanks {
     }
 
     /// Whether a running broker's fault can hold up writes, so that the partitions need a look even without a change.
-    pub fn blocks_writes(&self, cx: &dyn Context) -> bool {
+    pub fn blocks_writes(&self, cx: &ControllerContext) -> bool {
         let blocks = |broker: &BrokerRanks| {
             let has_bad_dir = !broker.stalled_dirs.is_empty() || !broker.lagging_dirs.is_empty();
             !broker.best.takes_writes() || has_bad_dir || broker.is_slow
@@ -80,7 +81,7 @@ impl LeaderRanks {
     }
 
     /// Logs the brokers that have more damaged replicas than before.
-    pub fn log_new_damage(&self, cx: &mut dyn Context, previous: &LeaderRanks) {
+    pub fn log_new_damage(&self, cx: &mut ControllerContext, previous: &LeaderRanks) {
         for (id, broker) in self.0.iter() {
             if broker.damaged.len() > previous.0.get(id).map_or(0, |known| known.damaged.len()) {
                 let message = LogMessage::new("damaged replicas are elected last").field("broker", id);
@@ -104,7 +105,7 @@ impl Elections {
     }
 
     /// Whether a proposal adds a stalled replica, which is caught up only until the next record.
-    pub fn adds_stalled_replica(&self, cx: &dyn Context, part: &IsrChange, partition: &PartitionImage) -> bool {
+    pub fn adds_stalled_replica(&self, cx: &ControllerContext, part: &IsrChange, partition: &PartitionImage) -> bool {
         part.isr
             .iter()
             .any(|(id, _)| !partition.isr.contains(id) && self.is_kept_out(cx, *id, partition.directory(*id)))
@@ -143,7 +144,7 @@ impl Elections {
     /// The changes that follow from the ranks, which were `previous` before.
     pub fn changes_for_ranks(
         &self,
-        cx: &dyn Context,
+        cx: &ControllerContext,
         observer: &Observer,
         previous: &LeaderRanks,
     ) -> Vec<MetadataRecord> {
@@ -171,7 +172,7 @@ impl Elections {
                 if !is_affected || !cx.may_serve(leader, partition.directory(leader)) {
                     continue;
                 }
-                let rules = &*policy.get_or_insert_with(|| cx.replication_policy(&topic.name));
+                let rules = &*policy.get_or_insert_with(|| ReplicationPolicy::of(cx, &topic.name));
                 let mut change = PartitionChangeBuilder::new(cx.image(), key, partition, rules);
                 if returns {
                     change.mode = ElectionMode::Preferred;
@@ -202,15 +203,15 @@ impl Elections {
 
     /// Whether a stall keeps a replica out of the ISR. If only its broker's metadata log is stalled, it may go on
     /// fetching. It is then readmitted after a while, because each refusal writes a record.
-    fn is_kept_out(&self, cx: &dyn Context, id: NodeId, dir: Uuid) -> bool {
+    fn is_kept_out(&self, cx: &ControllerContext, id: NodeId, dir: Uuid) -> bool {
         let Some(broker) = self.ranks.0.get(&id) else { return false };
-        let ranked_ms = cx.now().saturating_sub(self.ranked_at);
-        let may_return = directory::is_known(dir) && ranked_ms > cx.settings().cluster.broker_session_timeout_ms;
+        let ranked_ms = cx.now.saturating_sub(self.ranked_at);
+        let may_return = directory::is_known(dir) && ranked_ms > cx.settings.cluster.broker_session_timeout_ms;
         broker.stalled_dirs.contains(&dir) || (broker.best == Rank::Stalled && !may_return)
     }
 }
 
-pub(in crate::meta::controller) fn current_ranks(cx: &dyn Context, observer: &Observer) -> LeaderRanks {
+pub(in crate::meta::controller) fn current_ranks(cx: &ControllerContext, observer: &Observer) -> LeaderRanks {
     let mut all = SmallMap::new();
     for id in cx.image().brokers().map(|broker| broker.id) {
         let best = match cx.image().tables().demotions.get(&id) {

@@ -5,7 +5,7 @@ use super::rank::Rank;
 use super::unclean::BrokerLogs;
 use crate::error::ErrorCode;
 use crate::meta::controller::command::{Election, PartitionResult, PartitionSelection, Refusal, Reply};
-use crate::meta::controller::context::Context;
+use crate::meta::controller::context::ControllerContext;
 use crate::meta::controller::replication_policy::ReplicationPolicy;
 use crate::meta::image::{PartitionImage, TopicImage};
 use crate::meta::{MetadataRecord, NO_LEADER, directory};
@@ -13,7 +13,7 @@ use crate::types::{NodeId, Partition, TopicId, Uuid};
 use std::collections::BTreeSet;
 
 pub(in crate::meta::controller) fn decide_elect(
-    cx: &mut dyn Context,
+    cx: &mut ControllerContext,
     election: Election,
     chosen: PartitionSelection,
 ) -> (Vec<MetadataRecord>, Reply) {
@@ -35,7 +35,7 @@ pub(in crate::meta::controller) fn decide_elect(
 }
 
 fn elect_one(
-    cx: &mut dyn Context,
+    cx: &mut ControllerContext,
     name: &str,
     index: Partition,
     election: Election,
@@ -52,7 +52,7 @@ fn elect_one(
         let message = "Leader election not needed for topic partition.";
         return Err(Refusal::new(ErrorCode::ElectionNotNeeded, message));
     }
-    let rules = cx.replication_policy(name);
+    let rules = ReplicationPolicy::of(cx, name);
     let mut change = PartitionChangeBuilder::new(cx.image(), (topic.id, index), partition, &rules);
     let is_demoted = partition.replicas.first().is_some_and(|id| change.rank(*id) != Rank::Healthy);
     change.mode = match election {
@@ -127,7 +127,7 @@ fn unreported_logs() -> Refusal {
 }
 
 /// Moves leadership back to the preferred replicas (`auto.leader.rebalance.enable`).
-pub(in crate::meta::controller) fn elect_preferred_everywhere(cx: &mut dyn Context) -> Vec<MetadataRecord> {
+pub(in crate::meta::controller) fn elect_preferred_everywhere(cx: &mut ControllerContext) -> Vec<MetadataRecord> {
     // A leader with a full disk refuses producers, and hands over each partition only once a minute.
     let has_full_dir = |id: &NodeId| cx.report(*id).is_some_and(|report| report.dirs.iter().any(|dir| dir.is_full));
     let full: Vec<NodeId> = cx.image().brokers().map(|broker| broker.id).filter(has_full_dir).collect();
@@ -138,14 +138,14 @@ pub(in crate::meta::controller) fn elect_preferred_everywhere(cx: &mut dyn Conte
 }
 
 /// Elects leaders for leaderless partitions whose topics allow unclean election.
-pub(in crate::meta::controller) fn elect_where_unclean_is_allowed(cx: &mut dyn Context) -> Vec<MetadataRecord> {
+pub(in crate::meta::controller) fn elect_where_unclean_is_allowed(cx: &mut ControllerContext) -> Vec<MetadataRecord> {
     change_where(cx, &|_, p| p.leader == NO_LEADER, |_, _| {}, None)
 }
 
 /// Applies `alter` to all partitions selected by `wanted` and returns the records. Broker `also` is treated as
 /// active. Elections may be unclean if the topic allows it.
 pub(in crate::meta::controller) fn change_where(
-    cx: &mut dyn Context,
+    cx: &mut ControllerContext,
     wanted: &dyn Fn(&TopicImage, &PartitionImage) -> bool,
     alter: impl Fn(&mut PartitionChangeBuilder<'_>, &ReplicationPolicy),
     also: Option<NodeId>,
@@ -155,7 +155,7 @@ pub(in crate::meta::controller) fn change_where(
 
 /// Like `change_where`, but broker `without` cannot be elected.
 pub(in crate::meta::controller) fn change_without(
-    cx: &mut dyn Context,
+    cx: &mut ControllerContext,
     wanted: &dyn Fn(&TopicImage, Partition, &PartitionImage) -> bool,
     alter: impl Fn(&mut PartitionChangeBuilder<'_>, &ReplicationPolicy),
     also: Option<NodeId>,
@@ -169,7 +169,7 @@ pub(in crate::meta::controller) fn change_without(
     for topic in cx.image().topics() {
         let mut known = None;
         for (index, partition) in (0..).zip(&topic.partitions).filter(|(index, p)| wanted(topic, *index, p)) {
-            let rules = known.get_or_insert_with(|| cx.replication_policy(&topic.name));
+            let rules = known.get_or_insert_with(|| ReplicationPolicy::of(cx, &topic.name));
             let mut change = PartitionChangeBuilder::new(cx.image(), (topic.id, index), partition, rules);
             change.leaving = without;
             if rules.settings.unclean_leader_election_enable {
@@ -184,7 +184,7 @@ pub(in crate::meta::controller) fn change_without(
     built.into_iter().flat_map(|(topic, change)| cx.accept_change(&topic, change)).collect()
 }
 
-pub(in crate::meta::controller) fn every_partition(cx: &dyn Context) -> Vec<(String, Partition)> {
+pub(in crate::meta::controller) fn every_partition(cx: &ControllerContext) -> Vec<(String, Partition)> {
     let of = |topic: &TopicImage| {
         let name = topic.name.clone();
         (0..topic.partitions.len()).map(move |index| (name.clone(), index as Partition))

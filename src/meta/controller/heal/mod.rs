@@ -18,7 +18,7 @@ pub(crate) use status::HealingStatus;
 use crate::collections::SmallMap;
 use crate::config::HealingSettings;
 use crate::meta::MetadataRecord;
-use crate::meta::controller::context::Context;
+use crate::meta::controller::context::ControllerContext;
 use crate::meta::healing_move::{Cause, HealingMove};
 use crate::types::{Millis, NodeId, Uuid};
 use maintenance::stored_healing_state;
@@ -40,7 +40,7 @@ struct Fault {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Healer {
+pub(crate) struct Healer {
     due_at: Option<Millis>,
     pass: Option<Pass>,
     /// Something has changed since the latest pass began, so the next one follows at once.
@@ -53,7 +53,7 @@ pub(super) struct Healer {
     overused: SmallMap<(NodeId, u64), Millis>,
     /// Moves that the reports may not reflect yet, with the time at which each ended.
     ended: Vec<(Millis, HealingMove)>,
-    /// When each broker that is not down yet got its maintenance mark.
+    /// When each broker that is not down yet was put into maintenance.
     maintenance_since: BTreeMap<NodeId, Millis>,
     /// The result of the last complete pass.
     waits: Waits,
@@ -64,21 +64,21 @@ impl Healer {
         self.due_at
     }
 
-    pub fn reset(&mut self, cx: &dyn Context, now: Millis) {
+    pub fn reset(&mut self, cx: &ControllerContext, now: Millis) {
         *self = Healer::default();
         self.wake(cx, now);
     }
 
     /// Asks for a pass. A cluster without self-healing gets no timer.
-    pub fn wake(&mut self, cx: &dyn Context, now: Millis) {
-        if self.due_at.is_some() || cx.settings().healing.is_enabled || has_rows_to_remove(cx) {
+    pub fn wake(&mut self, cx: &ControllerContext, now: Millis) {
+        if self.due_at.is_some() || cx.settings.healing.is_enabled || has_rows_to_remove(cx) {
             self.is_outdated = true;
             self.due_at = Some(self.due_at.map_or(now, |at| at.min(now)));
         }
     }
 
     /// Reacts to a committed record that starts or ends a fault, or ends a move.
-    pub fn notify(&mut self, cx: &dyn Context, record: &MetadataRecord) {
+    pub fn notify(&mut self, cx: &ControllerContext, record: &MetadataRecord) {
         if self.due_at.is_none() {
             return;
         }
@@ -95,7 +95,7 @@ impl Healer {
             _ => false,
         };
         if is_relevant {
-            self.wake(cx, cx.now());
+            self.wake(cx, cx.now);
         }
     }
 
@@ -106,10 +106,10 @@ impl Healer {
     }
 
     /// Runs one slice of a pass if it is due. Returns the amount of work.
-    pub fn tick(&mut self, cx: &mut dyn Context, now: Millis) -> usize {
+    pub fn tick(&mut self, cx: &mut ControllerContext, now: Millis) -> usize {
         let Some(due_at) = self.due_at.filter(|at| *at <= now) else { return 0 };
-        let settings = cx.settings().healing;
-        let cluster = &cx.settings().cluster;
+        let settings = cx.settings.healing;
+        let cluster = &cx.settings.cluster;
         let session_ms = cluster.broker_session_timeout_ms;
         let interval_ms = (settings.delay_ms / 4).min(session_ms).max(cluster.broker_heartbeat_interval_ms).max(1);
         let late_ms = now.saturating_sub(due_at);
@@ -136,7 +136,7 @@ impl Healer {
         work
     }
 
-    pub fn check_invariants(&self, cx: &dyn Context) {
+    pub fn check_invariants(&self, cx: &ControllerContext) {
         assert!(self.pass.is_none() || self.due_at.is_some(), "a pass that has begun continues");
         for (topic, index, HealingMove { from, to, .. }) in cx.image().recorded_healing_moves() {
             assert!(from != to && self.due_at.is_some(), "a move leads to another broker, and is reviewed");
@@ -148,16 +148,16 @@ impl Healer {
         }
     }
 
-    fn fault_age_ms(&self, cx: &dyn Context, fault: Fault) -> Option<Millis> {
-        self.faults.get(&fault).map(|since| cx.now().saturating_sub(*since))
+    fn fault_age_ms(&self, cx: &ControllerContext, fault: Fault) -> Option<Millis> {
+        self.faults.get(&fault).map(|since| cx.now.saturating_sub(*since))
     }
 }
 
-fn has_rows_to_remove(cx: &dyn Context) -> bool {
+fn has_rows_to_remove(cx: &ControllerContext) -> bool {
     cx.image().tables().healing_moves.count() > 0 || !stored_healing_state(cx).maintenance.is_empty()
 }
 
 /// The time after which every current report reflects a change on a disk.
-fn report_lag_ms(cx: &dyn Context, settings: HealingSettings) -> Millis {
-    (3 * settings.probe_interval_ms()).saturating_add(cx.settings().cluster.broker_session_timeout_ms).saturating_mul(2)
+fn report_lag_ms(cx: &ControllerContext, settings: HealingSettings) -> Millis {
+    (3 * settings.probe_interval_ms()).saturating_add(cx.settings.cluster.broker_session_timeout_ms).saturating_mul(2)
 }

@@ -8,7 +8,8 @@ use super::survey::{fault_of, reported_dir};
 use crate::config::HealingSettings;
 use crate::event::Level;
 use crate::log_message::LogMessage;
-use crate::meta::controller::context::Context;
+use crate::meta::controller::context::ControllerContext;
+use crate::meta::controller::reassignment::reassign_for_healing;
 use crate::meta::healing::{HealingMoveField, HealingMoves};
 use crate::meta::healing_move::{Cause, HealingMove};
 use crate::meta::rows::TableRow;
@@ -18,8 +19,8 @@ use crate::types::{NodeId, Partition, TopicId};
 impl Healer {
     /// Removes the rows of moves that have ended, and cancels moves that are needless or cannot finish. The pass that
     /// follows finds another target for the latter.
-    pub(super) fn review_moves(&mut self, cx: &mut dyn Context, settings: HealingSettings) {
-        let now = cx.now();
+    pub(super) fn review_moves(&mut self, cx: &mut ControllerContext, settings: HealingSettings) {
+        let now = cx.now;
         let lag_ms = report_lag_ms(cx, settings);
         self.ended.retain(|(at, _)| now.saturating_sub(*at) < lag_ms);
         let all: Vec<_> = cx.image().recorded_healing_moves().collect();
@@ -43,7 +44,7 @@ impl Healer {
 
     fn reason_to_cancel(
         &self,
-        cx: &dyn Context,
+        cx: &ControllerContext,
         partition: &PartitionImage,
         HealingMove { from, to, cause, .. }: HealingMove,
         settings: HealingSettings,
@@ -66,7 +67,7 @@ impl Healer {
 }
 
 /// Returns whether the move has started.
-pub(super) fn start_move(cx: &mut dyn Context, topic: TopicId, index: Partition, planned: HealingMove) -> bool {
+pub(super) fn start_move(cx: &mut ControllerContext, topic: TopicId, index: Partition, planned: HealingMove) -> bool {
     let Some(change) = swap_replica(cx, topic, index, planned.from, planned.to) else { return false };
     // The row comes first, so that the new replica is throttled from its first fetch.
     let spread = record_spread(cx, topic, index, planned);
@@ -77,7 +78,7 @@ pub(super) fn start_move(cx: &mut dyn Context, topic: TopicId, index: Partition,
 
 /// The records that give `new` the place of `old` among the target replicas.
 fn swap_replica(
-    cx: &mut dyn Context,
+    cx: &mut ControllerContext,
     topic: TopicId,
     index: Partition,
     old: NodeId,
@@ -86,10 +87,10 @@ fn swap_replica(
     let name = cx.image().topic_by_id(topic)?.name.clone();
     let others = cx.image().partition(topic, index)?.replicas.iter().filter(|id| **id != new);
     let target = others.map(|id| if *id == old { new } else { *id }).collect();
-    cx.reassign_for_healing(name, index, target)
+    reassign_for_healing(cx, name, index, target)
 }
 
-fn log_move(cx: &mut dyn Context, text: &str, topic: TopicId, index: Partition, logged: HealingMove) {
+fn log_move(cx: &mut ControllerContext, text: &str, topic: TopicId, index: Partition, logged: HealingMove) {
     let name = cx.image().topic_by_id(topic).map_or("", |topic| topic.name.as_str());
     let message = LogMessage::new(text).field("topic", name).field("partition", index);
     let message = message.field("from", logged.from).field("to", logged.to).field("cause", logged.cause.name());

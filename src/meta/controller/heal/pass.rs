@@ -12,7 +12,7 @@ use super::survey::Survey;
 use super::survey::{fault_of, outage, reported_dir};
 use crate::collections::{CollectMap, SharedSort};
 use crate::config::HealingSettings;
-use crate::meta::controller::context::Context;
+use crate::meta::controller::context::ControllerContext;
 use crate::meta::controller::place::usage_of;
 use crate::meta::healing_move::{Cause, HealingMove};
 use crate::meta::{Image, NO_LEADER, PartitionImage};
@@ -78,12 +78,12 @@ fn scan(
 
 impl Healer {
     /// Runs the next slice, and returns its work.
-    pub(super) fn advance_pass(&mut self, cx: &mut dyn Context, settings: HealingSettings) -> usize {
+    pub(super) fn advance_pass(&mut self, cx: &mut ControllerContext, settings: HealingSettings) -> usize {
         let pass = self.pass.take().unwrap_or_default();
         if pass.is_selecting { self.select_slice(cx, pass, settings) } else { self.count_slice(cx, pass, settings) }
     }
 
-    fn count_slice(&mut self, cx: &dyn Context, mut pass: Pass, settings: HealingSettings) -> usize {
+    fn count_slice(&mut self, cx: &ControllerContext, mut pass: Pass, settings: HealingSettings) -> usize {
         let (work, has_ended) = scan(cx.image(), &mut pass.cursor, |_, partition| {
             for id in &partition.replicas {
                 *pass.replicas.entry(*id).or_default() += 1;
@@ -97,7 +97,7 @@ impl Healer {
             if std::mem::replace(&mut self.had_outage, has_outage) || has_outage {
                 self.faults.clear();
             }
-            let with_start = |fault: &Fault| (*fault, self.faults.get(fault).copied().unwrap_or(cx.now()));
+            let with_start = |fault: &Fault| (*fault, self.faults.get(fault).copied().unwrap_or(cx.now));
             self.faults = pass.faults.iter().map(with_start).collect_map();
             self.find_overused(cx, settings);
             if self.faults.is_empty() && self.overused.is_empty() && !has_narrowed_partitions(cx) {
@@ -110,7 +110,7 @@ impl Healer {
         work
     }
 
-    fn select_slice(&mut self, cx: &mut dyn Context, mut pass: Pass, settings: HealingSettings) -> usize {
+    fn select_slice(&mut self, cx: &mut ControllerContext, mut pass: Pass, settings: HealingSettings) -> usize {
         let mut survey = self.survey(cx, settings, &pass.replicas);
         let (mut work, has_ended) = scan(cx.image(), &mut pass.cursor, |key, partition| {
             let needs = self.needs(cx, &survey, key, partition);
@@ -149,7 +149,7 @@ impl Healer {
         work
     }
 
-    fn needs(&self, cx: &dyn Context, survey: &Survey, key: Key, partition: &PartitionImage) -> Vec<Need> {
+    fn needs(&self, cx: &ControllerContext, survey: &Survey, key: Key, partition: &PartitionImage) -> Vec<Need> {
         let own = cx.image().healing_move(key.0, key.1);
         let replicas = || partition.replicas.iter().copied().filter(|id| own.is_none_or(|own| own.from != *id));
         let faults = replicas().filter_map(|id| fault_of(cx, partition, id));
@@ -174,13 +174,13 @@ impl Healer {
 
     fn replacement(
         &self,
-        cx: &dyn Context,
+        cx: &ControllerContext,
         survey: &Survey,
         key: Key,
         partition: &PartitionImage,
         fault: Fault,
     ) -> Need {
-        let due_at = self.faults.get(&fault).copied().unwrap_or(cx.now()).saturating_add(survey.settings.delay_ms);
+        let due_at = self.faults.get(&fault).copied().unwrap_or(cx.now).saturating_add(survey.settings.delay_ms);
 
         Need {
             from: fault.node,
@@ -188,13 +188,13 @@ impl Healer {
             // An unknown size does not hold up a replacement, which is cancelled if it fills its target.
             bytes: estimated_bytes(cx, key, partition).unwrap_or_default(),
             urgency: Urgency::Lost(partition.isr.len()),
-            obstacle: maintenance(cx, fault.node).or((cx.now() < due_at).then_some(Obstacle::Delay(due_at))),
+            obstacle: maintenance(cx, fault.node).or((cx.now < due_at).then_some(Obstacle::Delay(due_at))),
         }
     }
 
     fn relief(
         &self,
-        cx: &dyn Context,
+        cx: &ControllerContext,
         survey: &Survey,
         key: Key,
         partition: &PartitionImage,
@@ -213,10 +213,10 @@ impl Healer {
         // Reports may predate the end of a previous controller's moves, or the retention after a start.
         let due_at = since.saturating_add(report_lag_ms(cx, survey.settings));
         let has_own_space = broker.emptiest.is_some_and(|other| other.bytes_above(limit) == 0);
-        let obstacle = if has_own_space && cx.now() < due_at.saturating_add(survey.settings.delay_ms) {
+        let obstacle = if has_own_space && cx.now < due_at.saturating_add(survey.settings.delay_ms) {
             Some(Obstacle::OwnDisks)
         } else {
-            (cx.now() < due_at).then_some(Obstacle::Delay(due_at))
+            (cx.now < due_at).then_some(Obstacle::Delay(due_at))
         };
         // A follower on a full disk is behind, so its replacement is as large as the leader's replica.
         let copied = cx.report(partition.leader).and_then(|report| report.sizes.get(&key).copied());
@@ -226,7 +226,7 @@ impl Healer {
 }
 
 fn plan_move(
-    cx: &dyn Context,
+    cx: &ControllerContext,
     survey: &Survey,
     partition: &PartitionImage,
     need: &Need,
@@ -243,7 +243,7 @@ fn plan_move(
     }
 }
 
-fn estimated_bytes(cx: &dyn Context, key: Key, partition: &PartitionImage) -> Option<u64> {
+fn estimated_bytes(cx: &ControllerContext, key: Key, partition: &PartitionImage) -> Option<u64> {
     let reports = || partition.isr.iter().filter_map(|id| cx.report(*id));
     let listed = reports().filter_map(|report| report.sizes.get(&key).copied()).max();
     listed.or_else(|| reports().filter_map(|report| report.other_bytes_max).min())

@@ -1,7 +1,7 @@
 //! Remembers the partitions that a replacement has left on fewer racks, so that they can be spread again. An operator's
 //! own assignment is left alone.
 
-use crate::meta::controller::context::Context;
+use crate::meta::controller::context::ControllerContext;
 use crate::meta::healing::{HealingMoveField, HealingMoves};
 use crate::meta::healing_move::HealingMove;
 use crate::meta::rows::TableRow;
@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 /// The record of a partition's spread, if this move is the first to narrow it.
 pub(super) fn record_spread(
-    cx: &dyn Context,
+    cx: &ControllerContext,
     topic: TopicId,
     index: Partition,
     planned: HealingMove,
@@ -23,7 +23,7 @@ pub(super) fn record_spread(
 }
 
 /// Forgets the partitions that are spread again, gone or reassigned by an operator, or with `all` every one.
-pub(super) fn review_spreads(cx: &mut dyn Context, all: bool) {
+pub(super) fn review_spreads(cx: &mut ControllerContext, all: bool) {
     let mut records = Vec::new();
     for (topic, recorded) in cx.image().tables().healing_moves.iter() {
         for (index, racks) in &recorded.racks {
@@ -41,13 +41,13 @@ pub(super) fn review_spreads(cx: &mut dyn Context, all: bool) {
     cx.apply(records);
 }
 
-pub(super) fn has_narrowed_partitions(cx: &dyn Context) -> bool {
+pub(super) fn has_narrowed_partitions(cx: &ControllerContext) -> bool {
     cx.image().tables().healing_moves.iter().any(|(_, recorded)| !recorded.racks.is_empty())
 }
 
 /// The last replica of a narrowed partition that shares its rack with another.
 pub(super) fn crowded_replica(
-    cx: &dyn Context,
+    cx: &ControllerContext,
     topic: TopicId,
     index: Partition,
     partition: &PartitionImage,
@@ -58,16 +58,16 @@ pub(super) fn crowded_replica(
     partition.replicas.iter().copied().rfind(is_shared).filter(|_| !partition.is_moving())
 }
 
-fn former_spread(cx: &dyn Context, topic: TopicId, index: Partition) -> Option<i32> {
+fn former_spread(cx: &ControllerContext, topic: TopicId, index: Partition) -> Option<i32> {
     cx.image().tables().healing_moves.get(&topic)?.racks.get(&index).copied()
 }
 
 /// `None` for a broker that is not registered. Those without a rack share one.
-fn rack(cx: &dyn Context, id: NodeId) -> Option<Option<&str>> {
+fn rack(cx: &ControllerContext, id: NodeId) -> Option<Option<&str>> {
     cx.image().broker(id).map(|broker| broker.rack.as_deref())
 }
 
-fn count_racks(cx: &dyn Context, replicas: impl Iterator<Item = NodeId>) -> i32 {
+fn count_racks(cx: &ControllerContext, replicas: impl Iterator<Item = NodeId>) -> i32 {
     replicas.filter_map(|id| rack(cx, id)).collect::<BTreeSet<_>>().len() as i32
 }
 

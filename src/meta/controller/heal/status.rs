@@ -4,7 +4,7 @@ use super::Healer;
 use super::maintenance::stored_healing_state;
 use crate::collections::SmallMap;
 use crate::health::Problem;
-use crate::meta::controller::context::Context;
+use crate::meta::controller::context::ControllerContext;
 use crate::meta::healing_move::{Cause, HealingMove};
 use crate::types::{Millis, NodeId, Partition};
 use std::collections::BTreeMap;
@@ -103,7 +103,7 @@ impl Obstacle {
 }
 
 impl Healer {
-    pub fn status(&self, cx: &dyn Context) -> HealingStatus {
+    pub fn status(&self, cx: &ControllerContext) -> HealingStatus {
         let moves = cx.image().recorded_healing_moves().filter_map(|(topic, index, _)| {
             Some((cx.image().topic_by_id(topic)?.name.clone(), index, cx.image().healing_move(topic, index)?))
         });
@@ -116,11 +116,11 @@ impl Healer {
             }
         }
         let waits = waits.into_iter().map(|((node, cause, obstacle), replicas)| {
-            let (reason, detail, hint) = obstacle.describe(node, cause, cx.now());
+            let (reason, detail, hint) = obstacle.describe(node, cause, cx.now);
             Wait { node, cause, replicas, reason, detail, hint }
         });
         HealingStatus {
-            is_enabled: cx.settings().healing.is_enabled,
+            is_enabled: cx.settings.healing.is_enabled,
             is_paused: stored_healing_state(cx).is_paused,
             moves,
             waits: waits.collect(),
@@ -128,7 +128,7 @@ impl Healer {
     }
 
     /// Only warnings: the faults themselves are reported by their own evidence.
-    pub fn problems(&self, cx: &dyn Context) -> Vec<Problem> {
+    pub fn problems(&self, cx: &ControllerContext) -> Vec<Problem> {
         let mut problems = Vec::new();
         let mut leaving: BTreeMap<NodeId, usize> = BTreeMap::new();
         cx.image().recorded_healing_moves().for_each(|(.., recorded)| *leaving.entry(recorded.from).or_default() += 1);
@@ -137,7 +137,7 @@ impl Healer {
                 *leaving.entry(node).or_default() += replicas;
                 continue;
             }
-            let (_, detail, hint) = obstacle.describe(node, cause, cx.now());
+            let (_, detail, hint) = obstacle.describe(node, cause, cx.now);
             let cause = format!("self-healing waits to move {replicas} of its replicas ({}): {detail}", cause.name());
             problems.push(Problem { node, kind: "healing_waits", is_warning: true, cause, hint });
         }

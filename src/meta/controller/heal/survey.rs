@@ -6,7 +6,7 @@ use super::maintenance::{maintenance, stored_healing_state};
 use super::status::Obstacle;
 use crate::collections::SmallMap;
 use crate::config::HealingSettings;
-use crate::meta::controller::context::Context;
+use crate::meta::controller::context::ControllerContext;
 use crate::meta::controller::cordon::is_fully_cordoned;
 use crate::meta::controller::place::{usable_file_systems, usage_of};
 use crate::meta::healing::DirReport;
@@ -123,11 +123,11 @@ impl Healer {
     /// `replicas` has the number of replicas on each broker that holds any.
     pub(super) fn survey(
         &self,
-        cx: &dyn Context,
+        cx: &ControllerContext,
         settings: HealingSettings,
         replicas: &BTreeMap<NodeId, usize>,
     ) -> Survey {
-        let per_dir = usize::try_from(cx.settings().max_partitions_per_log_dir).unwrap_or(usize::MAX);
+        let per_dir = usize::try_from(cx.settings.max_partitions_per_log_dir).unwrap_or(usize::MAX);
         let mut survey = Survey { settings, brokers: SmallMap::new(), halt: reason_to_halt(cx, replicas) };
         for broker in cx.image().brokers() {
             let dirs = cx.report(broker.id).map(|report| report.dirs.as_slice()).unwrap_or_default();
@@ -159,7 +159,7 @@ impl Healer {
     }
 
     /// Notes the file systems that need relief. A broker without a report starts afresh.
-    pub(super) fn find_overused(&mut self, cx: &dyn Context, settings: HealingSettings) {
+    pub(super) fn find_overused(&mut self, cx: &ControllerContext, settings: HealingSettings) {
         let disk = settings.disk_limit;
         let mut overused = SmallMap::new();
         for broker in cx.image().brokers().filter(|broker| broker.is_active() && disk.percent() < 100) {
@@ -172,7 +172,7 @@ impl Healer {
                 let since = self.overused.get(&key).copied();
                 let limit = if since.is_some() { disk.relieved_percent() } else { disk.percent() };
                 if usage_of(dir).is_some_and(|usage| usage.bytes_above(limit) > 0) {
-                    overused.insert(key, since.unwrap_or(cx.now()));
+                    overused.insert(key, since.unwrap_or(cx.now));
                 }
             }
         }
@@ -180,12 +180,12 @@ impl Healer {
     }
 }
 
-fn reason_to_halt(cx: &dyn Context, replicas: &BTreeMap<NodeId, usize>) -> Option<Obstacle> {
+fn reason_to_halt(cx: &ControllerContext, replicas: &BTreeMap<NodeId, usize>) -> Option<Obstacle> {
     if stored_healing_state(cx).is_paused { Some(Obstacle::Paused) } else { outage(cx, replicas) }
 }
 
 /// Whether copying the replicas of all brokers that are down could fill the other disks.
-pub(super) fn outage(cx: &dyn Context, replicas: &BTreeMap<NodeId, usize>) -> Option<Obstacle> {
+pub(super) fn outage(cx: &ControllerContext, replicas: &BTreeMap<NodeId, usize>) -> Option<Obstacle> {
     let mut down = 0;
     let mut all = 0;
     let mut racks: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
@@ -205,7 +205,7 @@ pub(super) fn outage(cx: &dyn Context, replicas: &BTreeMap<NodeId, usize>) -> Op
     racks.values().any(|(down, all)| *all > 1 && down == all).then_some(Obstacle::RackDown)
 }
 
-pub(super) fn fault_of(cx: &dyn Context, partition: &PartitionImage, node: NodeId) -> Option<Fault> {
+pub(super) fn fault_of(cx: &ControllerContext, partition: &PartitionImage, node: NodeId) -> Option<Fault> {
     if !cx.is_registered(node) || cx.image().broker(node).is_some_and(|broker| broker.fenced) {
         return Some(Fault { node, dir: None, cause: Cause::BrokerDown });
     }
@@ -217,7 +217,11 @@ pub(super) fn fault_of(cx: &dyn Context, partition: &PartitionImage, node: NodeI
     Some(Fault { node, dir: Some(stalled.id), cause: Cause::DirStalled })
 }
 
-pub(super) fn reported_dir<'a>(cx: &'a dyn Context, partition: &PartitionImage, node: NodeId) -> Option<&'a DirReport> {
+pub(super) fn reported_dir<'a>(
+    cx: &'a ControllerContext,
+    partition: &PartitionImage,
+    node: NodeId,
+) -> Option<&'a DirReport> {
     let id = partition.directory(node);
     match cx.report(node)?.dirs.as_slice() {
         [only] if !directory::is_known(id) => Some(only),

@@ -44,24 +44,24 @@ impl Cluster {
         for _ in 0..ms {
             self.0.next_batch();
             self.0.commit_batch(0);
-            self.0.now += 1;
-            let now = self.0.now;
-            most = most.max(self.0.with_healer(|healer, cx| healer.tick(cx, now)));
+            self.0.cx.now += 1;
+            let now = self.0.cx.now;
+            most = most.max(self.0.healer.tick(&mut self.0.cx, now));
         }
         most
     }
 
     fn fence(&mut self, id: NodeId) {
-        self.0.apply(vec![MetadataRecord::fence(id, 1)]);
+        self.0.cx.apply(vec![MetadataRecord::fence(id, 1)]);
     }
 
     fn set_isr(&mut self, partition: Partition, isr: &[NodeId]) {
-        let known = self.0.state.partition(TOPIC, partition).unwrap();
+        let known = self.0.state().partition(TOPIC, partition).unwrap();
         let leader_epoch = known.leader_epoch;
         let partition_epoch = known.partition_epoch;
         let isr = isr.iter().map(|id| (*id, -1)).collect();
         let parts = vec![IsrChange { topic: TOPIC, partition, leader_epoch, partition_epoch, isr, recovering: false }];
-        self.0.submit(self.0.now, 0, Command::AlterPartition { broker: 1, epoch: 1, parts });
+        self.0.submit(self.0.cx.now, 0, Command::AlterPartition { broker: 1, epoch: 1, parts });
     }
 
     /// Each replica takes 5% of a disk.
@@ -71,13 +71,13 @@ impl Cluster {
             let dirs = vec![DirReport { space, ..DirReport::default() }];
             let sizes = (0..10).map(|index| ((TOPIC, index), 5)).collect();
             let report = HealthReport { dirs, sizes, other_bytes_max: Some(0), ..HealthReport::default() };
-            self.0.on_health_report(self.0.now, id, 1, report);
+            self.0.on_health_report(self.0.cx.now, id, 1, report);
         }
     }
 
     /// Each move's partition and target.
     fn moves(&self) -> Vec<(Partition, NodeId)> {
-        self.0.state.recorded_healing_moves().map(|(_, index, recorded)| (index, recorded.to)).collect()
+        self.0.state().recorded_healing_moves().map(|(_, index, recorded)| (index, recorded.to)).collect()
     }
 
     #[track_caller]
@@ -118,9 +118,9 @@ fn a_move_is_retargeted_and_then_cancelled() {
     cluster.fence(4);
     cluster.run(600);
     assert_eq!(cluster.moves(), [(0, 5)]);
-    cluster.0.apply(vec![MetadataRecord::unfence(2, 1)]);
+    cluster.0.cx.apply(vec![MetadataRecord::unfence(2, 1)]);
     cluster.check_waits(5, &[]);
-    assert_eq!(cluster.0.state.partition(TOPIC, 0).unwrap().replicas, [1, 2, 3]);
+    assert_eq!(cluster.0.state().partition(TOPIC, 0).unwrap().replicas, [1, 2, 3]);
 }
 
 #[test]
@@ -138,12 +138,12 @@ fn a_small_cluster_and_a_large_outage_move_nothing() {
 fn a_maintenance_mark_expires() {
     let mut cluster = Cluster::new(4, 1);
     cluster.fence(3);
-    let records = cluster.0.decide_maintenance(3, 3_000).unwrap();
-    cluster.0.apply(records);
+    let records = cluster.0.healer.decide_maintenance(&cluster.0.cx, 3, 3_000).unwrap();
+    cluster.0.cx.apply(records);
     cluster.check_waits(2_900, &["maintenance"]);
     cluster.run(400);
     assert_eq!(cluster.moves(), [(0, 4)]);
-    assert!(super::maintenance::stored_healing_state(&cluster.0).maintenance.is_empty());
+    assert!(super::maintenance::stored_healing_state(&cluster.0.cx).maintenance.is_empty());
 }
 
 #[test]
@@ -168,14 +168,14 @@ fn a_partition_that_was_narrowed_spans_its_racks_again() {
     cluster.run(1_300);
     cluster.set_isr(0, &[1, 2, 4]);
     cluster.check_waits(300, &["no_rack"]);
-    cluster.0.apply(vec![MetadataRecord::unfence(3, 1)]);
+    cluster.0.cx.apply(vec![MetadataRecord::unfence(3, 1)]);
     cluster.run(300);
     assert_eq!(cluster.moves(), [(0, 3)]);
     assert_eq!(cluster.0.healing_status().moves[0].2.cause.name(), "rack_spread");
     cluster.set_isr(0, &[1, 2, 3, 4]);
     cluster.check_waits(300, &[]);
-    assert_eq!(cluster.0.state.partition(TOPIC, 0).unwrap().replicas, [1, 2, 3]);
-    assert_eq!(cluster.0.state.tables().healing_moves.count(), 0);
+    assert_eq!(cluster.0.state().partition(TOPIC, 0).unwrap().replicas, [1, 2, 3]);
+    assert_eq!(cluster.0.state().tables().healing_moves.count(), 0);
 
     Cluster::with_racks(&["a", "a", "b", "c"].map(Some), 1).check_waits(2_000, &[]);
 }
@@ -183,11 +183,11 @@ fn a_partition_that_was_narrowed_spans_its_racks_again() {
 #[test]
 fn the_delay_starts_again_when_an_outage_ends() {
     let mut cluster = Cluster::with_racks(&["a", "b", "c", "a", "b", "c"].map(Some), 1);
-    cluster.0.apply(vec![MetadataRecord::partition(TOPIC, 1, vec![4, 5, 6])]);
+    cluster.0.cx.apply(vec![MetadataRecord::partition(TOPIC, 1, vec![4, 5, 6])]);
     cluster.fence(3);
     cluster.fence(6);
     cluster.check_waits(2_000, &["rack_down", "rack_down"]);
-    cluster.0.apply(vec![MetadataRecord::unfence(6, 1)]);
+    cluster.0.cx.apply(vec![MetadataRecord::unfence(6, 1)]);
     cluster.check_waits(900, &["delay"]);
     cluster.run(400);
     assert_eq!(cluster.moves(), [(0, 6)]);

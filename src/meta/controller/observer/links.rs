@@ -7,7 +7,7 @@
 
 use crate::collections::{CollectSet, SmallMap};
 use crate::health::Problem;
-use crate::meta::controller::context::Context;
+use crate::meta::controller::context::ControllerContext;
 use crate::meta::healing::HealthReport;
 use crate::types::NodeId;
 use std::collections::BTreeSet;
@@ -46,7 +46,7 @@ pub(super) struct Links {
 
 impl Links {
     /// `reports` are those of the running brokers, by ID.
-    pub fn new(cx: &dyn Context, reports: &[(NodeId, &HealthReport)]) -> Links {
+    pub fn new(cx: &ControllerContext, reports: &[(NodeId, &HealthReport)]) -> Links {
         let mut links = Links::default();
         let is_running = |id: &&NodeId| reports.binary_search_by_key(*id, |(id, _)| *id).is_ok();
         for &(id, report) in reports {
@@ -121,7 +121,7 @@ impl Links {
     }
 
     /// Whether a demoted broker is the one that explains a link, and must therefore stay demoted.
-    pub fn needs_demotion(&self, cx: &dyn Context, id: NodeId) -> bool {
+    pub fn needs_demotion(&self, cx: &ControllerContext, id: NodeId) -> bool {
         let claim = |id: NodeId| {
             let demotion_state = cx.image().tables().demotions.get(&id)?;
             Some((demotion_state.is_manual, self.broken.get(&id).map_or(0, BTreeSet::len), id))
@@ -140,7 +140,7 @@ impl Links {
     }
 
     /// Names the unexplained links, and two sets of brokers of which either would explain them.
-    pub fn problem(&self, cx: &dyn Context) -> Option<Problem> {
+    pub fn problem(&self, cx: &ControllerContext) -> Option<Problem> {
         let &(node, _) = self.unexplained.first()?;
         let by_rack = |&(a, b): &Link| {
             let rack = |id: NodeId| cx.image().broker(id).and_then(|broker| broker.rack.as_deref());
@@ -157,7 +157,7 @@ impl Links {
     }
 
     /// Names the links whose demoted end has to keep leading.
-    pub fn problem_after_demotion(&self, cx: &dyn Context) -> Option<Problem> {
+    pub fn problem_after_demotion(&self, cx: &ControllerContext) -> Option<Problem> {
         let &(node, _) = self.still_needed.first()?;
         let names = first_few(self.still_needed.iter().map(|(a, b)| format!("{a}-{b}")));
         let cause = format!(
@@ -192,7 +192,7 @@ impl Links {
     }
 }
 
-fn irreplaceable_leaders(cx: &dyn Context) -> BTreeSet<NodeId> {
+fn irreplaceable_leaders(cx: &ControllerContext) -> BTreeSet<NodeId> {
     let can_take_over = |id: NodeId| cx.is_active_broker(id) && !cx.image().tables().demotions.contains(&id);
     let partitions = cx.image().topics().flat_map(|topic| topic.partitions.iter());
     let bound = partitions.filter(|known| !known.isr.iter().any(|id| *id != known.leader && can_take_over(*id)));

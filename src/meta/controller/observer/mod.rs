@@ -11,7 +11,7 @@ pub(super) use demotion::{manual_demotion_records, slow_flag_record};
 use crate::collections::SmallMap;
 use crate::config::{BrokerSettings, excerpt};
 use crate::flow::Tuning;
-use crate::meta::controller::context::Context;
+use crate::meta::controller::context::ControllerContext;
 use crate::meta::healing::HealthReport;
 use crate::types::{Millis, NodeId};
 use demotion::DemotionChange;
@@ -76,7 +76,7 @@ pub(super) struct Review {
 }
 
 impl Observer {
-    pub fn new(cx: &dyn Context, now: Millis) -> Observer {
+    pub fn new(cx: &ControllerContext, now: Millis) -> Observer {
         Observer { first_review_at: now.saturating_add(report_interval_ms(cx)), ..Observer::default() }
     }
 
@@ -111,20 +111,20 @@ impl Observer {
         self.unexplained_since = overview.links.has_unexplained().then_some(self.unexplained_since.unwrap_or(now));
     }
 
-    pub fn overview(&self, cx: &dyn Context) -> Overview {
+    pub fn overview(&self, cx: &ControllerContext) -> Overview {
         let reports: Vec<_> = self.sound_reports(cx).collect();
         Overview { links: Links::new(cx, &reports), waits: LongWaits::new(self, cx, &reports) }
     }
 
     /// Checks one broker for faults. Call [`Observer::conclude`] before the next broker's review, which depends on the
     /// result.
-    pub fn review(&self, cx: &dyn Context, overview: &Overview, id: NodeId) -> Review {
+    pub fn review(&self, cx: &ControllerContext, overview: &Overview, id: NodeId) -> Review {
         let mut history = self.histories.get(&id).copied().unwrap_or_default();
         let unreachable = self.judge_reachability(cx, &overview.links, id, &mut history);
         let broken_link = judge_links(cx, &overview.links, id, &mut history);
         let slow = self.judge_speed(cx, &overview.waits, id, &mut history);
         if self.is_still_waited_for(cx, &overview.waits, id) {
-            history.slow_since.get_or_insert(cx.now());
+            history.slow_since.get_or_insert(cx.now);
         }
         let stalled = self.report(cx, id).and_then(|report| report.stalled_dirs().next());
         let stalled = stalled.map(|dir| format!("writes to log directory {} stalled", excerpt(&dir.path)));
@@ -152,16 +152,16 @@ impl Observer {
     }
 
     /// A broker's latest report; `None` if it is stale.
-    pub fn report(&self, cx: &dyn Context, id: NodeId) -> Option<&HealthReport> {
-        let cluster = &cx.settings().cluster;
+    pub fn report(&self, cx: &ControllerContext, id: NodeId) -> Option<&HealthReport> {
+        let cluster = &cx.settings.cluster;
         // A standalone node sends no heartbeats, and reports whenever storage does.
         self.report_within(cx, id, if cluster.is_cluster() { cluster.broker_session_timeout_ms } else { Millis::MAX })
     }
 
-    pub fn report_within(&self, cx: &dyn Context, id: NodeId, age_max_ms: Millis) -> Option<&HealthReport> {
+    pub fn report_within(&self, cx: &ControllerContext, id: NodeId, age_max_ms: Millis) -> Option<&HealthReport> {
         let received = self.reports.get(&id)?;
         let is_current = cx.image().broker(id)?.epoch == received.epoch;
-        (is_current && cx.now().saturating_sub(received.at) <= age_max_ms).then_some(&received.report)
+        (is_current && cx.now.saturating_sub(received.at) <= age_max_ms).then_some(&received.report)
     }
 
     pub fn is_suspected_unreachable(&self, id: NodeId) -> bool {
@@ -169,20 +169,24 @@ impl Observer {
     }
 
     /// The reports of the active brokers, except stalled ones, whose metadata may be stale.
-    fn sound_reports<'a>(&'a self, cx: &'a dyn Context) -> impl Iterator<Item = (NodeId, &'a HealthReport)> {
+    fn sound_reports<'a>(&'a self, cx: &'a ControllerContext) -> impl Iterator<Item = (NodeId, &'a HealthReport)> {
         let active = cx.image().brokers().filter(|broker| broker.is_active());
         let reports = active.filter_map(move |broker| Some((broker.id, self.report(cx, broker.id)?)));
         reports.filter(|(_, report)| report.stalled_dirs().next().is_none())
     }
 
-    fn peer_reports<'a>(&'a self, cx: &'a dyn Context, id: NodeId) -> impl Iterator<Item = (NodeId, &'a HealthReport)> {
+    fn peer_reports<'a>(
+        &'a self,
+        cx: &'a ControllerContext,
+        id: NodeId,
+    ) -> impl Iterator<Item = (NodeId, &'a HealthReport)> {
         self.sound_reports(cx).filter(move |(peer, _)| *peer != id)
     }
 
     /// Returns the cause if most of a broker's followers cannot reach it.
     fn judge_reachability(
         &self,
-        cx: &dyn Context,
+        cx: &ControllerContext,
         links: &Links,
         id: NodeId,
         history: &mut FaultHistory,
@@ -194,8 +198,8 @@ impl Observer {
             history.is_unreachable = false;
         }
 
-        history.suspected_since = failing.map(|_| history.suspected_since.unwrap_or(cx.now()));
-        if cx.now().saturating_sub(history.suspected_since?) < window_ms {
+        history.suspected_since = failing.map(|_| history.suspected_since.unwrap_or(cx.now));
+        if cx.now.saturating_sub(history.suspected_since?) < window_ms {
             return None;
         }
         history.is_unreachable = true;
@@ -205,8 +209,8 @@ impl Observer {
 }
 
 /// Returns the cause if broken links require this broker to be demoted, or to stay demoted.
-fn judge_links(cx: &dyn Context, links: &Links, id: NodeId, history: &mut FaultHistory) -> Option<String> {
-    history.common_since = links.is_common(id).then_some(history.common_since.unwrap_or(cx.now()));
+fn judge_links(cx: &ControllerContext, links: &Links, id: NodeId, history: &mut FaultHistory) -> Option<String> {
+    history.common_since = links.is_common(id).then_some(history.common_since.unwrap_or(cx.now));
     let is_auto_demoted = cx.image().tables().demotions.get_or_default(&id).cause.is_some();
     let is_due = match is_auto_demoted {
         true => links.needs_demotion(cx, id),
@@ -217,10 +221,10 @@ fn judge_links(cx: &dyn Context, links: &Links, id: NodeId, history: &mut FaultH
 
 /// Whether more than a session timeout has passed. By then all broken links are reported, and a broker that has simply
 /// stopped is fenced.
-fn is_lasting(cx: &dyn Context, since: Option<Millis>) -> bool {
-    since.is_some_and(|since| cx.now().saturating_sub(since) > cx.settings().cluster.broker_session_timeout_ms)
+fn is_lasting(cx: &ControllerContext, since: Option<Millis>) -> bool {
+    since.is_some_and(|since| cx.now.saturating_sub(since) > cx.settings.cluster.broker_session_timeout_ms)
 }
 
-fn report_interval_ms(cx: &dyn Context) -> Millis {
-    cx.settings().cluster.broker_heartbeat_interval_ms.max(1)
+fn report_interval_ms(cx: &ControllerContext) -> Millis {
+    cx.settings.cluster.broker_heartbeat_interval_ms.max(1)
 }

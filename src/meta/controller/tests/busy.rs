@@ -2,6 +2,7 @@
 
 use super::handovers::{BROKER_EPOCH, BROKERS, cluster};
 use crate::meta::Controller;
+use crate::meta::controller::health::set_demoted;
 use crate::meta::healing::{DirReport, HealthReport};
 use crate::types::{Millis, NodeId};
 
@@ -40,7 +41,7 @@ impl Load {
     /// Sends every broker's report once a second, and returns the brokers that are marked afterwards.
     fn run(&mut self, seconds: Millis, rate: u64, wait_ms: Millis) -> Vec<NodeId> {
         for _ in 0..seconds {
-            let now = self.controller.now + 1_000;
+            let now = self.controller.cx.now + 1_000;
             self.moved_bytes += rate;
             for id in BROKERS {
                 let report = self.report(id, wait_ms);
@@ -112,7 +113,7 @@ fn long_waits_across_the_network_only_warn() {
         assert_eq!(problems.iter().map(|it| (it.node, it.kind)).collect::<Vec<_>>(), [(1, "broker_slow")]);
         assert!(problems[0].hint.contains("kq broker demote 1"), "{problems:?}");
 
-        load.controller.set_demoted(1, true).unwrap();
+        set_demoted(&mut load.controller.cx, 1, true).unwrap();
         let problems = load.controller.problems();
         assert!(problems.iter().any(|it| it.kind == "broker_slow" && it.hint.contains("stop it")), "{problems:?}");
     }

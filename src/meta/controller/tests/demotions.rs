@@ -1,6 +1,7 @@
 //! What the controller does about the health reports of three brokers, with default settings.
 
 use crate::config::BrokerSettings;
+use crate::meta::controller::health::set_demoted;
 use crate::meta::healing::{DirReport, HealthReport};
 use crate::meta::{Controller, Image, MetadataRecord, Registration};
 use crate::types::{Millis, NodeId, Uuid};
@@ -36,7 +37,7 @@ fn run(
     fault: fn(&mut HealthReport),
 ) -> (NodeId, i32, usize) {
     for _ in 0..seconds {
-        let now = controller.now + 1_000;
+        let now = controller.cx.now + 1_000;
         for id in 1..=3 {
             let mut report = HealthReport { dirs: vec![DirReport::default()], ..HealthReport::default() };
             if from.contains(&id) {
@@ -99,7 +100,7 @@ fn a_shared_fault_or_a_single_complaint_moves_nothing() {
 fn cut(controller: &mut Controller, seconds: Millis, failures: &[(NodeId, NodeId)]) -> Vec<NodeId> {
     let ids: Vec<NodeId> = controller.state().brokers().map(|broker| broker.id).collect();
     for _ in 0..seconds {
-        let now = controller.now + 1_000;
+        let now = controller.cx.now + 1_000;
         for &id in &ids {
             let peers = ids.iter().filter(|peer| **peer != id);
             let (unreachable, reachable) = peers.partition(|peer| failures.contains(&(id, **peer)));
@@ -128,7 +129,7 @@ fn a_broken_link_demotes_one_of_its_brokers() {
 #[test]
 fn the_end_that_can_give_up_its_partitions_is_demoted() {
     let controller = &mut trio();
-    controller.apply(vec![MetadataRecord::partition(TOPIC, 1, vec![2])]);
+    controller.cx.apply(vec![MetadataRecord::partition(TOPIC, 1, vec![2])]);
     assert_eq!(cut(controller, 100, &[(1, 2)]), [1]);
     assert!(controller.problems().iter().all(|problem| problem.kind != "broken_links"));
 }
@@ -137,7 +138,7 @@ fn the_end_that_can_give_up_its_partitions_is_demoted() {
 fn a_link_is_reported_while_its_demoted_end_has_to_lead() {
     let controller = &mut trio();
     assert_eq!(cut(controller, 20, &[(1, 2)]), [2]);
-    controller.apply(vec![MetadataRecord::partition(TOPIC, 1, vec![2])]);
+    controller.cx.apply(vec![MetadataRecord::partition(TOPIC, 1, vec![2])]);
     let problem = controller.problems().into_iter().find(|problem| problem.kind == "broken_links");
     assert!(problem.unwrap().hint.ends_with("`kq broker demote 1`"));
 }
@@ -174,8 +175,8 @@ fn the_operator_decides_between_two_racks() {
     let commands = "`for id in 1 2; do kq broker demote $id; done` or `for id in 4 5; do kq broker demote $id; done`";
     assert!(hint(controller).unwrap().ends_with(commands));
 
-    controller.set_demoted(4, true).unwrap();
-    controller.set_demoted(5, true).unwrap();
+    set_demoted(&mut controller.cx, 4, true).unwrap();
+    set_demoted(&mut controller.cx, 5, true).unwrap();
     assert_eq!(cut(controller, 100, &failures), [4, 5]);
     assert_eq!(hint(controller), None);
 }
@@ -256,14 +257,14 @@ fn the_slowest_of_several_slow_disks_leaves_the_isr() {
 #[test]
 fn slowness_leaves_two_replicas_in_the_isr() {
     let controller = &mut trio();
-    controller.apply(vec![MetadataRecord::partition(TOPIC, 0, vec![1, 2])]);
+    controller.cx.apply(vec![MetadataRecord::partition(TOPIC, 0, vec![1, 2])]);
     assert_eq!(run(controller, 20, &[1], waits_for_own_disk), (2, 1, 2));
 }
 
 #[test]
 fn leadership_returns_after_a_good_period_that_doubles() {
     let controller = &mut trio();
-    controller.apply(vec![MetadataRecord::partition(TOPIC, 0, vec![1, 2])]);
+    controller.cx.apply(vec![MetadataRecord::partition(TOPIC, 0, vec![1, 2])]);
     for period in [120, 240] {
         assert_eq!(run(controller, 2, &[1], waits_for_own_disk).0, 1);
         assert_eq!(run(controller, 10, &[1], waits_for_own_disk).0, 2);

@@ -20,7 +20,7 @@ fn image_with_released_broker() -> Image {
 
 fn start(image: Image, features: InitialFeatures) -> Controller {
     let mut controller = Controller::new(0, Arc::default(), [1, 2]);
-    controller.set_initial_features(features);
+    controller.bootstrap_mut().set_features(features);
     controller.activate(0, image, 0);
     controller
 }

@@ -1,6 +1,8 @@
 //! Rule 34: a planned change of leader waits until the leader offers the partition.
 
 use crate::config::BrokerSettings;
+use crate::meta::controller::handover::on_offers;
+use crate::meta::controller::health::set_demoted;
 use crate::meta::handover::{Offer, OfferKind};
 use crate::meta::healing::{DirReport, HealthReport};
 use crate::meta::image::PartitionImage;
@@ -65,11 +67,11 @@ fn current_offer(controller: &Controller, kind: OfferKind, successors: &[NodeId]
 fn send_offer(controller: &mut Controller, kind: OfferKind, successors: &[NodeId]) {
     let leader = partition(controller).leader;
     let offer = current_offer(controller, kind, successors);
-    controller.on_offers(leader, BROKER_EPOCH, vec![offer]);
+    on_offers(&mut controller.cx, leader, BROKER_EPOCH, vec![offer]);
 }
 
 fn set_leader(controller: &mut Controller, id: NodeId) {
-    controller.apply(vec![MetadataRecord::new_leader(TOPIC, 0, id)]);
+    controller.cx.apply(vec![MetadataRecord::new_leader(TOPIC, 0, id)]);
 }
 
 fn elect_preferred(controller: &mut Controller) {
@@ -123,7 +125,7 @@ fn a_preferred_election_waits_for_an_offer_that_names_the_successor() {
 #[test]
 fn a_demotion_waits_for_an_offer() {
     let controller = &mut cluster(&[1, 2, 3]);
-    controller.set_demoted(1, true).unwrap();
+    set_demoted(&mut controller.cx, 1, true).unwrap();
     assert_eq!(leader_and_successor(controller), (1, Some(2)));
 
     send_offer(controller, OfferKind::Ready, &[2, 3]);
@@ -170,14 +172,16 @@ fn a_cancellation_keeps_an_added_leader_until_its_offer() {
 #[test]
 fn a_repeated_request_writes_nothing() {
     let controller = &mut pending_election();
-    controller.pending_records.clear();
+    controller.cx.metadata.take_pending_records();
     elect_preferred(controller);
-    assert!(controller.pending_records.is_empty(), "{:?}", controller.pending_records);
+    let records = controller.cx.metadata.take_pending_records();
+    assert!(records.is_empty(), "{records:?}");
 
     let controller = &mut pending_reassignment();
-    controller.pending_records.clear();
+    controller.cx.metadata.take_pending_records();
     reassign(controller, Some(vec![3, 2]));
-    assert!(controller.pending_records.is_empty(), "{:?}", controller.pending_records);
+    let records = controller.cx.metadata.take_pending_records();
+    assert!(records.is_empty(), "{records:?}");
 }
 
 #[test]
@@ -193,7 +197,7 @@ fn a_stale_offer_elects_nobody() {
         ("a broker that does not lead", 3, BROKER_EPOCH, current),
     ];
     for (case, id, epoch, offer) in cases {
-        controller.on_offers(id, epoch, vec![offer]);
+        on_offers(&mut controller.cx, id, epoch, vec![offer]);
         assert_eq!(leader_and_successor(controller), (2, Some(1)), "{case}");
     }
 }
@@ -202,7 +206,7 @@ fn a_stale_offer_elects_nobody() {
 fn an_overdue_offer_prefers_a_complete_successor_or_records_the_unverified_epoch() {
     for (successors, leader, unverified) in [(vec![3], 3, None), (Vec::new(), 2, Some(1))] {
         let controller = &mut cluster(&[1, 2, 3]);
-        controller.set_demoted(1, true).unwrap();
+        set_demoted(&mut controller.cx, 1, true).unwrap();
         send_offer(controller, OfferKind::Overdue, &successors);
 
         assert_eq!(leader_and_successor(controller), (leader, None));

@@ -4,6 +4,7 @@ use crate::config::{BrokerSettings, parse_properties};
 use crate::error::ErrorCode;
 use crate::event::DisconnectReason;
 use crate::meta::commit_set::{COMMIT_SETS_FEATURE, FinalEnd, FinalEnds, commit_set_record};
+use crate::meta::controller::commit_sets::on_commit_sets;
 use crate::meta::directory::LOST;
 use crate::meta::record::PartitionChangeRecord;
 use crate::meta::*;
@@ -99,7 +100,7 @@ impl ScriptRunner {
             "show" => self.show(words[0]),
             "commit-set" => {
                 let (topic, index) = self.first_partition();
-                self.controller.apply(vec![commit_set_record(topic, index, &ids(words[0]))]);
+                self.controller.cx.apply(vec![commit_set_record(topic, index, &ids(words[0]))]);
                 self.commit();
             }
             "register" => {
@@ -219,7 +220,7 @@ impl ScriptRunner {
                 ends.insert((topic, index), FinalEnd { leader_epoch: partition.leader_epoch, end, start: None });
             }
         }
-        self.controller.on_commit_sets(id, epoch, Vec::new(), ends);
+        on_commit_sets(&mut self.controller.cx, id, epoch, Vec::new(), ends);
     }
 
     fn first_partition(&self) -> (Uuid, i32) {
@@ -260,7 +261,7 @@ impl ScriptRunner {
                 writeln!(self.out, "{text}").expect("memory");
                 self.image.apply(record);
             }
-            for (level, message) in self.controller.take_notes() {
+            for (level, message) in self.controller.take_log_messages() {
                 writeln!(self.out, "{level:?}: {message}").expect("memory");
             }
             for (_, reply) in replies {

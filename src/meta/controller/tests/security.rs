@@ -1,9 +1,10 @@
-//! Security metadata: its records, its limits, the initial users, and brokers of older releases.
+//! Security metadata: its records, its limits, and the initial users.
 
 use crate::config::BrokerSettings;
 use crate::config::listener::SecurityProtocol;
 use crate::config::security::{InitialUser, Mechanism, Secret};
 use crate::error::ErrorCode;
+use crate::meta::controller::backup::decide_restore_configs;
 use crate::meta::controller::security::security_features;
 use crate::meta::record::ConfigRecord;
 use crate::meta::{
@@ -38,7 +39,7 @@ fn start(image: Image, users: &[&str], entropy: u8) -> Controller {
         settings.security.initial_users.push(InitialUser { mechanism: MECHANISM, name, password, iterations: 4096 });
     }
     let mut controller = Controller::new(0, Arc::new(settings), [1, 2]);
-    controller.set_entropy([entropy; 32]);
+    controller.bootstrap_mut().set_entropy([entropy; 32]);
     controller.activate(0, image, 0);
     controller
 }
@@ -157,7 +158,7 @@ fn a_restore_sets_the_waits_of_share_groups() {
         backup.apply(record);
     }
     let configs = backup.portable_configs().map(|(kind, name, values)| (kind, name.to_owned(), values.clone()));
-    let (records, _) = start(Image::default(), &[], 1).decide_restore_configs(configs.collect());
+    let (records, _) = decide_restore_configs(&mut start(Image::default(), &[], 1).cx, configs.collect());
     let mut restored = Image::default();
     for record in &records {
         restored.apply(record);

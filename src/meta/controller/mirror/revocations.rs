@@ -1,8 +1,8 @@
 //! Which of this cluster's own ACLs and users a mirror deletes when its source does.
 
-use super::Controller;
 use crate::config::security::Credentials;
 use crate::meta::SecurityChange;
+use crate::meta::controller::context::ControllerContext;
 use crate::meta::mirror::entries::{Base, EntryKey, EntryKind, Listing};
 use crate::security::acl::{Acl, Operation, Permission, ResourceKind, WILDCARD_PRINCIPAL};
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,32 +56,30 @@ impl Exemptions {
     }
 }
 
-impl Controller {
-    pub(super) fn revocation_exemptions(&self, mirror: &str, kind: EntryKind) -> Exemptions {
-        let copies = self.state.mirrored_acls(mirror);
-        let grants = self.state.acls().iter().filter(|acl| controls_cluster(acl) && !copies.contains(*acl));
-        let mut principals: BTreeSet<String> = grants.map(|acl| acl.principal.clone()).collect();
-        principals.remove(WILDCARD_PRINCIPAL);
-        principals.extend(self.node_users().map(|user| format!("User:{user}")));
-        if let Some(authorizer) = &self.settings.security.authorizer {
-            principals.extend(authorizer.super_users.iter().cloned());
-        }
-
-        let mut of_other_mirrors = BTreeSet::new();
-        for (name, _) in self.state.mirrors().filter(|(name, other)| *name != mirror && other.is_running()) {
-            of_other_mirrors.extend(self.state.tables().mirrored_acls.get_or_default(name).bases(kind).into_keys());
-        }
-        Exemptions { principals, of_other_mirrors }
+pub(super) fn revocation_exemptions(cx: &ControllerContext, mirror: &str, kind: EntryKind) -> Exemptions {
+    let copies = cx.image().mirrored_acls(mirror);
+    let grants = cx.image().acls().iter().filter(|acl| controls_cluster(acl) && !copies.contains(*acl));
+    let mut principals: BTreeSet<String> = grants.map(|acl| acl.principal.clone()).collect();
+    principals.remove(WILDCARD_PRINCIPAL);
+    principals.extend(node_users(cx).map(|user| format!("User:{user}")));
+    if let Some(authorizer) = &cx.settings.security.authorizer {
+        principals.extend(authorizer.super_users.iter().cloned());
     }
 
-    /// The users as which this cluster's nodes log in to each other.
-    pub(super) fn node_users(&self) -> impl Iterator<Item = &str> {
-        let security = &self.settings.security;
-        security.inter_broker.sasl.iter().chain(&security.controller.sasl).filter_map(|login| match login {
-            Credentials::Password { username, .. } => Some(username.as_str()),
-            _ => None,
-        })
+    let mut of_other_mirrors = BTreeSet::new();
+    for (name, _) in cx.image().mirrors().filter(|(name, other)| *name != mirror && other.is_running()) {
+        of_other_mirrors.extend(cx.image().tables().mirrored_acls.get_or_default(name).bases(kind).into_keys());
     }
+    Exemptions { principals, of_other_mirrors }
+}
+
+/// The users as which this cluster's nodes log in to each other.
+pub(super) fn node_users(cx: &ControllerContext) -> impl Iterator<Item = &str> {
+    let security = &cx.settings.security;
+    security.inter_broker.sasl.iter().chain(&security.controller.sasl).filter_map(|login| match login {
+        Credentials::Password { username, .. } => Some(username.as_str()),
+        _ => None,
+    })
 }
 
 /// Whether an ACL makes its principal an administrator or a broker.

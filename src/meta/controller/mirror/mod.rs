@@ -1,7 +1,15 @@
-//! An operator's changes to a mirror. Each tolerates being executed twice.
+//! The controller's decisions for mirrors. This file has an operator's changes to a mirror. Each tolerates being executed
+//! twice.
 
-use super::mirror_reversal::check_not_reversing;
-use super::{Controller, Refusal, check_topic_name};
+pub(crate) mod entries;
+mod reversal;
+mod revocations;
+pub(crate) mod settings;
+pub(crate) mod switch;
+pub(crate) mod sync;
+
+use super::context::ControllerContext;
+use super::{Refusal, check_topic_name};
 use crate::config::mirror::{MirrorSettings, check_kept_credentials, check_token_url, source_security};
 use crate::config::{ConfigError, excerpt};
 use crate::error::ErrorCode;
@@ -9,122 +17,120 @@ use crate::meta::MetadataRecord;
 use crate::meta::image::{Image, Overrides};
 use crate::meta::mirror::{Mirror, MirrorAction, MirrorChange, MirrorSource, MirroredTopic, Promotion, State};
 use crate::types::Millis;
+use reversal::{check_not_reversing, fence_topics, request_merge, reverse};
 
 const MIRRORS_MAX: usize = 100;
 /// Maximum size of a mirror's settings, and of those for its source, which may hold many certificates.
 const SETTINGS_BYTES_MAX: usize = 512 << 10;
 const SETTINGS_MAX: usize = 200;
 
-pub(super) type Topics = Vec<(String, MirroredTopic)>;
+type Topics = Vec<(String, MirroredTopic)>;
 
-impl Controller {
-    pub(crate) fn decide_mirror_change(
-        &self,
-        wall_clock: Millis,
-        change: MirrorChange,
-    ) -> Result<Vec<MetadataRecord>, Refusal> {
-        let image = &self.state;
-        let name = change.name.as_str();
-        let stored = image.mirror(name);
-        if change.action == MirrorAction::Create {
-            return self.create_mirror(wall_clock, stored, &change);
-        }
-        if change.action == MirrorAction::Fence {
-            return self.fence_topics(wall_clock, stored, &change);
-        }
-        let mut mirror = stored.ok_or_else(|| {
-            let message = format!("There is no mirror named '{}'. `kq mirror list` shows them.", excerpt(name));
-            Refusal::new(ErrorCode::ResourceNotFound, message)
-        })?;
-        let mut topics: Topics = image.mirrored_topics(name).map(|(topic, row)| (topic.name.clone(), row)).collect();
-        let chosen = chosen(&topics, &change)?;
-        let is_whole = change.topics.is_empty();
-        let mut records = Vec::new();
-        check_not_reversing(&mirror, &topics, &chosen, change.action)?;
-        match change.action {
-            MirrorAction::Merge => self.request_merge(&mut mirror)?,
-            MirrorAction::Reverse => records = self.reverse(&mut mirror, &mut topics, &change, wall_clock)?,
-            MirrorAction::Create | MirrorAction::Fence | MirrorAction::Update => {
-                records = self.configure_mirror(&mut mirror, &change)?
-            }
-            MirrorAction::Pause => pause(&mut mirror, &mut topics, &chosen, is_whole)?,
-            MirrorAction::Resume => {
-                resume(&mut mirror, &mut topics, &chosen, is_whole, wall_clock)?;
-                skip(image, &mut topics, &change)?;
-            }
-            MirrorAction::Promote => promote(&mut mirror, &mut topics, &chosen, is_whole)?,
-            MirrorAction::Failover => {
-                let is_alone = !is_whole && mirror.is_running();
-                chosen.iter().for_each(|at| topics[*at].1.is_stopped_alone = is_alone);
-                fail_over(&mut mirror, &mut topics, &chosen, is_whole, wall_clock);
-            }
-            MirrorAction::Delete => return delete(image, name, &topics),
-        }
-        records.extend(image.standby_records(name, &mirror));
-        records.extend(mirror.records(image, name));
-        records.extend(topics.iter().flat_map(|(topic, row)| row.records(image, topic)));
-        Ok(records)
+pub(crate) fn decide_mirror_change(
+    cx: &ControllerContext,
+    wall_clock: Millis,
+    change: MirrorChange,
+) -> Result<Vec<MetadataRecord>, Refusal> {
+    let image = cx.image();
+    let name = change.name.as_str();
+    let stored = image.mirror(name);
+    if change.action == MirrorAction::Create {
+        return create_mirror(cx, wall_clock, stored, &change);
     }
-
-    pub(super) fn create_mirror(
-        &self,
-        at: Millis,
-        stored: Option<Mirror>,
-        change: &MirrorChange,
-    ) -> Result<Vec<MetadataRecord>, Refusal> {
-        let name = &change.name;
-        check_topic_name(name).map_err(|_| {
-            let message = "A mirror's name has 1 to 249 ASCII letters, digits, '.', '_' and '-'.";
-            Refusal::new(ErrorCode::InvalidRequest, message)
-        })?;
-        let mut mirror = Mirror { created_at: at, ..Mirror::default() };
-        let mut records = self.configure_mirror(&mut mirror, change)?;
-        match stored {
-            Some(stored)
-                if stored.settings == mirror.settings && records.is_empty() && stored.state == mirror.state => {}
-            Some(_) => {
-                let message = format!("Mirror '{name}' already exists. `kq mirror update` changes its settings.");
-                return Err(Refusal::new(ErrorCode::DuplicateResource, message));
-            }
-            None if self.state.mirrors().count() >= MIRRORS_MAX => {
-                return Err(refuse(format!("A cluster has at most {MIRRORS_MAX} mirrors. Delete one first.")));
-            }
-            None => records.extend(mirror.records(&self.state, name)),
-        }
-        Ok(records)
+    if change.action == MirrorAction::Fence {
+        return fence_topics(cx, wall_clock, stored, &change);
     }
-
-    /// Changes the mirror's settings, and returns the records for those of its source.
-    pub(super) fn configure_mirror(
-        &self,
-        mirror: &mut Mirror,
-        change: &MirrorChange,
-    ) -> Result<Vec<MetadataRecord>, Refusal> {
-        let invalid = |error: ConfigError| Refusal::new(ErrorCode::InvalidConfig, error.to_string());
-        let old = mirror.settings.clone();
-        set_all(&mut mirror.settings, &change.settings)?;
-        let settings = MirrorSettings::read(&mirror.settings).map_err(invalid)?;
-        if settings.copies_acls && self.settings.security.authorizer.is_none() {
-            let message = "ACLs cannot be copied, because this cluster has no authorizer. Set authorizer.class.name.";
-            return Err(Refusal::new(ErrorCode::InvalidConfig, message));
+    let mut mirror = stored.ok_or_else(|| {
+        let message = format!("There is no mirror named '{}'. `kq mirror list` shows them.", excerpt(name));
+        Refusal::new(ErrorCode::ResourceNotFound, message)
+    })?;
+    let mut topics: Topics = image.mirrored_topics(name).map(|(topic, row)| (topic.name.clone(), row)).collect();
+    let chosen = chosen(&topics, &change)?;
+    let is_whole = change.topics.is_empty();
+    let mut records = Vec::new();
+    check_not_reversing(&mirror, &topics, &chosen, change.action)?;
+    match change.action {
+        MirrorAction::Merge => request_merge(&mut mirror)?,
+        MirrorAction::Reverse => records = reverse(cx, &mut mirror, &mut topics, &change, wall_clock)?,
+        MirrorAction::Create | MirrorAction::Fence | MirrorAction::Update => {
+            records = configure_mirror(cx, &mut mirror, &change)?
         }
-        let Some(values) = &change.source_settings else {
-            if change.action != MirrorAction::Create
-                && let Some(source) = self.state.tables().mirror_sources.get(&change.name)
-            {
-                check_kept_credentials(&source.settings, &old, &settings).map_err(invalid)?;
-            }
-            return Ok(Vec::new());
-        };
-        let mut source = Overrides::new();
-        set_all(&mut source, values)?;
-        let (client, _) = source_security(&source).map_err(invalid)?;
-        check_token_url(&client, &self.settings).map_err(invalid)?;
-        Ok(self.state.tables().mirror_sources.replace(change.name.as_str(), &MirrorSource { settings: source }))
+        MirrorAction::Pause => pause(&mut mirror, &mut topics, &chosen, is_whole)?,
+        MirrorAction::Resume => {
+            resume(&mut mirror, &mut topics, &chosen, is_whole, wall_clock)?;
+            skip(image, &mut topics, &change)?;
+        }
+        MirrorAction::Promote => promote(&mut mirror, &mut topics, &chosen, is_whole)?,
+        MirrorAction::Failover => {
+            let is_alone = !is_whole && mirror.is_running();
+            chosen.iter().for_each(|at| topics[*at].1.is_stopped_alone = is_alone);
+            fail_over(&mut mirror, &mut topics, &chosen, is_whole, wall_clock);
+        }
+        MirrorAction::Delete => return delete(image, name, &topics),
     }
+    records.extend(image.standby_records(name, &mirror));
+    records.extend(mirror.records(image, name));
+    records.extend(topics.iter().flat_map(|(topic, row)| row.records(image, topic)));
+    Ok(records)
 }
 
-pub(super) fn refuse(message: String) -> Refusal {
+fn create_mirror(
+    cx: &ControllerContext,
+    at: Millis,
+    stored: Option<Mirror>,
+    change: &MirrorChange,
+) -> Result<Vec<MetadataRecord>, Refusal> {
+    let name = &change.name;
+    check_topic_name(name).map_err(|_| {
+        let message = "A mirror's name has 1 to 249 ASCII letters, digits, '.', '_' and '-'.";
+        Refusal::new(ErrorCode::InvalidRequest, message)
+    })?;
+    let mut mirror = Mirror { created_at: at, ..Mirror::default() };
+    let mut records = configure_mirror(cx, &mut mirror, change)?;
+    match stored {
+        Some(stored) if stored.settings == mirror.settings && records.is_empty() && stored.state == mirror.state => {}
+        Some(_) => {
+            let message = format!("Mirror '{name}' already exists. `kq mirror update` changes its settings.");
+            return Err(Refusal::new(ErrorCode::DuplicateResource, message));
+        }
+        None if cx.image().mirrors().count() >= MIRRORS_MAX => {
+            return Err(refuse(format!("A cluster has at most {MIRRORS_MAX} mirrors. Delete one first.")));
+        }
+        None => records.extend(mirror.records(cx.image(), name)),
+    }
+    Ok(records)
+}
+
+/// Changes the mirror's settings, and returns the records for those of its source.
+fn configure_mirror(
+    cx: &ControllerContext,
+    mirror: &mut Mirror,
+    change: &MirrorChange,
+) -> Result<Vec<MetadataRecord>, Refusal> {
+    let invalid = |error: ConfigError| Refusal::new(ErrorCode::InvalidConfig, error.to_string());
+    let old = mirror.settings.clone();
+    set_all(&mut mirror.settings, &change.settings)?;
+    let settings = MirrorSettings::read(&mirror.settings).map_err(invalid)?;
+    if settings.copies_acls && cx.settings.security.authorizer.is_none() {
+        let message = "ACLs cannot be copied, because this cluster has no authorizer. Set authorizer.class.name.";
+        return Err(Refusal::new(ErrorCode::InvalidConfig, message));
+    }
+    let Some(values) = &change.source_settings else {
+        if change.action != MirrorAction::Create
+            && let Some(source) = cx.image().tables().mirror_sources.get(&change.name)
+        {
+            check_kept_credentials(&source.settings, &old, &settings).map_err(invalid)?;
+        }
+        return Ok(Vec::new());
+    };
+    let mut source = Overrides::new();
+    set_all(&mut source, values)?;
+    let (client, _) = source_security(&source).map_err(invalid)?;
+    check_token_url(&client, &cx.settings).map_err(invalid)?;
+    Ok(cx.image().tables().mirror_sources.replace(change.name.as_str(), &MirrorSource { settings: source }))
+}
+
+fn refuse(message: String) -> Refusal {
     Refusal::new(ErrorCode::PolicyViolation, message)
 }
 
@@ -144,7 +150,7 @@ fn set_all(row: &mut Overrides, values: &[(String, Option<String>)]) -> Result<(
 }
 
 /// The position of a topic among the mirror's, which are sorted by name.
-pub(super) fn position(topics: &Topics, mirror: &str, topic: &str) -> Result<usize, Refusal> {
+fn position(topics: &Topics, mirror: &str, topic: &str) -> Result<usize, Refusal> {
     topics.binary_search_by(|(name, _)| name.as_str().cmp(topic)).map_err(|_| {
         let message = format!("Mirror '{mirror}' has no topic '{}'. `kq mirror status` lists them.", excerpt(topic));
         Refusal::new(ErrorCode::UnknownTopicOrPartition, message)
@@ -268,7 +274,7 @@ fn fail_over(mirror: &mut Mirror, topics: &mut Topics, chosen: &[usize], is_whol
 }
 
 /// Ends a promotion, and lets its topics mirror on.
-pub(super) fn cancel_promotion(mirror: &mut Mirror, topics: &mut Topics, why: &str) {
+fn cancel_promotion(mirror: &mut Mirror, topics: &mut Topics, why: &str) {
     mirror.promotion = None;
     mirror.refusal = Some(why.to_owned());
     for (_, row) in topics.iter_mut().filter(|(_, row)| row.state == State::Promoting) {
