@@ -1,6 +1,6 @@
 //! Chooses the directory of a new log, so that the logs follow the capacities.
 
-use super::{LogDir, StorageManager};
+use super::LogDir;
 use crate::log::Disk;
 use crate::types::{LogId, META_LOG};
 
@@ -14,27 +14,25 @@ impl<D: Disk> LogDir<D> {
     }
 }
 
-impl<D: Disk> StorageManager<D> {
-    /// The directory with the fewest logs for its capacity. Full, stalled and cordoned ones are a last resort.
-    pub(super) fn dir_for_new_log(&self, log: LogId) -> Option<usize> {
-        if log == META_LOG {
-            // The driver lists the directory of the metadata log first. A cordon only applies to partitions.
-            return self.dirs.first().filter(|dir| dir.online).map(|_| 0);
-        }
-
-        let online = || self.dirs.iter().enumerate().filter(|(_, dir)| dir.serves_partitions());
-        let has_sizes = online().all(|(_, dir)| dir.health.space.is_some());
-        let load = |dir: &LogDir<D>| {
-            let space = match dir.health.space {
-                Some(space) if has_sizes => space,
-                _ => return dir.log_count as u128,
-            };
-            let sharing = online().filter(|(_, other)| other.health.file_system == dir.health.file_system).count();
-            (((dir.log_count * sharing) as u128) << 64) / u128::from(space.total_bytes.max(1))
-        };
-        let best = online().min_by_key(|&(_, dir)| (dir.cordoned, !dir.is_responsive(), dir.health.is_full, load(dir)));
-        best.map(|(index, _)| index)
+/// The directory with the fewest logs for its capacity. Full, stalled and cordoned ones are a last resort.
+pub(super) fn dir_for_new_log<D: Disk>(dirs: &[LogDir<D>], log: LogId) -> Option<usize> {
+    if log == META_LOG {
+        // The driver lists the directory of the metadata log first. A cordon only applies to partitions.
+        return dirs.first().filter(|dir| dir.online).map(|_| 0);
     }
+
+    let online = || dirs.iter().enumerate().filter(|(_, dir)| dir.serves_partitions());
+    let has_sizes = online().all(|(_, dir)| dir.health.space.is_some());
+    let load = |dir: &LogDir<D>| {
+        let space = match dir.health.space {
+            Some(space) if has_sizes => space,
+            _ => return dir.log_count as u128,
+        };
+        let sharing = online().filter(|(_, other)| other.health.file_system == dir.health.file_system).count();
+        (((dir.log_count * sharing) as u128) << 64) / u128::from(space.total_bytes.max(1))
+    };
+    let best = online().min_by_key(|&(_, dir)| (dir.cordoned, !dir.is_responsive(), dir.health.is_full, load(dir)));
+    best.map(|(index, _)| index)
 }
 
 #[cfg(test)]
@@ -43,7 +41,7 @@ mod tests {
     use crate::config::BrokerSettings;
     use crate::log::DiskSpace;
     use crate::log::memory::MemoryDisk;
-
+    use crate::storage::StorageManager;
     use crate::storage::moves::relief_target;
 
     /// Each disk has its total and its free GiB.
@@ -62,7 +60,7 @@ mod tests {
         let mut manager = manager(&[(100, 50), (300, 50), (900, 0)]);
         manager.dirs[2].health.is_full = true;
         for _ in 0..40 {
-            let dir = manager.dir_for_new_log(LogId(1)).unwrap();
+            let dir = dir_for_new_log(&manager.dirs, LogId(1)).unwrap();
             manager.dirs[dir].log_count += 1;
         }
         assert_eq!([0, 1, 2].map(|dir| manager.dirs[dir].log_count), [10, 30, 0]);
@@ -73,12 +71,12 @@ mod tests {
         let mut manager = manager(&[(100, 90), (100, 10)]);
         manager.dirs[0].is_metadata_only = true;
         manager.dirs[1].cordoned = true;
-        assert_eq!(manager.dir_for_new_log(META_LOG), Some(0));
-        assert_eq!(manager.dir_for_new_log(LogId(1)), Some(1));
-        assert_eq!(relief_target(&manager.dirs, &manager.healing, 1, 70), None);
+        assert_eq!(dir_for_new_log(&manager.dirs, META_LOG), Some(0));
+        assert_eq!(dir_for_new_log(&manager.dirs, LogId(1)), Some(1));
+        assert_eq!(relief_target(&manager.dirs, &manager.options.healing, 1, 70), None);
 
         manager.dirs[1].online = false;
-        assert_eq!(manager.dir_for_new_log(LogId(1)), None);
+        assert_eq!(dir_for_new_log(&manager.dirs, LogId(1)), None);
         assert!(manager.all_dirs_offline());
     }
 
@@ -86,6 +84,6 @@ mod tests {
     fn relief_keeps_the_target_below_the_goal() {
         let mut manager = manager(&[(100, 10), (100, 35), (100, 90)]);
         manager.dirs[2].cordoned = true;
-        assert_eq!(relief_target(&manager.dirs, &manager.healing, 0, 70), Some((5 << 30, 1)));
+        assert_eq!(relief_target(&manager.dirs, &manager.options.healing, 0, 70), Some((5 << 30, 1)));
     }
 }

@@ -1,24 +1,31 @@
-//! Schedules compaction: which log runs next, on how many threads and how fast.
+//! [`Cleaner`]: applies [retention](super::retention) at each check of a log, and schedules compaction: which log runs
+//! next, on how many threads and how fast.
 //!
 //! Logs with work take turns, one round each. A round runs as a series of short jobs. Between two of them it waits here
 //! for the throttle, or is cancelled, so no thread sleeps and nothing has to wait for a throttled round. The
 //! flusher then swaps the files, while lookups in the replaced segments are held back. A swap that finds no space or
 //! file descriptor is resumed at the log's next check.
 
-use super::context::cx;
+use super::checkpoint_key;
+use super::context::Cx;
 use super::flush::Task;
 use super::hold::Held;
 use super::job::{Outcome, Work, Worker};
 use super::lookup::Lookup;
-use super::{StorageManager, checkpoint_key};
+use super::moves::Moves;
+use super::retention::apply_retention;
+use super::roll::roll_before_cleaning;
+use super::sync::sync_if_dirty;
+use super::write::write_side_files;
+use crate::change_log::ChangeLog;
 use crate::config::BrokerSettings;
 use crate::event::{Level, Tombstones};
 use crate::log::compact::{PendingSwap, Round};
-use crate::log::{Compacted, Disk, DiskError, DiskErrorKind, DiskResult};
+use crate::log::{Compacted, Disk, DiskError, DiskErrorKind, DiskResult, Log};
 use crate::pacing::RateLimiter;
 use crate::removal::Cleanup;
-use crate::step::{Effect, Input};
-use crate::types::{LogId, Millis, Offset};
+use crate::step::Input;
+use crate::types::{LogId, META_LOG, Millis, Offset};
 use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -29,7 +36,7 @@ const STEP_BYTES_MAX: i64 = 16 << 20;
 /// How far compaction may run ahead of its rate limit.
 const BURST_MS: Millis = 100;
 
-/// The arguments of the latest [`Effect::Retain`] for a log.
+/// The arguments of the latest [`Effect::Retain`](crate::step::Effect::Retain) for a log.
 #[derive(Clone, Copy)]
 pub(super) struct CleanRequest {
     pub generation: u32,
@@ -52,20 +59,37 @@ pub(super) struct Cleaner<D: Disk> {
     /// The running rounds whose last part is being installed.
     installing: BTreeMap<LogId, Box<Round<D>>>,
     /// The logs whose files the flusher is swapping.
-    swapping: BTreeMap<LogId, Swap<D>>,
+    swapping: BTreeMap<LogId, Swap>,
     /// When a check last synced each compacted log.
     synced_at: BTreeMap<LogId, Millis>,
     retention_interval_ms: Millis,
+    /// The lines about deleted segments for `server.log`.
+    changes: ChangeLog,
 }
 
-struct Swap<D: Disk> {
+struct Swap {
     pending: PendingSwap,
     generation: u32,
     freed_bytes: u64,
     /// The line for `server.log`.
     summary: String,
-    /// Lookups that wait for the swap.
-    held: Vec<Lookup<D>>,
+}
+
+/// A swap that is done or has stopped, for [`Cleaner::continue_after_swap`].
+pub(super) struct EndedSwap {
+    log: LogId,
+    generation: u32,
+    may_continue: bool,
+}
+
+/// The cleaner no longer uses a log's segments. A move that has waited for them goes first, and then
+/// [`Cleaner::continue_after_round`].
+pub(super) struct EndedRound {
+    pub log: LogId,
+    /// The retention that has waited for the round.
+    retention: Option<CleanRequest>,
+    /// The log is queued again with this request, if it has more work.
+    next_round: Option<CleanRequest>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -127,6 +151,7 @@ impl<D: Disk> Default for Cleaner<D> {
             swapping: BTreeMap::new(),
             synced_at: BTreeMap::new(),
             retention_interval_ms: 0,
+            changes: ChangeLog::default(),
         }
     }
 }
@@ -145,13 +170,13 @@ impl<D: Disk> Cleaner<D> {
         }
     }
 
-    pub fn is_enabled(&self) -> bool {
+    fn is_enabled(&self) -> bool {
         self.limits.threads > 0
     }
 
     /// Whether a check may sync a compacted log. Such logs are checked far more often than others, but one that
     /// acknowledges from the page cache should not be synced more often for that.
-    pub fn take_sync_turn(&mut self, now: Millis, log: LogId) -> bool {
+    fn take_sync_turn(&mut self, now: Millis, log: LogId) -> bool {
         let is_due = self.synced_at.get(&log).is_none_or(|at| now.saturating_sub(*at) >= self.retention_interval_ms);
         if is_due {
             self.synced_at.insert(log, now);
@@ -164,12 +189,18 @@ impl<D: Disk> Cleaner<D> {
         self.swapping.get(&log).is_some_and(|swap| offset < swap.pending.end)
     }
 
-    /// Holds back a lookup that needs such a segment, and returns any other. It is run again after the swap.
-    pub fn hold_lookup(&mut self, lookup: Lookup<D>) -> Option<Lookup<D>> {
-        let conflict = self.swapping.iter_mut().find(|(log, swap)| lookup.reads_below(**log, swap.pending.end));
-        let Some((_, swap)) = conflict else { return Some(lookup) };
-        swap.held.push(lookup);
-        None
+    /// The first log of which a lookup needs such a segment.
+    pub fn conflicting_swap(&self, lookup: &Lookup<D>) -> Option<LogId> {
+        self.swapping.iter().find(|(log, swap)| lookup.reads_below(**log, swap.pending.end)).map(|(log, _)| *log)
+    }
+
+    /// When [`Cleaner::log_changes`] is due.
+    pub fn changes_deadline(&self) -> Option<Millis> {
+        self.changes.deadline()
+    }
+
+    pub fn log_changes(&mut self, cx: &mut Cx<'_, D>, now: Millis) {
+        cx.out.log_events.extend(self.changes.take(now));
     }
 
     /// When the throttle lets a paused round continue.
@@ -184,7 +215,7 @@ impl<D: Disk> Cleaner<D> {
 
     /// Postpones retention until the end of the log's running round, which deleting segments would waste. Returns
     /// false if there is no such round, or it has taken too long.
-    pub fn postpone_retention(&mut self, now: Millis, log: LogId, request: CleanRequest) -> bool {
+    fn postpone_retention(&mut self, now: Millis, log: LogId, request: CleanRequest) -> bool {
         let Some(round) = self.running.get_mut(&log) else { return false };
         round.request = request;
         round.is_retention_postponed =
@@ -242,100 +273,154 @@ impl<D: Disk> CompactJob<D> {
     }
 }
 
-impl<D: Disk> StorageManager<D> {
-    /// Queues an open log for compaction if it has work. [`StorageManager::run_cleaner`] starts the round.
-    pub(super) fn queue_compaction(&mut self, now: Millis, log: LogId, request: CleanRequest) -> DiskResult<()> {
-        if self.moves.is_busy(&self.busy, log)
-            || self.resume_swap(log, request.generation)
-            || !self.cleaner.is_enabled()
-        {
+/// The check of a log. Each of its three steps may have to wait for a job of that log.
+impl<D: Disk> Cleaner<D> {
+    /// Takes an [`Effect::Retain`](crate::step::Effect::Retain), which follows the log's writes.
+    pub fn check(&mut self, cx: &mut Cx<'_, D>, moves: &Moves<D>, now: Millis, log: LogId, request: CleanRequest) {
+        if cx.admit_after_writes(log, Held::Retain(request)).is_some() {
+            self.roll_and_clean(cx, moves, now, log, request);
+        }
+    }
+
+    /// Starts a roll if the log needs one, and cleans the log after it.
+    pub fn roll_and_clean(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        moves: &Moves<D>,
+        now: Millis,
+        log: LogId,
+        request: CleanRequest,
+    ) {
+        let may_clean =
+            self.is_swapping(log, 0) || roll_before_cleaning(cx, now, log, request.generation, request.cleanup);
+        if may_clean && cx.holds.admit(log, Held::Clean(request)).is_some() {
+            self.clean(cx, moves, now, log, request);
+        }
+    }
+
+    /// Applies retention and schedules compaction.
+    pub fn clean(&mut self, cx: &mut Cx<'_, D>, moves: &Moves<D>, now: Millis, log: LogId, request: CleanRequest) {
+        let CleanRequest { generation, cleanup, .. } = request;
+        if self.postpone_retention(now, log, request) {
+            return;
+        }
+        let Ok((dir, _)) = cx.open_log(log, generation) else { return };
+        let cleaned = cx.dirs[dir].mark_in_use().and_then(|()| {
+            apply_retention(cx, &mut self.changes, now, log, generation, cleanup)?;
+            self.queue_compaction(cx, moves, now, log, request)
+        });
+        if let Err(error) = cleaned {
+            return cx.disk_failed(dir, &error);
+        }
+        if let Some(offset) = cx.log_mut(log).and_then(Log::take_new_gap) {
+            cx.suspect_damage(log, offset..offset + 1);
+        }
+        // A quiet log, or one that acknowledges from the page cache, may never ask for a sync. But a deleted file keeps
+        // its space while it waits for one.
+        let (_, open) = cx.expect_open(log, generation);
+        let is_dirty = open.is_dirty();
+        let may_skip = open.config().compact && open.sweep_due().is_none();
+        if log != META_LOG && is_dirty && (!may_skip || self.take_sync_turn(now, log)) {
+            sync_if_dirty(cx, log, generation);
+        }
+    }
+}
+
+/// Rounds of compaction, from the queue to the swap.
+impl<D: Disk> Cleaner<D> {
+    /// Queues an open log for compaction if it has work. [`Cleaner::run`] starts the round.
+    fn queue_compaction(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        moves: &Moves<D>,
+        now: Millis,
+        log: LogId,
+        request: CleanRequest,
+    ) -> DiskResult<()> {
+        if moves.is_busy(cx.logs, log) || self.resume_swap(cx, log, request.generation) || !self.is_enabled() {
             return Ok(());
         }
-        if let Some((queued, _)) = self.cleaner.queued.get_mut(&log) {
+        if let Some((queued, _)) = self.queued.get_mut(&log) {
             *queued = request;
             return Ok(());
         }
-        let clock = self.record_clock;
+        let clock = cx.options.record_clock;
         let generation = request.generation;
-        let (_, open) = self.expect_open(log, generation);
+        let (_, open) = cx.expect_open(log, generation);
         if !open.config().compact {
             return Ok(());
         }
         let synced = open.recovery_point();
         let closed = open.closed_end();
         if open.segments_to_compact(clock, request.cleanup.upto())? > 0 {
-            self.cleaner.awaiting_sync.remove(&log);
-            self.cleaner.queued.insert(log, (request, now));
-            self.cleaner.queue.push_back(log);
+            self.awaiting_sync.remove(&log);
+            self.queued.insert(log, (request, now));
+            self.queue.push_back(log);
         } else if synced < closed {
             // Only synced segments are compacted.
-            self.cleaner.awaiting_sync.insert(log, (request, closed));
-            self.sync_if_dirty(log, generation);
+            self.awaiting_sync.insert(log, (request, closed));
+            sync_if_dirty(cx, log, generation);
         }
         Ok(())
     }
 
     /// Starts, continues and cancels rounds, as far as the limits allow.
-    pub(super) fn run_cleaner(&mut self, now: Millis) {
-        if !self.cleaner.swapping.is_empty() {
-            self.finish_swaps(now);
-        }
-        while self.cleaner.running.len() < self.cleaner.limits.threads && self.start_next_round(now) {}
-        for _ in 0..self.cleaner.paused.len() {
-            let (log, round) = self.cleaner.paused.pop_front().expect("each pass takes one paused round");
-            let step_bytes = if !round.is_discarded() && !self.must_cancel(log) {
-                Some(self.cleaner.throttle.step_bytes())
+    pub fn run(&mut self, cx: &mut Cx<'_, D>, moves: &Moves<D>, now: Millis) {
+        while self.running.len() < self.limits.threads && self.start_next_round(cx, moves, now) {}
+        for _ in 0..self.paused.len() {
+            let (log, round) = self.paused.pop_front().expect("each pass takes one paused round");
+            let step_bytes = if !round.is_discarded() && !self.must_cancel(cx, log) {
+                Some(self.throttle.step_bytes())
             } else {
                 None
             };
-            if step_bytes.is_some() && now < self.cleaner.throttle.deadline() {
-                self.cleaner.paused.push_back((log, round));
+            if step_bytes.is_some() && now < self.throttle.deadline() {
+                self.paused.push_back((log, round));
             } else {
-                self.spawn(Worker::Cleaner, Work::Compact(Box::new(CompactJob { log, round, step_bytes })));
+                cx.spawn(Worker::Cleaner, Work::Compact(Box::new(CompactJob { log, round, step_bytes })));
             }
         }
     }
 
     /// Checks the logs that waited for a round of group commit.
-    pub(super) fn queue_synced_logs(&mut self, now: Millis) {
-        if self.cleaner.awaiting_sync.is_empty() {
+    pub fn queue_synced_logs(&mut self, cx: &mut Cx<'_, D>, moves: &Moves<D>, now: Millis) {
+        if self.awaiting_sync.is_empty() {
             return;
         }
-        let mut awaiting = std::mem::take(&mut self.cleaner.awaiting_sync);
+        let mut awaiting = std::mem::take(&mut self.awaiting_sync);
         let mut synced = Vec::new();
         awaiting.retain(|log, (request, offset)| {
-            let Ok((_, open)) = self.open_log(*log, request.generation) else { return false };
+            let Ok((_, open)) = cx.open_log(*log, request.generation) else { return false };
             let is_synced = open.recovery_point() >= *offset;
             if is_synced {
                 synced.push((*log, *request));
             }
             !is_synced
         });
-        self.cleaner.awaiting_sync = awaiting;
-        synced.into_iter().for_each(|(log, request)| self.requeue(now, log, request));
+        self.awaiting_sync = awaiting;
+        synced.into_iter().for_each(|(log, request)| self.requeue(cx, moves, now, log, request));
     }
 
-    fn requeue(&mut self, now: Millis, log: LogId, request: CleanRequest) {
-        if let Ok((dir, _)) = self.open_log(log, request.generation)
-            && let Err(error) = self.queue_compaction(now, log, request)
+    fn requeue(&mut self, cx: &mut Cx<'_, D>, moves: &Moves<D>, now: Millis, log: LogId, request: CleanRequest) {
+        if let Ok((dir, _)) = cx.open_log(log, request.generation)
+            && let Err(error) = self.queue_compaction(cx, moves, now, log, request)
         {
-            self.disk_failed(dir, &error);
+            cx.disk_failed(dir, &error);
         }
     }
 
     /// Takes the first log from the queue, and starts a round if it still has work. Returns false if none was queued.
-    fn start_next_round(&mut self, now: Millis) -> bool {
-        let Some(log) = self.cleaner.queue.pop_front() else { return false };
-        let (request, queued_at) = self.cleaner.queued.remove(&log).expect("a queued log has a request");
-        let clock = self.record_clock;
+    fn start_next_round(&mut self, cx: &mut Cx<'_, D>, moves: &Moves<D>, now: Millis) -> bool {
+        let Some(log) = self.queue.pop_front() else { return false };
+        let (request, queued_at) = self.queued.remove(&log).expect("a queued log has a request");
+        let clock = cx.options.record_clock;
         let generation = request.generation;
-        let limits = self.cleaner.limits;
-        let Ok((dir, open)) = self.open_log(log, generation) else { return true };
+        let limits = self.limits;
+        let Ok((dir, open)) = cx.open_log(log, generation) else { return true };
         let dir_name = open.name().dir_name();
         let planned = open.compaction_plan(clock, request.cleanup.upto());
         // A round of a deleted log with the same name would use the same files.
-        let is_busy = self.moves.is_busy(&self.busy, log)
-            || self.cleaner.running.values().any(|other| other.dir_name == dir_name);
+        let is_busy = moves.is_busy(cx.logs, log) || self.running.values().any(|other| other.dir_name == dir_name);
         match planned {
             Ok(Some(plan)) if !is_busy => {
                 let plan = plan
@@ -352,76 +437,89 @@ impl<D: Disk> StorageManager<D> {
                     is_retention_postponed: false,
                     freed_bytes: 0,
                 };
-                self.busy.insert(log);
-                self.cleaner.running.insert(log, running);
-                self.cleaner.paused.push_back((log, Box::new(Round::in_parts(plan))));
+                cx.logs.lock_segments(log);
+                self.running.insert(log, running);
+                self.paused.push_back((log, Box::new(Round::in_parts(plan))));
             }
             Ok(_) => {}
-            Err(error) => self.disk_failed(dir, &error),
+            Err(error) => cx.disk_failed(dir, &error),
         }
         true
     }
 
     /// Whether a round's log was deleted, truncated or reconfigured, or waits to be moved. As in Kafka, new limits also
     /// restart the round.
-    fn must_cancel(&mut self, log: LogId) -> bool {
-        let Some(&RunningRound { generation, limits, .. }) = self.cleaner.running.get(&log) else {
-            self.out.report_bug(log, "a paused round of compaction is not running");
+    fn must_cancel(&self, cx: &mut Cx<'_, D>, log: LogId) -> bool {
+        let Some(&RunningRound { generation, limits, .. }) = self.running.get(&log) else {
+            cx.out.report_bug(log, "a paused round of compaction is not running");
             return true;
         };
-        limits != self.cleaner.limits
-            || !self.open_log(log, generation).is_ok_and(|(_, open)| open.config().compact)
-            || self.entry(log).is_some_and(|entry| entry.deferred_move.is_some())
+        limits != self.limits
+            || !cx.open_log(log, generation).is_ok_and(|(_, open)| open.config().compact)
+            || cx.entry(log).is_some_and(|entry| entry.deferred_move.is_some())
     }
 
-    pub(super) fn compaction_stepped(&mut self, now: Millis, result: CompactResult<D>) {
+    pub fn job_done(&mut self, cx: &mut Cx<'_, D>, now: Millis, result: CompactResult<D>) -> Option<EndedRound> {
         let CompactResult { log, io_bytes, state } = result;
-        self.cleaner.throttle.record(now, io_bytes);
-        let Some(&RunningRound { generation, .. }) = self.cleaner.running.get(&log) else {
-            return self.out.report_bug(log, "a compaction job belongs to no running round");
+        self.throttle.record(now, io_bytes);
+        let Some(&RunningRound { generation, .. }) = self.running.get(&log) else {
+            cx.out.report_bug(log, "a compaction job belongs to no running round");
+            return None;
         };
-        match state {
-            RoundState::Paused(round) => self.cleaner.paused.push_back((log, round)),
-            // A write in flight may have indexes of the old segments.
-            RoundState::Failed(error) => {
-                self.after_writes(now, log, Held::Swap { generation, result: Box::new(Err(error)) });
+        let result = match state {
+            RoundState::Paused(round) => {
+                self.paused.push_back((log, round));
+                return None;
             }
+            RoundState::Cancelled => return self.end_round(cx, log, true),
+            RoundState::Failed(error) => Err(error),
             RoundState::Part(round, part) => {
-                self.cleaner.installing.insert(log, round);
-                self.after_writes(now, log, Held::Swap { generation, result: Box::new(Ok(part)) });
+                self.installing.insert(log, round);
+                Ok(part)
             }
-            RoundState::Cancelled => self.end_round(now, log, true),
+        };
+        // A write in flight may have indexes of the old segments.
+        match cx.admit_after_writes(log, Held::Swap { generation, result: Box::new(result) }) {
+            Some(Held::Swap { result, .. }) => self.install(cx, log, generation, *result),
+            _ => None,
         }
     }
 
     /// Starts to install the result of a round.
-    pub(super) fn compacted(&mut self, now: Millis, log: LogId, generation: u32, result: DiskResult<Compacted>) {
+    pub fn install(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        log: LogId,
+        generation: u32,
+        result: DiskResult<Compacted>,
+    ) -> Option<EndedRound> {
         // The result is useless if the log was deleted or reopened meanwhile. Its files may be newer than the reopening,
         // which would have removed them.
-        if let Some(mut round) = self.cleaner.installing.remove(&log) {
-            if self.open_log(log, generation).is_err() {
+        if let Some(mut round) = self.installing.remove(&log) {
+            if cx.open_log(log, generation).is_err() {
                 round.discard();
-                return self.cleaner.paused.push_back((log, round));
+                self.paused.push_back((log, round));
+                return None;
             }
             if !round.is_done() {
-                self.cleaner.installing.insert(log, round);
+                self.installing.insert(log, round);
             }
         }
-        let Ok((dir, open)) = self.open_log(log, generation) else { return self.end_round(now, log, true) };
+        let Ok((dir, open)) = cx.open_log(log, generation) else { return self.end_round(cx, log, true) };
         let name = open.name().dir_name();
         let closed = open.start()..open.closed_end();
         let mut compacted = match result {
             Ok(compacted) => compacted,
             Err(error) => {
                 if error.kind == DiskErrorKind::Full {
-                    self.report(Level::Warn, format!("{name}: not enough disk space to compact: {error}"));
+                    cx.report(Level::Warn, format!("{name}: not enough disk space to compact: {error}"));
                 } else {
-                    self.disk_failed(dir, &error);
+                    cx.disk_failed(dir, &error);
                 }
                 if error.kind == DiskErrorKind::Damaged {
-                    self.scrubber.suspect_damage(cx!(self), log, closed);
+                    cx.suspect_damage(log, closed);
                 }
-                return self.end_round(now, log, false);
+                return self.end_round(cx, log, false);
             }
         };
         // Their batches were gone before this round, so they are obsolete even if it cannot be installed.
@@ -432,111 +530,125 @@ impl<D: Disk> StorageManager<D> {
         let is_stale = open.is_stale(&compacted);
         let freed = open.start_swap(compacted);
         if is_stale {
-            self.cleaner.installing.remove(&log);
+            self.installing.remove(&log);
         }
         if !markers.is_empty() {
-            self.out.inputs.push(Input::AbortsRemoved { log, generation, markers });
+            cx.out.inputs.push(Input::AbortsRemoved { log, generation, markers });
         }
-        warnings.into_iter().for_each(|warning| self.report(Level::Warn, warning));
-        let freed = self.cleaner.running.get_mut(&log).map_or(freed, |round| {
+        warnings.into_iter().for_each(|warning| cx.report(Level::Warn, warning));
+        let freed = self.running.get_mut(&log).map_or(freed, |round| {
             round.freed_bytes += freed;
             round.freed_bytes
         });
         let summary = format!("{name}: compaction dropped {dropped} records, kept {kept}, freed {freed} bytes");
-        self.queue_swap(log, generation, freed, summary);
+        self.queue_swap(cx, log, generation, freed, summary);
+        None
     }
 
     /// Has the flusher continue a swap that stopped earlier. Returns false if the log has no unfinished swap.
-    fn resume_swap(&mut self, log: LogId, generation: u32) -> bool {
-        let (_, open) = self.expect_open(log, generation);
+    fn resume_swap(&mut self, cx: &mut Cx<'_, D>, log: LogId, generation: u32) -> bool {
+        let (_, open) = cx.expect_open(log, generation);
         if !open.has_unfinished_swap() {
             return false;
         }
         let summary = format!("{}: completed the interrupted swap of compacted segments", open.name().dir_name());
-        if !self.cleaner.swapping.contains_key(&log) {
-            self.queue_swap(log, generation, 0, summary);
+        if !self.swapping.contains_key(&log) {
+            self.queue_swap(cx, log, generation, 0, summary);
         }
         true
     }
 
-    fn queue_swap(&mut self, log: LogId, generation: u32, freed_bytes: u64, summary: String) {
-        let (dir, open) = self.expect_open(log, generation);
+    fn queue_swap(&mut self, cx: &mut Cx<'_, D>, log: LogId, generation: u32, freed_bytes: u64, summary: String) {
+        let (dir, open) = cx.expect_open(log, generation);
         let (pending, io) = open.defer_swap().expect("the log has an unfinished swap");
-        self.dirs[dir].tasks.push(Task::Deferred(io));
-        self.cleaner.swapping.insert(log, Swap { pending, generation, freed_bytes, summary, held: Vec::new() });
+        cx.dirs[dir].tasks.push(Task::Deferred(io));
+        self.swapping.insert(log, Swap { pending, generation, freed_bytes, summary });
     }
 
-    /// Ends the rounds whose swap is done or has stopped. One whose log was closed ends at once: its swap precedes the
-    /// next open.
-    fn finish_swaps(&mut self, now: Millis) {
-        let swapping: Vec<(LogId, u32, Option<DiskResult<()>>)> =
-            self.cleaner.swapping.iter().map(|(log, swap)| (*log, swap.generation, swap.pending.outcome())).collect();
-        for (log, generation, outcome) in swapping {
-            if outcome.is_none() && self.open_log(log, generation).is_ok() {
-                continue;
-            }
-            let swap = self.cleaner.swapping.remove(&log).expect("only this loop ends a swap");
-            let may_continue = outcome.is_none_or(|outcome| self.swap_ended(now, log, &swap, outcome));
-            swap.held.into_iter().for_each(|lookup| self.start_lookup(lookup));
-            let is_installed = self.open_log(log, generation).is_ok_and(|(_, open)| !open.has_unfinished_swap());
-            if let Some(round) = self.cleaner.installing.remove(&log)
-                && is_installed
-            {
-                self.cleaner.paused.push_back((log, round));
-            } else if self.cleaner.running.contains_key(&log) {
-                self.end_round(now, log, may_continue);
-            } else {
-                self.moves.start_deferred(cx!(self), log);
-            }
+    /// The logs whose files are being swapped, each with the flusher's result once there is one.
+    pub fn swap_outcomes(&self) -> Vec<(LogId, Option<DiskResult<()>>)> {
+        self.swapping.iter().map(|(log, swap)| (*log, swap.pending.outcome())).collect()
+    }
+
+    /// Ends a swap that is done or has stopped. One whose log was closed ends at once, because it precedes the next open.
+    pub fn end_swap(&mut self, cx: &mut Cx<'_, D>, log: LogId, outcome: Option<DiskResult<()>>) -> Option<EndedSwap> {
+        let generation = self.swapping.get(&log)?.generation;
+        if outcome.is_none() && cx.open_log(log, generation).is_ok() {
+            return None;
+        }
+        let swap = self.swapping.remove(&log)?;
+        let may_continue = outcome.is_none_or(|outcome| self.apply_swap(cx, log, &swap, outcome));
+        Some(EndedSwap { log, generation, may_continue })
+    }
+
+    /// Goes on with the round's next part, or ends the round.
+    pub fn continue_after_swap(&mut self, cx: &mut Cx<'_, D>, swap: EndedSwap) -> Option<EndedRound> {
+        let EndedSwap { log, generation, may_continue } = swap;
+        let is_installed = cx.open_log(log, generation).is_ok_and(|(_, open)| !open.has_unfinished_swap());
+        if let Some(round) = self.installing.remove(&log)
+            && is_installed
+        {
+            self.paused.push_back((log, round));
+            None
+        } else if self.running.contains_key(&log) {
+            self.end_round(cx, log, may_continue)
+        } else {
+            // The swap was resumed after its round had ended.
+            Some(EndedRound { log, retention: None, next_round: None })
         }
     }
 
     /// Applies the outcome of an attempt to swap. Returns whether the log may be queued again at once.
-    fn swap_ended(&mut self, now: Millis, log: LogId, swap: &Swap<D>, outcome: DiskResult<()>) -> bool {
-        let Ok((dir, open)) = self.open_log(log, swap.generation) else { return true };
+    fn apply_swap(&self, cx: &mut Cx<'_, D>, log: LogId, swap: &Swap, outcome: DiskResult<()>) -> bool {
+        let Ok((dir, open)) = cx.open_log(log, swap.generation) else { return true };
         let was_cleaned_to = open.cleaned_to();
         let has_transactions = open.has_transactions();
-        let outcome = outcome.map(|()| open.queue_txn_indexes()).and_then(|()| self.write_side_files(log));
-        let (_, open) = self.expect_open(log, swap.generation);
+        let outcome = outcome.map(|()| open.queue_txn_indexes()).and_then(|()| write_side_files(cx, log));
+        let (_, open) = cx.expect_open(log, swap.generation);
         if let Err(error) = outcome {
             if error.kind == DiskErrorKind::Full {
                 let message = format!("{}: compaction continues at the next check: {error}", open.name().dir_name());
-                self.report(Level::Warn, message);
+                cx.report(Level::Warn, message);
             } else {
-                self.disk_failed(dir, &error);
+                cx.disk_failed(dir, &error);
             }
             return false;
         }
         open.finish_swap();
         let key = checkpoint_key(open.name());
         let cleaned_to = open.cleaned_to();
-        self.dirs[dir].cleaner_offsets.insert(key, cleaned_to);
-        self.dirs[dir].due.cleaner_offsets = true;
-        if !self.cleaner.installing.contains_key(&log) {
-            self.report(Level::Info, swap.summary.clone());
+        cx.dirs[dir].cleaner_offsets.insert(key, cleaned_to);
+        cx.dirs[dir].due.cleaner_offsets = true;
+        if !self.installing.contains_key(&log) {
+            cx.report(Level::Info, swap.summary.clone());
         }
-        if has_transactions {
-            // Until the new transaction indexes are synced, a crash would make recovery rebuild them.
-            self.after_writes(now, log, Held::SyncIfDirty { generation: swap.generation });
+        // Until the new transaction indexes are synced, a crash would make recovery rebuild them.
+        if has_transactions && cx.admit_after_writes(log, Held::SyncIfDirty { generation: swap.generation }).is_some() {
+            sync_if_dirty(cx, log, swap.generation);
         }
         cleaned_to > was_cleaned_to || swap.freed_bytes > 0
     }
 
     /// Frees a round's thread. With `may_continue`, the log is queued again at once if it has more work. A log whose
     /// round achieved nothing waits for the node's next request instead.
-    fn end_round(&mut self, now: Millis, log: LogId, may_continue: bool) {
-        let Some(RunningRound { request, is_retention_postponed, .. }) = self.cleaner.running.remove(&log) else {
-            return self.out.report_bug(log, "a round of compaction has ended twice");
+    fn end_round(&mut self, cx: &mut Cx<'_, D>, log: LogId, may_continue: bool) -> Option<EndedRound> {
+        let Some(RunningRound { request, is_retention_postponed, .. }) = self.running.remove(&log) else {
+            cx.out.report_bug(log, "a round of compaction has ended twice");
+            return None;
         };
-        self.cleaner.installing.remove(&log);
-        self.busy.remove(&log);
-        self.moves.start_deferred(cx!(self), log);
-        if is_retention_postponed {
-            let CleanRequest { generation, cleanup, tombstones } = request;
-            self.change_or_hold(now, Effect::Retain { log, generation, cleanup, tombstones });
+        self.installing.remove(&log);
+        cx.logs.unlock_segments(log);
+        let retention = if is_retention_postponed { Some(request) } else { None };
+        let next_round = if may_continue { Some(request) } else { None };
+        Some(EndedRound { log, retention, next_round })
+    }
+
+    pub fn continue_after_round(&mut self, cx: &mut Cx<'_, D>, moves: &Moves<D>, now: Millis, round: EndedRound) {
+        if let Some(request) = round.retention {
+            self.check(cx, moves, now, round.log, request);
         }
-        if may_continue {
-            self.requeue(now, log, request);
+        if let Some(request) = round.next_round {
+            self.requeue(cx, moves, now, round.log, request);
         }
     }
 }

@@ -1,36 +1,56 @@
-//! [`Cx`]: what the manager lends to the scrubber and to the moves. They see nothing else of it.
+//! [`Cx`]: the state that all parts of the manager work on, which the manager lends to one part at a time.
 
-use super::hold::Holds;
+use super::flush::Task;
+use super::hold::{Held, Holds};
 use super::job::{Job, Work, Worker};
-use super::{Entry, LogDir, StorageOutput};
+use super::logs::{Entry, Logs};
+use super::reserve::sample_space_after;
+use super::suspects::Suspects;
+use super::{LogDir, StorageOutput, wal};
 use crate::config::HealingSettings;
 use crate::event::{Level, StorageError};
-use crate::log::{Disk, Log};
-use crate::types::LogId;
-use std::collections::BTreeSet;
+use crate::flow::Tuning;
+use crate::log::{Disk, DiskError, DiskErrorKind, Log};
+use crate::step::Input;
+use crate::types::{LogId, META_LOG, Millis, Offset};
+use std::ops::Range;
+use std::path::PathBuf;
 
-/// Indexed by [`LogId`].
-pub(super) type Entries<D> = [Option<Box<Entry<D>>>];
+/// The values that the driver and the broker's settings decide. The parts only read them.
+pub(super) struct Options {
+    pub healing: HealingSettings,
+    pub tuning: Tuning,
+    pub wal_limits: wal::Limits,
+    /// Appends and index writes are jobs.
+    pub uses_writers: bool,
+    /// The directories are probed and checked for stalls.
+    pub watches_dirs: bool,
+    /// `None` if the node takes no log checkpoints.
+    pub checkpoint_interval_bytes: Option<u64>,
+    /// The clock that record timestamps are compared with. Delays use the monotonic `now` instead.
+    pub record_clock: Millis,
+    /// Configured directories that could not be used at startup.
+    pub unusable_dirs: Vec<PathBuf>,
+}
 
 pub(super) struct Cx<'a, D: Disk> {
-    pub entries: &'a mut Entries<D>,
+    pub logs: &'a mut Logs<D>,
     pub dirs: &'a mut [LogDir<D>],
     pub holds: &'a mut Holds<D>,
-    /// Logs whose segments a job is reading, for compaction or for a move.
-    pub busy: &'a mut BTreeSet<LogId>,
-    pub healing: &'a HealingSettings,
+    pub suspects: &'a mut Suspects,
+    pub options: &'a Options,
     pub out: &'a mut StorageOutput<D>,
 }
 
-/// Borrows a manager's [`Cx`], and leaves its components free to be borrowed too.
+/// Borrows a manager's [`Cx`], and leaves its parts free to be borrowed too.
 macro_rules! cx {
     ($manager:expr) => {
         &mut $crate::storage::context::Cx {
-            entries: &mut $manager.entries,
+            logs: &mut $manager.logs,
             dirs: &mut $manager.dirs,
             holds: &mut $manager.holds,
-            busy: &mut $manager.busy,
-            healing: &$manager.healing,
+            suspects: &mut $manager.suspects,
+            options: &$manager.options,
             out: &mut $manager.out,
         }
     };
@@ -39,19 +59,28 @@ pub(super) use cx;
 
 impl<D: Disk> Cx<'_, D> {
     pub fn entry(&mut self, log: LogId) -> Option<&mut Entry<D>> {
-        self.entries.get_mut(log.0 as usize)?.as_deref_mut()
+        self.logs.get_mut(log)
     }
 
     pub fn log_mut(&mut self, log: LogId) -> Option<&mut Log<D>> {
-        self.entry(log)?.log.as_mut()
+        self.logs.log_mut(log)
     }
 
+    /// See [`Logs::open_log`].
     pub fn open_log(&mut self, log: LogId, generation: u32) -> Result<(usize, &mut Log<D>), StorageError> {
-        open_log(self.entries, self.dirs, log, generation)
+        self.logs.open_log(self.dirs, log, generation)
     }
 
-    pub fn logs(&self) -> impl Iterator<Item = (LogId, usize, &Log<D>)> {
-        logs_from(self.entries, LogId(0))
+    /// A log and its directory, after [`Cx::open_log`] has found it in the same call.
+    #[track_caller]
+    pub fn expect_open(&mut self, log: LogId, generation: u32) -> (usize, &mut Log<D>) {
+        self.open_log(log, generation).expect("the log was just found open")
+    }
+
+    /// Like [`Holds::admit`], for an operation that needs no holding unless there are writers.
+    #[must_use]
+    pub fn admit_after_writes(&mut self, log: LogId, operation: Held) -> Option<Held> {
+        if self.options.uses_writers { self.holds.admit(log, operation) } else { Some(operation) }
     }
 
     pub fn spawn(&mut self, worker: Worker, work: Work<D>) {
@@ -61,38 +90,40 @@ impl<D: Disk> Cx<'_, D> {
     pub fn report(&mut self, level: Level, message: String) {
         self.out.log_events.push((level, message));
     }
-}
 
-/// Every open log from `first` on, with the index of its directory.
-pub(super) fn logs_from<D: Disk>(entries: &Entries<D>, first: LogId) -> impl Iterator<Item = (LogId, usize, &Log<D>)> {
-    (first.0..).zip(entries.get(first.0 as usize..).unwrap_or_default()).filter_map(|(id, entry)| {
-        let entry = entry.as_ref()?;
-        Some((LogId(id), entry.dir, entry.log.as_ref()?))
-    })
-}
+    pub fn report_dir_health(&mut self, dir: usize) {
+        self.dirs[dir].health.has_metadata = self.logs.dir_of(META_LOG) == Some(dir);
+        self.out.inputs.push(Input::DirHealth { dir, health: Box::new(self.dirs[dir].health.clone()) });
+    }
 
-/// A log and its directory, if that generation of it is open and online.
-///
-/// An effect or a completion may arrive after its log was deleted, reopened or taken offline. The node learns of that
-/// separately, so work that needs no answer is dropped when this fails.
-pub(super) fn open_log<'a, D: Disk>(
-    entries: &'a mut Entries<D>,
-    dirs: &[LogDir<D>],
-    log: LogId,
-    generation: u32,
-) -> Result<(usize, &'a mut Log<D>), StorageError> {
-    let Some(entry) = entries.get_mut(log.0 as usize).and_then(Option::as_mut) else {
-        return Err(StorageError::new("the log was deleted"));
-    };
-    if entry.generation != generation {
-        return Err(StorageError::new(format!("{} was reopened", entry.name.dir_name())));
+    /// Asks the scrubber to check the segments of offsets that a reader has failed on.
+    pub fn suspect_damage(&mut self, log: LogId, offsets: Range<Offset>) {
+        self.suspects.add(self.holds.last_pass(), self.logs, log, &offsets);
     }
-    let dir = &dirs[entry.dir];
-    if !dir.online {
-        return Err(dir.offline_error());
+
+    /// Logs a disk error. An IO error also takes the directory offline; a full disk does not.
+    pub fn disk_failed(&mut self, dir: usize, error: &DiskError) {
+        self.report(Level::Error, error.what.clone());
+        sample_space_after(self, dir, error);
+        if error.kind == DiskErrorKind::Io && self.dirs[dir].online {
+            self.take_dir_offline(dir);
+            let path = self.dirs[dir].path.display();
+            let message =
+                format!("log directory {path} is offline until restart (hint: check the disk, then restart kqd)");
+            self.report(Level::Error, message);
+            self.out.inputs.push(Input::DirFailed { dir });
+        }
     }
-    match &mut entry.log {
-        Some(open) => Ok((entry.dir, open)),
-        None => Err(StorageError::new(format!("{} is not open", entry.name.dir_name()))),
+
+    /// A failing disk may hang as well, so its flusher does the I/O, unless the node is about to exit.
+    fn take_dir_offline(&mut self, dir: usize) {
+        self.dirs[dir].online = false;
+        if !self.options.watches_dirs {
+            self.dirs[dir].take_offline();
+        } else if !self.dirs.iter().any(LogDir::serves_partitions) || self.logs.dir_of(META_LOG) == Some(dir) {
+            self.dirs.iter_mut().filter(|dir| !dir.online).for_each(|dir| dir.take_offline());
+        } else {
+            self.dirs[dir].tasks.push(Task::DistrustCache);
+        }
     }
 }

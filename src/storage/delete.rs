@@ -1,20 +1,36 @@
-//! Deleting logs, in an order that survives a crash at any point:
+//! [`Deletions`] removes logs in an order that survives a crash at any point:
 //!
 //! 1. The flusher renames the log's directory.
 //! 2. Its files are removed, and the checkpoints are rewritten without the log.
 //! 3. The empty directory is removed, and a new log may take the name. Until then, the directory tells the next startup
 //!    that the checkpoint entries are stale.
+//!
+//! The log's name is reserved through all three steps, and requests to open a log of that name wait here.
 
-use super::context::cx;
+use super::checkpoint_key;
+use super::context::Cx;
 use super::flush::Task;
 use super::job::{Outcome, Work, Worker};
-use super::{StorageManager, checkpoint_key};
+use super::open::OpenRequest;
+use super::recover::OpenResult;
+use super::set_aside::{deletion_message, list_strays};
 use crate::event::{Level, LogName};
-use crate::log::{Disk, DiskErrorKind, DiskResult, is_same_topic, move_away, topic_id_of};
-use crate::log::{WholeLog, has_records};
+use crate::log::{
+    Disk, DiskErrorKind, DiskResult, Stray, WholeLog, has_records, is_same_topic, is_stray_dir, move_away, topic_id_of,
+};
 use crate::removal::Removal;
-use crate::types::{LogId, Millis};
-use crate::types::{Offset, TopicId};
+use crate::types::{LogId, Millis, Offset, TopicId};
+use std::collections::BTreeMap;
+
+#[derive(Default)]
+pub(super) struct Deletions {
+    /// Partition directories that are being deleted, with the open requests that wait for each name.
+    deleting: BTreeMap<String, Vec<OpenRequest>>,
+    /// The emptied directory of each deleted log, by its former name. It is removed once no checkpoint mentions the log.
+    emptied: BTreeMap<String, String>,
+    /// The logs that are set aside before their deletion, by name.
+    setting_aside: BTreeMap<String, WholeLog>,
+}
 
 /// Removes a directory that no log uses. The next startup retries whatever fails.
 pub(super) struct DirRemoval<D: Disk> {
@@ -73,14 +89,35 @@ impl<D: Disk> DiscardJob<D> {
     }
 }
 
-impl<D: Disk> StorageManager<D> {
+impl Deletions {
+    /// Whether a deletion has reserved the name of this partition directory.
+    pub fn is_deleting(&self, name: &str) -> bool {
+        self.deleting.contains_key(name)
+    }
+
+    /// Returns the request if its name is free. Otherwise it waits for [`Deletions::release_name`].
+    pub fn admit(&mut self, request: OpenRequest) -> Option<OpenRequest> {
+        let Some(waiting) = self.deleting.get_mut(&request.name.dir_name()) else { return Some(request) };
+        waiting.push(request);
+        None
+    }
+
+    pub fn reserve_name(&mut self, name: String) {
+        self.deleting.entry(name).or_default();
+    }
+
+    /// Frees a name, and returns the requests that have waited for it.
+    pub fn release_name(&mut self, name: &str) -> Vec<OpenRequest> {
+        self.deleting.remove(name).unwrap_or_default()
+    }
+
     /// Notes whether a log that is about to be deleted must be set aside first.
-    pub(super) fn prepare_deletion(&mut self, now: Millis, log: LogId, removal: Removal) {
+    pub fn prepare<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, log: LogId, removal: Removal) {
         // A log that waits for its name, or that found no directory, has no files.
-        let Some(entry) = self.entry(log) else { return };
+        let Some(entry) = cx.entry(log) else { return };
         let name = entry.name.dir_name();
         let start = entry.start.unwrap_or(0);
-        self.report(Level::Debug, format!("{name}: deleting the log, because {removal}"));
+        cx.report(Level::Debug, format!("{name}: deleting the log, because {removal}"));
         self.note_removal(now, name, start, removal);
     }
 
@@ -91,18 +128,17 @@ impl<D: Disk> StorageManager<D> {
         };
     }
 
-    pub(super) fn delete(&mut self, log: LogId) {
-        self.copies.clear();
-        self.moves.abandon_future_log(cx!(self), log);
-        let Some(entry) = self.entries.get_mut(log.0 as usize).and_then(Option::take) else {
+    /// Removes the log's entry, and starts step 1 unless a job has the log.
+    pub fn delete<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
+        cx.logs.clear_copies();
+        let Some(entry) = cx.logs.remove(log) else {
             // The log may still be waiting for its name.
             return self.deleting.values_mut().for_each(|waiting| waiting.retain(|request| request.log != log));
         };
         // In every directory, because the log may have moved.
         let key = checkpoint_key(&entry.name);
-        self.dirs.iter_mut().for_each(|dir| dir.forget(&key));
-        self.awaiting_sync -= usize::from(entry.unsynced_recovery.is_some());
-        let dir = &mut self.dirs[entry.dir];
+        cx.dirs.iter_mut().for_each(|dir| dir.forget(&key));
+        let dir = &mut cx.dirs[entry.dir];
         let name = entry.name.dir_name();
         self.deleting.get_mut(&name).into_iter().for_each(|waiting| waiting.retain(|request| request.log != log));
         dir.log_count = dir.log_count.saturating_sub(1);
@@ -117,58 +153,131 @@ impl<D: Disk> StorageManager<D> {
             }
             // The deletion continues when the job is done.
             None if entry.in_job => _ = self.deleting.insert(name, Vec::new()),
-            None if dir.online => self.discard(entry.dir, entry.name),
+            None if dir.online => self.discard(cx, entry.dir, entry.name),
             None => {}
         }
     }
 
+    /// Continues the deletion of a log that a job had at the time.
+    pub fn delete_after_job<D: Disk>(&mut self, cx: &mut Cx<'_, D>, done: OpenResult<D>) {
+        match done.result {
+            Ok((open, _)) => {
+                let kept = self.setting_aside.remove(&done.name.dir_name());
+                cx.dirs[done.dir].tasks.push(Task::Delete(Box::new(open), kept));
+            }
+            Err(_) => self.discard(cx, done.dir, done.name),
+        }
+    }
+
+    /// Deletes a directory that is [set aside](super::set_aside), or sets aside one that the node has not opened.
+    pub fn discard_stray<D: Disk>(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        now: Millis,
+        dir: usize,
+        folder: &str,
+        removal: Removal,
+    ) {
+        let state = &mut cx.dirs[dir];
+        if !state.online {
+            return;
+        }
+        // The broker decides from a listing, which may be outdated.
+        let Some(stray) = state.strays.find(folder).cloned() else { return };
+        let deletes = removal.cause().is_none();
+        if is_stray_dir(folder) {
+            if deletes {
+                state.strays.queue_discard(stray, removal);
+            }
+        } else if !state.unopened.contains(folder) {
+            return;
+        } else if self.discard_unopened(cx, now, dir, stray.name.clone(), removal) {
+            if deletes {
+                cx.report(Level::Warn, deletion_message(&stray, removal));
+            }
+        } else {
+            match cx.dirs[dir].rename_to_stray(folder) {
+                Ok(_) if !deletes => {}
+                Ok(folder) => cx.dirs[dir].strays.queue_discard(Stray { folder, ..stray }, removal),
+                Err(error) => cx.disk_failed(dir, &error),
+            }
+        }
+        list_strays(cx, dir);
+    }
+
     /// Deletes a partition directory that the node has not opened. Returns false if a log has its name.
-    pub(super) fn discard_unopened(&mut self, now: Millis, dir: usize, name: LogName, removal: Removal) -> bool {
+    fn discard_unopened<D: Disk>(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        now: Millis,
+        dir: usize,
+        name: LogName,
+        removal: Removal,
+    ) -> bool {
         let key = checkpoint_key(&name);
         let folder = name.dir_name();
-        if self.deleting.contains_key(&folder)
-            || self.entries.iter().flatten().any(|entry| checkpoint_key(&entry.name) == key)
-        {
+        if self.deleting.contains_key(&folder) || cx.logs.entries().any(|entry| checkpoint_key(&entry.name) == key) {
             return false;
         }
-        let state = &mut self.dirs[dir];
+        let state = &mut cx.dirs[dir];
         state.unopened.remove(&folder);
         state.log_count = state.log_count.saturating_sub(1);
         let start = state.log_starts.get(&key).copied().unwrap_or(0);
         state.mark_stale(key);
         self.note_removal(now, folder, start, removal);
-        self.discard(dir, name);
+        self.discard(cx, dir, name);
         true
     }
 
     /// Deletes a log that could not be opened.
-    pub(super) fn discard(&mut self, dir: usize, name: LogName) {
-        self.deleting.entry(name.dir_name()).or_default();
+    pub fn discard<D: Disk>(&mut self, cx: &mut Cx<'_, D>, dir: usize, name: LogName) {
+        self.reserve_name(name.dir_name());
         let kept = self.setting_aside.remove(&name.dir_name());
-        let job = DiscardJob { disk: self.dirs[dir].disk.clone(), dir, name, kept };
-        self.spawn(Worker::Recovery(dir), Work::Discard(job));
+        let job = DiscardJob { disk: cx.dirs[dir].disk.clone(), dir, name, kept };
+        cx.spawn(Worker::Recovery(dir), Work::Discard(job));
     }
 
-    pub(super) fn discarded(&mut self, now: Millis, dir: usize, name: &str, renamed: DiskResult<Option<String>>) {
+    /// Takes the result of a [`DiscardJob`]. Returns the requests that may go on because the deletion has ended.
+    pub fn discarded<D: Disk>(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        dir: usize,
+        name: String,
+        renamed: DiskResult<Option<String>>,
+    ) -> Vec<OpenRequest> {
         match renamed {
-            Ok(Some(renamed)) => return self.renamed_for_deletion(dir, name.to_owned(), renamed),
+            Ok(Some(renamed)) => {
+                self.renamed(cx, dir, name, renamed);
+                return Vec::new();
+            }
             Ok(None) => {}
-            Err(error) => self.disk_failed(dir, &error),
+            Err(error) => cx.disk_failed(dir, &error),
         }
-        self.release_name(now, name);
+        self.release_name(&name)
     }
 
-    pub(super) fn renamed_for_deletion(&mut self, dir: usize, name: String, renamed: String) {
-        self.dirs[dir].due.deleted.push(name.clone());
+    /// Starts step 2.
+    pub fn renamed<D: Disk>(&mut self, cx: &mut Cx<'_, D>, dir: usize, name: String, renamed: String) {
+        cx.dirs[dir].due.deleted.push(name.clone());
         self.emptied.insert(name, renamed.clone());
-        let removal = DirRemoval::files_only(self.dirs[dir].disk.clone(), renamed);
-        self.spawn(Worker::Recovery(dir), Work::Remove(removal));
+        let removal = DirRemoval::files_only(cx.dirs[dir].disk.clone(), renamed);
+        cx.spawn(Worker::Recovery(dir), Work::Remove(removal));
     }
 
-    /// Opens the logs that waited for the name of a deleted one.
-    pub(super) fn release_name(&mut self, now: Millis, name: &str) {
-        for request in self.deleting.remove(name).unwrap_or_default() {
-            self.open(now, request);
+    /// Step 3. The empty directory stays unless the checkpoints were rewritten. Returns the requests that have waited.
+    pub fn finish<D: Disk>(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        dir: usize,
+        name: &str,
+        is_checkpointed: bool,
+    ) -> Vec<OpenRequest> {
+        if let Some(emptied) = self.emptied.remove(name)
+            && is_checkpointed
+        {
+            let removal = DirRemoval::with_directory(cx.dirs[dir].disk.clone(), emptied);
+            cx.spawn(Worker::Recovery(dir), Work::Remove(removal));
         }
+        self.release_name(name)
     }
 }

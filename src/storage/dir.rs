@@ -1,7 +1,8 @@
 //! One log directory: its checkpoints as loaded at startup, and the work queued for its flusher.
 
+use super::context::Options;
 use super::delete::DirRemoval;
-use super::flush::{Flusher, LogOffset, Task};
+use super::flush::{FlushJob, FlushResult, Flusher, LogOffset, Task};
 use super::ignore_missing;
 use super::log_checkpoints::CheckpointQueue;
 use super::recover::OpenJob;
@@ -17,7 +18,7 @@ use crate::log::checkpoint::{
 };
 use crate::log::start_reasons::{self, StartReasons};
 use crate::log::{DirEpoch, Disk, DiskErrorKind, DiskFile, DiskResult, is_deleted_dir, parse_dir_name};
-use crate::types::Partition;
+use crate::types::{Millis, Partition};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -105,7 +106,7 @@ pub(super) struct InUseMarker {
 }
 
 impl InUseMarker {
-    /// Writes the mark, or waits for the thread that is writing it.
+    /// Does that first write, or waits for the thread that is doing it.
     pub fn ensure<D: Disk>(&self, disk: &D) -> DiskResult<()> {
         let write = || self.meta.as_ref().map_or(Ok(()), |meta| meta.write(disk)).and_then(|()| disk.sync_dir(""));
         self.result.get_or_init(write).clone()
@@ -243,6 +244,31 @@ impl<D: Disk> LogDir<D> {
     /// Must be called before a log in the directory is changed.
     pub(super) fn mark_in_use(&self) -> DiskResult<()> {
         self.in_use.ensure(&self.disk)
+    }
+
+    /// Takes the queued tasks for a round of group commit. `index` is that of this directory.
+    pub(super) fn start_round(&mut self, index: usize, options: &Options) -> FlushJob<D> {
+        self.gathering.note_job();
+        FlushJob {
+            dir: index,
+            disk: self.disk.clone(),
+            in_use: Arc::clone(&self.in_use),
+            flusher: Arc::clone(&self.flusher),
+            wal_limits: options.wal_limits,
+            bypass: options.tuning.bypass,
+            tasks: std::mem::take(&mut self.tasks),
+            jobs: 1,
+        }
+    }
+
+    /// Ends the waits for a round.
+    pub(super) fn round_done(&mut self, now: Millis, result: &FlushResult<D>) {
+        self.is_writing_starts &= result.advanced_starts.is_empty();
+        if result.has_recorded_recovery_points {
+            self.log_checkpoints.recovery_points_recorded();
+        }
+        let copy_round_us = result.wal.as_ref().and_then(|report| report.copy_round_us);
+        self.gathering.note_round(now, result.jobs, copy_round_us);
     }
 
     /// The entries of `offsets` for logs that are not opened yet: a node may stop before it knows its topics.

@@ -1,15 +1,15 @@
-//! Keeps a log's operations in order while a job [writes](super::write) to it, [rolls](super::roll) it or
+//! [`Holds`] keeps a log's operations in order while a job [writes](super::write) to it, [rolls](super::roll) it or
 //! [promotes](super::moves) it. A log has one such job at a time, and its later operations are held until that is
 //! done. Other logs are not affected.
+//!
+//! `Holds` runs nothing itself: [`routing`](super::routing) has the loop that runs the released operations.
 //!
 //! Without writers the event loop does I/O anyway. It then waits for the job instead of holding an operation that takes
 //! the log away.
 
-use super::StorageManager;
 use super::batch::{Buffers, PendingAppend};
 use super::compaction::CleanRequest;
 use super::detach::DetachedMemory;
-use super::flush::Task;
 use super::job::SharedJob;
 use super::watch::{Head, Queue};
 use super::write::WriteJob;
@@ -17,7 +17,7 @@ use crate::log::{Compacted, Disk, DiskError, DiskResult};
 use crate::memory::{MemoryLimit, Pool};
 use crate::planted::Flaw;
 use crate::step::Effect;
-use crate::types::{LogId, Millis, Offset};
+use crate::types::{LogId, META_LOG, Millis, Offset};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The logs that wait for a job.
@@ -26,17 +26,20 @@ pub(super) struct Holds<D: Disk> {
     last_id: u64,
     unshared_bytes: usize,
     /// The time of the latest pass, for the work that is left at shutdown.
-    pub last_pass: Millis,
+    last_pass: Millis,
     /// The time of the current call, at which its jobs start.
-    pub now: Millis,
+    now: Millis,
+    /// When a roll may have held appends for too long.
+    check_rolls_at: Option<Millis>,
 }
 
-struct Hold<D: Disk> {
+/// A log's job, and the operations that wait for it.
+pub(super) struct Hold<D: Disk> {
     id: u64,
     since: Millis,
-    generation: u32,
-    job: Awaited<D>,
-    held: VecDeque<Held>,
+    pub generation: u32,
+    pub job: Awaited<D>,
+    pub held: VecDeque<Held>,
 }
 
 pub(super) enum Awaited<D: Disk> {
@@ -59,6 +62,8 @@ pub(super) enum Held {
     Effect(Box<Effect<'static>>),
     /// An [`Effect::Retain`] that may need a roll first.
     Retain(CleanRequest),
+    /// The same after that roll.
+    Clean(CleanRequest),
     /// A producer snapshot, which follows the transaction checkpoint.
     Snapshot {
         generation: u32,
@@ -92,13 +97,39 @@ impl Held {
 
 impl<D: Disk> Default for Holds<D> {
     fn default() -> Self {
-        Holds { by_log: BTreeMap::new(), last_id: 0, unshared_bytes: 0, last_pass: 0, now: 0 }
+        Holds { by_log: BTreeMap::new(), last_id: 0, unshared_bytes: 0, last_pass: 0, now: 0, check_rolls_at: None }
     }
 }
 
 impl<D: Disk> Holds<D> {
+    pub fn now(&self) -> Millis {
+        self.now
+    }
+
+    pub fn set_now(&mut self, now: Millis) {
+        self.now = now;
+    }
+
+    pub fn last_pass(&self) -> Millis {
+        self.last_pass
+    }
+
+    pub fn set_last_pass(&mut self, now: Millis) {
+        self.last_pass = now;
+    }
+
+    /// The size of the held batches that lie in no [shared](super::Pass::share) buffer.
+    pub fn unshared_bytes(&self) -> usize {
+        self.unshared_bytes
+    }
+
     pub fn contains(&self, log: LogId) -> bool {
         self.by_log.contains_key(&log)
+    }
+
+    /// Whether the log still waits for job `id`. The event loop may have finished that job already.
+    pub fn awaits(&self, log: LogId, id: u64) -> bool {
+        self.by_log.get(&log).is_some_and(|hold| hold.id == id)
     }
 
     /// Whether an event loop without writers must wait for a roll. Nothing else slows an `acks=0` producer there.
@@ -123,6 +154,69 @@ impl<D: Disk> Holds<D> {
         let earlier = self.by_log.insert(log, Hold { id, since: self.now, generation, job, held: VecDeque::new() });
         assert!(earlier.is_none(), "a log has one job at a time");
         id
+    }
+
+    /// Returns the operation if it may run now. Otherwise it is held until the log's job is done.
+    #[must_use]
+    pub fn admit(&mut self, log: LogId, operation: Held) -> Option<Held> {
+        let Some(hold) = self.by_log.get_mut(&log) else { return Some(operation) };
+        if Flaw::SyncOvertakesWrite.is_planted()
+            && matches!((&hold.job, &operation), (Awaited::Write(_), Held::Sync { .. }))
+        {
+            return Some(operation);
+        }
+        hold.held.push_back(operation);
+        None
+    }
+
+    /// Stops holding a log's operations. The caller runs them in order, until one starts the next job.
+    pub fn end(&mut self, log: LogId) -> Option<Hold<D>> {
+        self.by_log.remove(&log)
+    }
+
+    /// Takes released operations back if the log has a job again. Returns false if it has none.
+    pub fn hold_again(&mut self, log: LogId, released: &mut VecDeque<Held>) -> bool {
+        let Some(hold) = self.by_log.get_mut(&log) else { return false };
+        // What is held already is the rest of the operation that started the job.
+        while let Some(operation) = hold.held.pop_back() {
+            released.push_front(operation);
+        }
+        // Memory that is freed at once is reused while it is in the CPU's cache.
+        if !released.is_empty() {
+            hold.held = std::mem::take(released);
+        }
+        true
+    }
+
+    /// The next log whose job has to be finished at shutdown. Drops its operations that do not run then.
+    pub fn next_at_shutdown(&mut self) -> Option<LogId> {
+        let (&log, hold) = self.by_log.iter_mut().next()?;
+        hold.held.retain(Held::runs_at_shutdown);
+        Some(log)
+    }
+
+    /// Like [`Holds::begin`], for a roll that counts as slow after `slow_ms`.
+    pub fn begin_roll(&mut self, log: LogId, generation: u32, slow_ms: Millis) -> u64 {
+        self.check_rolls_at.get_or_insert(self.now + slow_ms);
+        self.begin(log, generation, Awaited::Roll)
+    }
+
+    /// When [`Holds::take_rolls_to_check`] is due.
+    pub fn deadline(&self) -> Option<Millis> {
+        self.check_rolls_at
+    }
+
+    pub fn check_rolls_by(&mut self, due: Millis) {
+        self.check_rolls_at = Some(self.check_rolls_at.map_or(due, |at| at.min(due)));
+    }
+
+    /// If a check is due: the rolls that may be postponed, each with the time at which it began.
+    pub fn take_rolls_to_check(&mut self, now: Millis) -> Vec<(LogId, Millis)> {
+        if self.check_rolls_at.take_if(|at| *at <= now).is_none() {
+            return Vec::new();
+        }
+        let rolls = self.jobs().filter(|(log, queue, _)| matches!(queue, Queue::Rolls) && *log != META_LOG);
+        rolls.map(|(log, _, job)| (log, job.since)).collect()
     }
 
     /// Takes batches out of their pass. They count as held until [`Holds::forget`].
@@ -160,194 +254,5 @@ impl<D: Disk> Holds<D> {
 
     pub fn forget(&mut self, batches: &[PendingAppend<'_>]) {
         self.unshared_bytes -= batches.iter().map(PendingAppend::unshared_bytes).sum::<usize>();
-    }
-}
-
-impl<D: Disk> StorageManager<D> {
-    /// The size of the batches that wait for a write and lie in no [shared](super::Pass::share) buffer, such as those
-    /// that the broker has recompressed. A driver with writers must limit it, by reading no more requests.
-    pub fn unshared_bytes(&self) -> usize {
-        self.holds.unshared_bytes
-    }
-
-    /// Carries out an effect other than an append or a sync, in order with the job of its log.
-    pub(super) fn change_or_hold<'a>(&mut self, now: Millis, effect: Effect<'a>) -> Option<Effect<'a>> {
-        let (log, effect): (LogId, Effect<'static>) = match effect {
-            Effect::Retain { log, generation, cleanup, tombstones } => {
-                self.after_writes(now, log, Held::Retain(CleanRequest { generation, cleanup, tombstones }));
-                return None;
-            }
-            Effect::Delete { log, removal } => {
-                self.prepare_deletion(now, log, removal);
-                if !(self.uses_writers && self.delete_after_promotion(log)) {
-                    self.delete_at_once(now, log);
-                }
-                return None;
-            }
-            Effect::Trim { log, generation, trim } => (log, Effect::Trim { log, generation, trim }),
-            Effect::SaveEpochs { log, generation, epochs } => (log, Effect::SaveEpochs { log, generation, epochs }),
-            Effect::SaveProducers { log, generation, offset, bytes } => {
-                (log, Effect::SaveProducers { log, generation, offset, bytes })
-            }
-            // These effects hand the log to another job, which must not meet a write or a half-created segment.
-            Effect::Open { log, .. } | Effect::Truncate { log, .. } | Effect::Restart { log, .. }
-                if !self.uses_writers =>
-            {
-                self.wait_for_jobs(now, log);
-                return self.change_log(now, effect);
-            }
-            Effect::Open { log, generation, name, dir, config, replay, must_exist } => {
-                (log, Effect::Open { log, generation, name, dir, config, replay, must_exist })
-            }
-            Effect::Truncate { log, generation, to, removal } => {
-                (log, Effect::Truncate { log, generation, to, removal })
-            }
-            Effect::Restart { log, generation, start, seed, removal } => {
-                (log, Effect::Restart { log, generation, start, seed, removal })
-            }
-            // A move may have the generation of an effect that is held.
-            Effect::CopyToFutureLog { log, generation, dir } if self.uses_writers => {
-                (log, Effect::CopyToFutureLog { log, generation, dir })
-            }
-            Effect::PromoteFutureLog { log, generation } if self.uses_writers => {
-                (log, Effect::PromoteFutureLog { log, generation })
-            }
-            _ => return self.change_log(now, effect),
-        };
-        self.run_or_hold(now, log, Held::Effect(Box::new(effect)));
-        None
-    }
-
-    /// Deletes a log without waiting for its write or roll, which the flusher does before it renames the directory. The
-    /// held operations fail.
-    fn delete_at_once(&mut self, now: Millis, log: LogId) {
-        let mut held = VecDeque::new();
-        if let Some(hold) = self.holds.by_log.remove(&log) {
-            held = hold.held;
-            if let (Awaited::Write(write), Some(dir)) = (hold.job, self.entry(log).map(|entry| entry.dir)) {
-                self.dirs[dir].tasks.push(Task::CancelWrite(write));
-            }
-        }
-        // A held `Open` would create the log again.
-        held.retain(|operation| !matches!(operation, Held::Effect(effect) if matches!(**effect, Effect::Open { .. })));
-        self.finish_promotion(now, log);
-        self.delete(log);
-        self.release(now, log, held);
-    }
-
-    pub(super) fn run_or_hold(&mut self, now: Millis, log: LogId, operation: Held) {
-        let overtakes = |hold: &Hold<D>| {
-            Flaw::SyncOvertakesWrite.is_planted()
-                && matches!((&hold.job, &operation), (Awaited::Write(_), Held::Sync { .. }))
-        };
-        match self.holds.by_log.get_mut(&log).filter(|hold| !overtakes(hold)) {
-            Some(hold) => hold.held.push_back(operation),
-            None => self.run(now, log, operation),
-        }
-    }
-
-    /// Like [`StorageManager::run_or_hold`], for an operation that needs no holding unless there are writers.
-    pub(super) fn after_writes(&mut self, now: Millis, log: LogId, operation: Held) {
-        if self.uses_writers { self.run_or_hold(now, log, operation) } else { self.run(now, log, operation) }
-    }
-
-    fn run(&mut self, now: Millis, log: LogId, operation: Held) {
-        match operation {
-            Held::Appends(_) if self.uses_writers => self.release(now, log, VecDeque::from([operation])),
-            Held::Appends(mut batches) => {
-                self.holds.forget(&batches);
-                self.append_or_hold(now, &mut batches, &mut Buffers::default());
-            }
-            Held::Sync { generation } => self.sync(log, generation),
-            Held::SyncIfDirty { generation } => self.sync_if_dirty(log, generation),
-            Held::Effect(effect) => _ = self.change_log(now, *effect),
-            Held::Retain(CleanRequest { generation, cleanup, tombstones }) => {
-                if self.roll_before_cleaning(now, log, generation, cleanup) {
-                    let effect = Effect::Retain { log, generation, cleanup, tombstones };
-                    self.run_or_hold(now, log, Held::Effect(Box::new(effect)));
-                }
-            }
-            Held::Snapshot { generation, offset, bytes } => {
-                if let Ok((dir, open)) = self.open_log(log, generation) {
-                    let snapshot = open.defer_save_producers(offset, bytes);
-                    self.dirs[dir].tasks.push(Task::Deferred(snapshot));
-                }
-            }
-            Held::StoreCheckpoint => self.store_log_checkpoint(now, log),
-            Held::Swap { generation, result } => self.compacted(now, log, generation, *result),
-            Held::Promote { id, error } => self.future_log_checkpointed(now, log, id, error),
-        }
-    }
-
-    /// Runs operations in order, until one starts a job. The others are held again.
-    fn release(&mut self, now: Millis, log: LogId, mut held: VecDeque<Held>) {
-        loop {
-            if self.uses_writers && !self.holds.contains(log) {
-                self.start_write(now, log, &mut held);
-            }
-            if let Some(hold) = self.holds.by_log.get_mut(&log) {
-                // What is held already is the rest of the operation that started the job.
-                while let Some(operation) = hold.held.pop_back() {
-                    held.push_front(operation);
-                }
-                // Memory that is freed at once is reused while it is in the CPU's cache.
-                if !held.is_empty() {
-                    hold.held = held;
-                }
-                return;
-            }
-            let Some(operation) = held.pop_front() else { return };
-            self.run(now, log, operation);
-        }
-    }
-
-    /// Runs what a postponed roll has held, except the cleaning that would roll the log on the event loop.
-    pub(super) fn release_without_roll(&mut self, now: Millis, log: LogId) {
-        let Some(Hold { mut held, .. }) = self.holds.by_log.remove(&log) else {
-            return self.out.report_bug(log, "a postponed roll has no job");
-        };
-        held.retain(
-            |operation| !matches!(operation, Held::Effect(effect) if matches!(**effect, Effect::Retain { .. })),
-        );
-        self.release(now, log, held);
-    }
-
-    /// Job `id` has run. The event loop may have finished it already.
-    pub(super) fn job_done(&mut self, now: Millis, log: LogId, id: u64) {
-        self.watch.job_done(now, id);
-        if self.holds.by_log.get(&log).is_some_and(|hold| hold.id == id) {
-            self.finish_job(now, log);
-        }
-    }
-
-    /// Blocks until the log holds no operation.
-    pub(super) fn wait_for_jobs(&mut self, now: Millis, log: LogId) {
-        while self.holds.contains(log) {
-            self.finish_job(now, log);
-        }
-    }
-
-    /// Finishes the jobs and writes the held appends, at shutdown. Blocks.
-    pub(super) fn finish_all_jobs(&mut self) {
-        while let Some((&log, hold)) = self.holds.by_log.iter_mut().next() {
-            hold.held.retain(Held::runs_at_shutdown);
-            self.finish_job(self.holds.last_pass, log);
-        }
-    }
-
-    /// Applies the result of a log's job, and runs what it has held. Blocks unless the job has run.
-    fn finish_job(&mut self, now: Millis, log: LogId) {
-        if let Some(name) = self.moves.take_postponed_deletion(log) {
-            let waiting = self.deleting.remove(&name).unwrap_or_default();
-            self.delete_at_once(now, log);
-            return waiting.into_iter().for_each(|request| self.open(now, request));
-        }
-        let Hold { generation, job, mut held, .. } = self.holds.by_log.remove(&log).expect("the log has a job");
-        match job {
-            Awaited::Write(write) => self.commit_write(log, generation, write.into_result()),
-            Awaited::Roll => self.finish_roll(now, log, generation, &mut held),
-            Awaited::Promotion => self.finish_promotion(now, log),
-        }
-        self.release(now, log, held);
     }
 }

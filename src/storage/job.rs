@@ -7,8 +7,8 @@ use super::lookup::Lookup;
 use super::moves::PromoteJob;
 use super::moves::{CopyJob, FutureLog};
 use super::open::OpenRequest;
-use super::query;
 use super::read_job::ReadJob;
+use super::reads;
 use super::recover::{OpenJob, OpenResult};
 use super::reserve::{SpaceJob, SpaceSample};
 use super::scrub::ScrubJob;
@@ -290,7 +290,7 @@ impl<D: Disk> Job<D> {
             Work::Scrub(job) => job.run(),
             Work::Lookup(lookup) => lookup.run(),
             Work::Process { token, job } => Outcome::Processed { token, result: Box::new(job.run()) },
-            Work::Validate { token, inspection } => Outcome::Answer { token, answer: query::validate(inspection) },
+            Work::Validate { token, inspection } => Outcome::Answer { token, answer: reads::validate(inspection) },
         })
     }
 }

@@ -1,24 +1,59 @@
 //! Lookups that may wait for the disk. A job works on snapshots of the logs, which stay open for appends meanwhile. Its
 //! completion checks that the results still apply.
 
-use super::context::cx;
-use super::job::{Outcome, Work, Worker};
-use super::query::LocateQuery;
-use super::{StorageManager, storage_error};
-use crate::event::{DirUse, QueryResult, Read, StorageError, StorageQuery, Tombstones};
+use super::compaction::CleanRequest;
+use super::context::Cx;
+use super::job::Outcome;
+use super::logs::Logs;
+use super::reads::LocateQuery;
+use crate::event::{DirUse, Read, StorageError};
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, FoundRecord, Log, RecordSearch};
-use crate::removal::Cleanup;
-use crate::step::{Effect, Input};
 use crate::types::{LogId, Millis, Offset};
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// A read-only copy of an open log.
 pub(super) struct Snapshot<D: Disk> {
-    id: LogId,
+    pub id: LogId,
     generation: u32,
     promotions: u32,
-    dir: usize,
-    log: Log<D>,
+    pub dir: usize,
+    pub log: Log<D>,
+}
+
+impl<D: Disk> Snapshot<D> {
+    /// A snapshot of an open log, from the segment of offset `from` on.
+    pub fn take(cx: &mut Cx<'_, D>, id: LogId, from: Offset) -> Result<Snapshot<D>, StorageError> {
+        let (generation, promotions) = cx.entry(id).map_or((0, 0), |entry| (entry.generation, entry.promotions));
+        let (dir, open) = cx.open_log(id, generation)?;
+        Ok(Snapshot { id, generation, promotions, dir, log: open.read_snapshot(from) })
+    }
+
+    /// Whether the log has changed since, so that what a job has verified in the snapshot no longer counts.
+    pub fn is_outdated(&self, logs: &Logs<D>) -> bool {
+        logs.get(self.id).is_some_and(|entry| {
+            (entry.generation, entry.promotions) != (self.generation, self.promotions)
+                || entry.log.as_ref().is_some_and(|open| open.was_rewritten_since(&self.log))
+        })
+    }
+
+    /// Whether a promotion has begun since, so that the snapshot's files may be gone.
+    pub fn was_promoted(&self, logs: &Logs<D>) -> bool {
+        logs.get(self.id)
+            .is_some_and(|entry| entry.generation == self.generation && entry.promotions != self.promotions)
+    }
+
+    /// Gives the log the indexes that a job has loaded, and returns the damage that the job has found. Fails if the log
+    /// was deleted, reopened or moved meanwhile.
+    pub fn adopt(&self, cx: &mut Cx<'_, D>) -> Result<Vec<Range<Offset>>, StorageError> {
+        let was_promoted = self.was_promoted(cx.logs);
+        let (dir, open) = cx.open_log(self.id, self.generation)?;
+        if was_promoted || dir != self.dir || open.name() != self.log.name() {
+            return Err(StorageError::new(format!("{} was reopened", self.log.name().dir_name())));
+        }
+        open.adopt_indexes(&self.log);
+        Ok(open.adopt_verdicts(&self.log))
+    }
 }
 
 /// A search for the first record at or after `timestamp`, or for the largest timestamp if that is `None`.
@@ -36,10 +71,10 @@ pub(super) enum Lookup<D: Disk> {
     Content { token: u64, read: Read, snapshot: Snapshot<D>, ahead_bytes: u64 },
     /// Searches a log by time, and sets `found`.
     Time { query: TimeQuery, snapshot: Snapshot<D>, found: DiskResult<Option<(Offset, Millis)>> },
-    /// Performs an [`Effect::FindRecord`], and sets `found`.
+    /// Performs an [`Effect::FindRecord`](crate::step::Effect::FindRecord), and sets `found`.
     Record { token: u64, search: RecordSearch, snapshot: Snapshot<D>, found: DiskResult<Option<FoundRecord>> },
-    /// Loads the indexes that an [`Effect::Retain`] needs.
-    Cleanup { snapshot: Snapshot<D>, clock: Millis, cleanup: Cleanup, tombstones: Tombstones },
+    /// Loads the indexes that an [`Effect::Retain`](crate::step::Effect::Retain) needs.
+    Cleanup { snapshot: Snapshot<D>, clock: Millis, request: CleanRequest },
     /// Fills in the size of the file system of each of the first directories.
     Space { token: u64, dirs: Vec<DirUse>, disks: Vec<D> },
 }
@@ -55,6 +90,32 @@ impl<D: Disk> Lookup<D> {
             Lookup::Record { search, snapshot, .. } => snapshot.id == log && search.offsets.start < end,
             // The indexes of a compacted segment are loaded already.
             Lookup::Cleanup { .. } | Lookup::Space { .. } => false,
+        }
+    }
+
+    pub fn snapshots(&self) -> impl Iterator<Item = &Snapshot<D>> {
+        let cold = match self {
+            Lookup::Locate { cold, .. } => Some(cold),
+            _ => None,
+        };
+        let single = match self {
+            Lookup::Content { snapshot, .. }
+            | Lookup::Time { snapshot, .. }
+            | Lookup::Record { snapshot, .. }
+            | Lookup::Cleanup { snapshot, .. } => Some(snapshot),
+            Lookup::Locate { .. } | Lookup::Space { .. } => None,
+        };
+        cold.into_iter().flatten().map(|(_, snapshot)| snapshot).chain(single)
+    }
+
+    /// The reads that the job has loaded in vain, because their logs have changed meanwhile.
+    pub fn unverified_reads(&self, logs: &Logs<D>) -> Vec<Read> {
+        match self {
+            Lookup::Locate { cold, .. } => {
+                cold.iter().filter(|(_, snapshot)| snapshot.is_outdated(logs)).map(|(read, _)| *read).collect()
+            }
+            Lookup::Content { read, snapshot, .. } if snapshot.is_outdated(logs) => vec![*read],
+            _ => Vec::new(),
         }
     }
 
@@ -116,164 +177,4 @@ fn guarded<D: Disk, T>(log: &mut Log<D>, search: impl FnOnce(&mut Log<D>) -> Dis
         let message = format!("log {}: decompression failed in a lookup by time", log.name().dir_name());
         Err(DiskError { kind: DiskErrorKind::Damaged, what: message })
     })
-}
-
-impl<D: Disk> StorageManager<D> {
-    /// A snapshot of an open log, from the segment of offset `from` on.
-    pub(super) fn read_snapshot(&mut self, id: LogId, from: Offset) -> Result<Snapshot<D>, StorageError> {
-        let (generation, promotions) = self.entry(id).map_or((0, 0), |entry| (entry.generation, entry.promotions));
-        let (dir, open) = self.open_log(id, generation)?;
-        Ok(Snapshot { id, generation, promotions, dir, log: open.read_snapshot(from) })
-    }
-
-    pub(super) fn start_lookup(&mut self, lookup: Lookup<D>) {
-        let Some(lookup) = self.cleaner.hold_lookup(lookup) else { return };
-        let worker = match &lookup {
-            Lookup::Time { snapshot, .. } | Lookup::Record { snapshot, .. } => Worker::TimeLookup(snapshot.dir),
-            _ => Worker::Reader,
-        };
-        self.spawn(worker, Work::Lookup(Box::new(lookup)));
-    }
-
-    pub(super) fn look_up_time(&mut self, log: LogId, query: TimeQuery) {
-        match self.read_snapshot(log, 0) {
-            Ok(snapshot) => self.start_lookup(Lookup::Time { query, snapshot, found: Ok(None) }),
-            Err(error) => self.answer(query.token, QueryResult::Found(Err(error))),
-        }
-    }
-
-    pub(super) fn find_record(&mut self, token: u64, log: LogId, search: RecordSearch) {
-        match self.read_snapshot(log, search.offsets.start) {
-            Ok(snapshot) => self.start_lookup(Lookup::Record { token, search, snapshot, found: Ok(None) }),
-            Err(error) => self.out.inputs.push(Input::FoundRecord { token, result: Err(error) }),
-        }
-    }
-
-    /// Postpones an [`Effect::Retain`] until a job has loaded the indexes that it needs. Returns false if they are
-    /// loaded already.
-    pub(super) fn postpone_cleanup(
-        &mut self,
-        id: LogId,
-        generation: u32,
-        cleanup: Cleanup,
-        tombstones: Tombstones,
-    ) -> bool {
-        let clock = self.record_clock;
-        let Ok((_, open)) = self.open_log(id, generation) else { return false };
-        if open.unindexed_for_cleanup(clock).is_none() {
-            return false;
-        }
-        let snapshot = self.read_snapshot(id, 0).expect("the log was just found open");
-        self.start_lookup(Lookup::Cleanup { snapshot, clock, cleanup, tombstones });
-        true
-    }
-
-    pub(super) fn looked_up(&mut self, now: Millis, lookup: Lookup<D>) {
-        let Some(lookup) = self.cleaner.hold_lookup(lookup) else { return };
-        match lookup {
-            Lookup::Locate { query, cold, .. } => {
-                let outdated = cold.iter().filter(|(_, snapshot)| self.is_outdated(snapshot));
-                let unverified: Vec<_> = outdated.map(|(read, _)| *read).collect();
-                for (_, snapshot) in &cold {
-                    // If the log is gone, locating the read reports that.
-                    let _ = self.adopt_indexes(snapshot);
-                }
-                self.locate_loaded(now, query, &unverified);
-            }
-            Lookup::Content { token, read, snapshot, .. } if self.was_promoted_since(&snapshot) => {
-                self.query(now, token, StorageQuery::Content(read));
-            }
-            Lookup::Time { query, snapshot, .. } if self.was_promoted_since(&snapshot) => {
-                let log = snapshot.id;
-                let TimeQuery { token, timestamp, upto } = query;
-                let storage_query = match timestamp {
-                    Some(timestamp) => StorageQuery::FindTime { log, timestamp, upto },
-                    None => StorageQuery::MaxTimestamp { log, upto },
-                };
-                self.query(now, token, storage_query);
-            }
-            Lookup::Content { token, read, snapshot, .. } => {
-                let is_outdated = self.is_outdated(&snapshot);
-                match self.adopt_indexes(&snapshot) {
-                    Ok(()) if is_outdated => self.load_content(token, read),
-                    Ok(()) => self.read_content(token, &read),
-                    Err(error) => self.answer(token, QueryResult::Content(Err(error))),
-                }
-            }
-            Lookup::Time { query, snapshot, found } => self.found_time(query, &snapshot, found),
-            Lookup::Record { token, search, snapshot, found } => {
-                let adopted = self.adopt_indexes(&snapshot);
-                if adopted.is_ok() && self.is_outdated(&snapshot) {
-                    return self.find_record(token, snapshot.id, search);
-                }
-                let result = adopted.and_then(|()| found.map_err(|error| storage_error(&error)));
-                self.out.inputs.push(Input::FoundRecord { token, result });
-            }
-            Lookup::Cleanup { snapshot, cleanup, tombstones, .. } => {
-                if self.adopt_indexes(&snapshot).is_ok() {
-                    let log = snapshot.id;
-                    let generation = snapshot.generation;
-                    self.change_or_hold(now, Effect::Retain { log, generation, cleanup, tombstones });
-                }
-            }
-            Lookup::Space { token, dirs, .. } => self.answer(token, QueryResult::Dirs(dirs)),
-        }
-    }
-
-    fn found_time(&mut self, query: TimeQuery, snapshot: &Snapshot<D>, found: DiskResult<Option<(Offset, Millis)>>) {
-        if let Err(error) = self.adopt_indexes(snapshot) {
-            return self.answer(query.token, QueryResult::Found(Err(error)));
-        }
-        // Compaction may have replaced files while the job read them, and retention may have deleted some.
-        let is_stale = self.log_mut(snapshot.id).is_some_and(|open| {
-            open.was_rewritten_since(&snapshot.log) || (found.is_err() && open.start() != snapshot.log.start())
-        });
-        if is_stale {
-            return self.look_up_time(snapshot.id, query);
-        }
-        let found = found.map_err(|error| {
-            // Known damage is the likely cause, and has been reported.
-            if error.kind == DiskErrorKind::Damaged {
-                if snapshot.log.has_damaged_regions() {
-                    return storage_error(&error);
-                }
-                self.scrubber.suspect_damage(cx!(self), snapshot.id, snapshot.log.start()..query.upto);
-            }
-            // A deletion or a move may rename files under the job, which says nothing about the disk.
-            if error.kind != DiskErrorKind::NotFound {
-                self.disk_failed(snapshot.dir, &error);
-            }
-            storage_error(&error)
-        });
-        self.answer(query.token, QueryResult::Found(found));
-    }
-
-    /// Whether the log has changed since `snapshot` was taken, so that what a job has verified in it no longer counts.
-    fn is_outdated(&mut self, snapshot: &Snapshot<D>) -> bool {
-        let taken_at = (snapshot.generation, snapshot.promotions);
-        self.entry(snapshot.id).is_some_and(|entry| (entry.generation, entry.promotions) != taken_at)
-            || self.log_mut(snapshot.id).is_some_and(|open| open.was_rewritten_since(&snapshot.log))
-    }
-
-    /// Whether a promotion has begun since `snapshot` was taken, so that its files may be gone.
-    fn was_promoted_since(&mut self, snapshot: &Snapshot<D>) -> bool {
-        self.entry(snapshot.id)
-            .is_some_and(|entry| entry.generation == snapshot.generation && entry.promotions != snapshot.promotions)
-    }
-
-    /// Keeps the indexes that a job has loaded. Fails if the log was deleted, reopened or moved meanwhile.
-    fn adopt_indexes(&mut self, snapshot: &Snapshot<D>) -> Result<(), StorageError> {
-        let was_promoted = self.was_promoted_since(snapshot);
-        let (dir, open) = self.open_log(snapshot.id, snapshot.generation)?;
-        if was_promoted || dir != snapshot.dir || open.name() != snapshot.log.name() {
-            return Err(StorageError::new(format!("{} was reopened", snapshot.log.name().dir_name())));
-        }
-        open.adopt_indexes(&snapshot.log);
-        let found = open.adopt_verdicts(&snapshot.log);
-        self.scrubber.report_damage(cx!(self), snapshot.id, &found);
-        self.write_side_files(snapshot.id).map_err(|error| {
-            self.disk_failed(dir, &error);
-            storage_error(&error)
-        })
-    }
 }

@@ -9,12 +9,29 @@
 //! 1. [`StorageManager::submit`] each effect, then [`StorageManager::end_pass`].
 //! 2. Drain [`StorageManager::output`]: start the jobs, step the node with the inputs, and write the log events.
 //! 3. Pass each job's result to [`StorageManager::complete`], and call [`StorageManager::tick`] at [`StorageManager::deadline`].
+//!
+//! The manager only routes. It lends the logs, their directories and their held operations to one part at a time, as a
+//! `context::Cx`. A part may read another part, but never changes one: it returns what has to happen next, and
+//! `routing` passes that on. A step with no state of its own, such as a sync, a roll or a truncation, is a
+//! function of the `Cx`.
+//!
+//! | Part | Decides |
+//! |---|---|
+//! | `open::Opener` | In which directory a log is opened, and how much of it is recovered |
+//! | `append::Appender` | Which batches form a write |
+//! | `reads::Reads` | Whether a query is answered at once, needs a job, or waits |
+//! | `checkpoint::Checkpoints` | When the recovery points are recorded |
+//! | `compaction::Cleaner` | When retention and compaction run |
+//! | `sweep::Sweeper` | When the files of deleted segments are removed |
+//! | `delete::Deletions` | When the name of a deleted log is free again |
+//! | `moves::Moves` | When a log is copied to another directory, and replaced by the copy |
+//! | `scrub::Scrubber` | Which segments are checked for damage |
+//! | `watch::Watch` | Whether a directory is stalled |
 
 mod append;
 mod balance;
 mod batch;
 mod checkpoint;
-mod cleaner;
 mod compaction;
 mod context;
 mod delete;
@@ -25,16 +42,18 @@ mod hold;
 mod invariants;
 mod job;
 mod log_checkpoints;
+mod logs;
 mod lookup;
 mod loss;
 mod monitoring;
 mod moves;
 mod open;
 mod probe;
-mod query;
 mod read_job;
+mod reads;
 mod recover;
 mod reserve;
+mod retention;
 mod roll;
 mod routing;
 mod scrub;
@@ -42,7 +61,9 @@ mod set_aside;
 mod shutdown;
 mod start_reasons;
 mod strays;
+mod suspects;
 mod sweep;
+mod sync;
 #[cfg(test)]
 mod tests;
 mod truncate;
@@ -56,18 +77,17 @@ pub use dir::LogDir;
 pub use job::{Job, JobResult, Worker, WriteInfo};
 pub use monitoring::MetricsCursor;
 
-use crate::change_log::ChangeLog;
 use crate::config::BrokerSettings;
-use crate::event::{Level, LogName, Opened, QueryResult, StorageError};
+use crate::event::{Level, LogName, StorageError};
 use crate::flow::Tuning;
-use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Truncation, WholeLog};
-use crate::removal::{Cause, LogStart};
+use crate::log::{DirEpoch, Disk, DiskError, DiskErrorKind, DiskResult, Log};
+use crate::memory::MemoryLimit;
 use crate::step::{Effect, Input};
-use crate::types::{FileRange, LogId, Millis, Offset, Partition};
-use context::cx;
+use crate::types::{FileRange, LogId, Millis, Partition};
+use compaction::CleanRequest;
+use context::{Options, cx};
 use job::{Outcome, Work};
-use open::OpenRequest;
-use std::collections::{BTreeMap, BTreeSet};
+use reads::parts;
 use std::path::{Path, PathBuf};
 
 /// What the driver has to do next.
@@ -88,97 +108,33 @@ pub struct StorageCounters {
 
 /// See the [module documentation](self).
 pub struct StorageManager<D: Disk> {
+    // The state that the parts share.
+    logs: logs::Logs<D>,
     dirs: Vec<LogDir<D>>,
-    /// Configured directories that could not be used at startup.
-    unusable_dirs: Vec<PathBuf>,
+    holds: hold::Holds<D>,
+    suspects: suspects::Suspects,
+    options: Options,
+    out: StorageOutput<D>,
+
+    // The parts.
+    opener: open::Opener,
+    appender: append::Appender,
+    reads: reads::Reads<D>,
+    checkpoints: checkpoint::Checkpoints,
+    cleaner: compaction::Cleaner<D>,
+    sweeper: sweep::Sweeper,
+    deletions: delete::Deletions,
+    moves: moves::Moves<D>,
+    scrubber: scrub::Scrubber,
+    watch: watch::Watch,
+
     /// The real path of each entry of `log.dirs`, resolved once: a cordoned disk may be one that hangs.
     real_paths: Vec<PathBuf>,
-    /// Indexed by [`LogId`].
-    entries: Vec<Option<Box<Entry<D>>>>,
-    /// Partition directories that are being deleted, with the open requests that wait for each name.
-    deleting: BTreeMap<String, Vec<OpenRequest>>,
-    /// The emptied directory of each deleted log, by its former name. It is removed once no checkpoint mentions the log.
-    emptied: BTreeMap<String, String>,
-    /// The logs that are set aside before their deletion, by name.
-    setting_aside: BTreeMap<String, WholeLog>,
-    /// The metadata is at least as new as the logs, so a directory with another topic ID belongs to no live topic.
-    metadata_is_current: bool,
-    /// Number of recovered logs that wait for their first sync.
-    awaiting_sync: usize,
-    /// Logs whose segments a job is reading, for compaction or for a move. A log has one such job at a time.
-    busy: BTreeSet<LogId>,
-    cleaner: compaction::Cleaner<D>,
-    scrubber: scrub::Scrubber,
-    moves: moves::Moves<D>,
-    healing: crate::config::HealingSettings,
-
-    /// Short ranges that were read while they were located in this pass.
-    loaded: Vec<(FileRange, Vec<u8>)>,
-    holds: hold::Holds<D>,
-    watch: watch::Watch,
-    /// Appends and index writes are jobs.
-    uses_writers: bool,
-    wal_limits: wal::Limits,
-    tuning: Tuning,
-    copies: crate::log::CopyRing,
-    /// `None` if the node takes no log checkpoints.
-    checkpoint_interval_bytes: Option<u64>,
-    timers: Timers,
     /// No other node has replicas.
     is_standalone: bool,
-    /// No other node has the metadata, and the operator has not accepted a loss of it.
-    refuses_damaged_metadata: bool,
-    /// Why the end of a damaged metadata log is set aside.
-    metadata_cause: Cause,
-    /// The clock that record timestamps are compared with. Delays use the monotonic `now` instead.
-    record_clock: Millis,
-    counters: StorageCounters,
-    changes: ChangeLog,
-    out: StorageOutput<D>,
 }
 
-struct Timers {
-    checkpoint_delay_ms: Millis,
-    checkpoint_at: Option<Millis>,
-    /// When the files of deleted segments may be removed.
-    sweep_at: Option<Millis>,
-    /// When checkpoints that failed on a full disk are written again.
-    retry_at: Option<Millis>,
-    /// When a roll may have held appends for too long.
-    roll_at: Option<Millis>,
-}
-
-struct Entry<D: Disk> {
-    generation: u32,
-    name: LogName,
-    dir: usize,
-    log: Option<Log<D>>,
-    /// The checkpointed log start offset. The log is reopened with it, and the checkpoint keeps it meanwhile.
-    start: Option<Offset>,
-    /// `None` until the log has been open.
-    start_reason: Option<LogStart>,
-    /// The recovery point that the checkpoint keeps while the log is not open, so that an interrupted startup does not
-    /// make the next one scan the whole log.
-    recovery_point: Option<Offset>,
-    /// For a log that lost flushed data: its end offset, and the recovery point that proves the loss. The checkpoint
-    /// keeps that recovery point until the log is written to.
-    missing_range: Option<(Offset, Offset)>,
-    /// The loss of `missing_range` is neither repaired nor accepted.
-    keeps_loss: bool,
-    /// The result of recovery, withheld from the node until the recovered data is on disk.
-    unsynced_recovery: Option<Box<Opened>>,
-    /// The checkpoint on disk has a recovery point above 0, so a start would notice that the log's directory is missing.
-    is_checkpointed: bool,
-    /// A job is opening, truncating or promoting the log.
-    in_job: bool,
-    /// The source directory, while the log is being promoted in `dir`. The other one, if that ended in a disk error.
-    leaving: Option<usize>,
-    /// Counts the promotions, which reopen the log within a generation.
-    promotions: u32,
-    /// The target of a move that starts once the current job is done.
-    deferred_move: Option<usize>,
-}
-
+/// Startup and settings.
 impl<D: Disk> StorageManager<D> {
     /// `real_paths` has the canonical path of each entry of `log.dirs`; `unusable_dirs` are those that did not load.
     pub fn new(
@@ -189,65 +145,56 @@ impl<D: Disk> StorageManager<D> {
     ) -> Self {
         let mut manager = StorageManager {
             watch: watch::Watch::new(dirs.len()),
+            logs: logs::Logs::new(),
             dirs,
-            unusable_dirs,
-            real_paths,
-            entries: Vec::new(),
-            deleting: BTreeMap::new(),
-            emptied: BTreeMap::new(),
-            setting_aside: BTreeMap::new(),
-            metadata_is_current: false,
-            awaiting_sync: 0,
-            busy: BTreeSet::new(),
-            cleaner: compaction::Cleaner::default(),
-            scrubber: scrub::Scrubber::default(),
-            moves: moves::Moves::new(),
-            healing: settings.healing,
-
-            loaded: Vec::new(),
             holds: hold::Holds::default(),
-            uses_writers: false,
-            checkpoint_interval_bytes: None,
-            wal_limits: wal::Limits { total_bytes: settings.write_ahead_max_bytes },
-            tuning: Tuning::DEFAULT,
-            copies: Default::default(),
-            timers: Timers {
-                checkpoint_delay_ms: settings.checkpoint_delay_ms,
-                checkpoint_at: None,
-                sweep_at: None,
-                retry_at: None,
-                roll_at: None,
+            suspects: suspects::Suspects::default(),
+            options: Options {
+                healing: settings.healing,
+                tuning: Tuning::DEFAULT,
+                wal_limits: wal::Limits { total_bytes: settings.write_ahead_max_bytes },
+                uses_writers: false,
+                watches_dirs: false,
+                checkpoint_interval_bytes: None,
+                record_clock: 0,
+                unusable_dirs,
             },
-            is_standalone: !settings.cluster.is_cluster(),
-            refuses_damaged_metadata: false,
-            metadata_cause: Cause::Damage,
-            record_clock: 0,
-            counters: StorageCounters::default(),
-            changes: ChangeLog::default(),
             out: StorageOutput { inputs: Vec::new(), jobs: Vec::new(), log_events: Vec::new() },
+            opener: open::Opener::new(),
+            appender: append::Appender::default(),
+            reads: reads::Reads::new(),
+            checkpoints: checkpoint::Checkpoints::new(settings.checkpoint_delay_ms),
+            cleaner: compaction::Cleaner::default(),
+            sweeper: sweep::Sweeper::default(),
+            deletions: delete::Deletions::default(),
+            moves: moves::Moves::new(),
+            scrubber: scrub::Scrubber::default(),
+            real_paths,
+            is_standalone: !settings.cluster.is_cluster(),
         };
         manager.configure(settings);
         for dir in 0..manager.dirs.len() {
-            // An empty round marks the directory as in use. Startup continues meanwhile: reading needs no mark.
+            // An empty round marks the directory as in use. Startup continues meanwhile: reads do not depend on it.
             manager.start_flush(dir);
-            if let logs @ 1.. = manager.dirs[dir].replayed.logs {
-                let path = manager.dirs[dir].path.display();
-                manager.report(Level::Info, format!("replayed the write-ahead log in {path} for {logs} partitions"));
+            let cx = cx!(manager);
+            if let logs @ 1.. = cx.dirs[dir].replayed.logs {
+                let path = cx.dirs[dir].path.display();
+                cx.report(Level::Info, format!("replayed the write-ahead log in {path} for {logs} partitions"));
             }
-            for warning in std::mem::take(&mut manager.dirs[dir].replayed.warnings) {
-                let path = manager.dirs[dir].path.display();
-                manager.report(Level::Warn, format!("the write-ahead log in {path} {warning}"));
+            for warning in std::mem::take(&mut cx.dirs[dir].replayed.warnings) {
+                let path = cx.dirs[dir].path.display();
+                cx.report(Level::Warn, format!("the write-ahead log in {path} {warning}"));
             }
-            if manager.dirs[dir].replayed.is_damaged {
+            if cx.dirs[dir].replayed.is_damaged {
                 let message = format!(
                     "the write-ahead log in {} is damaged, so any partition there may have lost its last records; those \
                      with other replicas copy them from there (hint: check the disk, and never delete write-ahead.* files)",
-                    manager.dirs[dir].path.display()
+                    cx.dirs[dir].path.display()
                 );
-                manager.report(Level::Error, message);
+                cx.report(Level::Error, message);
             }
-            for removal in std::mem::take(&mut manager.dirs[dir].leftovers) {
-                manager.spawn(Worker::Recovery(dir), Work::Remove(removal));
+            for removal in std::mem::take(&mut cx.dirs[dir].leftovers) {
+                cx.spawn(Worker::Recovery(dir), Work::Remove(removal));
             }
         }
         manager
@@ -263,40 +210,83 @@ impl<D: Disk> StorageManager<D> {
             dir.cordoned = entries.any(|(entry, path)| *path == dir.path && settings.is_cordoned(entry));
         }
         self.moves.configure(settings);
-        self.healing = settings.healing;
+        self.options.healing = settings.healing;
+    }
+
+    /// Returns appends and index writes as jobs from now on, instead of doing them at once. The driver must start a job
+    /// that has [`Job::as_write`] on a thread for writes, whatever its worker.
+    ///
+    /// Appends then wait in memory for as long as their disk stalls. The driver must limit the memory of the buffers
+    /// that it [shares](Pass::share), and [`StorageManager::unshared_bytes`].
+    pub fn use_writers(&mut self) {
+        self.options.uses_writers = true;
+    }
+
+    /// Reports [`Input::CheckpointDue`] from now on.
+    pub(crate) fn use_log_checkpoints(&mut self) {
+        self.options.checkpoint_interval_bytes = Some(log_checkpoints::INTERVAL_BYTES);
+    }
+
+    /// Enables background scrubs. `seed` decides the order of the logs, which should differ between replicas.
+    pub(crate) fn use_scrubber(&mut self, seed: u64) {
+        self.scrubber.start(cx!(self), seed);
+    }
+
+    /// Probes the directories from the next tick on, and reports [`Input::DirHealth`] and [`Input::LogSizes`].
+    pub(crate) fn watch_dirs(&mut self) {
+        self.options.watches_dirs = true;
+        self.watch.start(cx!(self));
     }
 
     /// For a node that has the only copy of the metadata.
     pub(crate) fn guard_metadata(&mut self, accepts_damage: bool) {
-        self.refuses_damaged_metadata = !accepts_damage;
-        self.metadata_cause = if accepts_damage { Cause::DamagedMetadata } else { Cause::Damage };
+        self.opener.guard_metadata(accepts_damage);
+    }
+
+    pub(crate) fn set_memory_limit(&mut self, limit: MemoryLimit) {
+        self.watch.set_memory_limit(limit);
     }
 
     /// Replaces `log.flush.offset.checkpoint.interval.ms`.
     pub fn set_checkpoint_delay(&mut self, delay_ms: Millis) {
-        self.timers.checkpoint_delay_ms = delay_ms;
+        self.checkpoints.set_delay(delay_ms);
     }
 
     pub fn set_tuning(&mut self, tuning: Tuning) {
-        self.tuning = tuning;
+        self.options.tuning = tuning;
     }
 
     /// Lets the small loads of a simulation reach log checkpoints.
     pub fn scale_checkpoint_interval(&mut self) {
-        self.checkpoint_interval_bytes =
-            self.checkpoint_interval_bytes.and(Some(log_checkpoints::SCALED_INTERVAL_BYTES));
+        self.options.checkpoint_interval_bytes =
+            self.options.checkpoint_interval_bytes.and(Some(log_checkpoints::SCALED_INTERVAL_BYTES));
     }
 
     /// Replaces `log.write.ahead.max.bytes`, before the first append.
     pub fn limit_write_ahead_log(&mut self, bytes: u64) {
-        self.wal_limits.total_bytes = bytes;
+        self.options.wal_limits.total_bytes = bytes;
     }
 
     /// Sets the time that retention and compaction compare record timestamps with.
     pub fn set_record_clock(&mut self, clock: Millis) {
-        self.record_clock = clock;
+        self.options.record_clock = clock;
     }
 
+    /// Call once, when the node becomes ready: its metadata is now at least as new as its logs.
+    pub fn metadata_caught_up(&mut self) {
+        self.opener.metadata_caught_up();
+        strays::find_strays(cx!(self));
+    }
+
+    /// Renames every log that the node has not opened. For `--accept-damaged-metadata`: the metadata may have lost
+    /// their topics, and a new topic of the same name must not replace them. Blocks.
+    pub fn rename_unopened_logs(&mut self) {
+        strays::rename_unopened_logs(cx!(self));
+    }
+}
+
+/// The driver's loop.
+impl<D: Disk> StorageManager<D> {
     /// Carries out a storage effect, and returns any other effect. Appends and syncs are collected in `pass`.
     pub fn submit<'a>(&mut self, now: Millis, effect: Effect<'a>, pass: &mut Pass<'a>) -> Option<Effect<'a>> {
         match effect {
@@ -306,29 +296,41 @@ impl<D: Disk> StorageManager<D> {
             }
             Effect::Sync { log, generation } => pass.syncs.push((log, generation)),
             Effect::Checkpoint { log, generation, checkpoint, high_watermark, is_urgent } => {
-                self.add_checkpoint(now, (log, generation), checkpoint, high_watermark, is_urgent);
+                let cx = cx!(self);
+                self.checkpoints.add_log_checkpoint(cx, now, (log, generation), checkpoint, high_watermark, is_urgent);
             }
             Effect::Scrub(command) => {
                 self.scrubber.on_command(cx!(self), now, *command);
-                self.run_scrubber(now);
+                self.scrubber.run(cx!(self), now, &self.moves);
             }
             Effect::SetAside(command) => self.on_set_aside_command(now, *command),
-            Effect::Process { token, job } => self.spawn(Worker::Validator, job::Work::Process { token, job }),
-            Effect::Query { token, question } => self.query(now, token, question),
-            Effect::FindRecord { token, log, search } => self.find_record(token, log, *search),
-            Effect::Retain { log, generation, cleanup, tombstones }
-                if self.postpone_cleanup(log, generation, cleanup, tombstones) => {}
+            Effect::Process { token, job } => {
+                self.out.jobs.push(Job { worker: Worker::Validator, work: Work::Process { token, job } });
+            }
+            Effect::Query { token, question } => self.reads.query(cx!(self), parts!(self), now, token, question),
+            Effect::FindRecord { token, log, search } => {
+                self.reads.find_record(cx!(self), parts!(self), token, log, *search)
+            }
+            Effect::Retain { log, generation, cleanup, tombstones } => {
+                let request = CleanRequest { generation, cleanup, tombstones };
+                if !self.reads.load_indexes_for(cx!(self), parts!(self), log, request) {
+                    self.write_appends(now, pass);
+                    self.cleaner.check(cx!(self), &self.moves, now, log, request);
+                    self.run_cleaner(now);
+                }
+            }
             Effect::Settings { ref settings } => {
                 self.configure(settings);
                 self.run_cleaner(now);
                 self.scrubber.wake(now);
-                self.run_scrubber(now);
+                self.scrubber.run(cx!(self), now, &self.moves);
                 return Some(effect);
             }
             Effect::Remote(mut job) => {
                 if let Some((log, generation)) = job.log {
                     self.write_appends(now, pass);
-                    job.set_snapshot(self.open_log(log, generation).ok().map(|(_, open)| open.export()));
+                    let snapshot = self.logs.open_log(&self.dirs, log, generation).ok().map(|(_, open)| open.export());
+                    job.set_snapshot(snapshot);
                 }
                 return Some(Effect::Remote(job));
             }
@@ -356,55 +358,27 @@ impl<D: Disk> StorageManager<D> {
         None
     }
 
-    fn change_log<'a>(&mut self, now: Millis, effect: Effect<'a>) -> Option<Effect<'a>> {
-        match effect {
-            Effect::Open { log, generation, name, dir, config, replay, must_exist } => {
-                self.open(
-                    now,
-                    OpenRequest { log, generation, name, dir, config, replay, must_exist, searched: Vec::new() },
-                );
-            }
-            Effect::CopyToFutureLog { log, generation, dir } => self.moves.start(cx!(self), log, generation, dir),
-            Effect::RelieveDir { dir } => self.moves.relieve_dir(cx!(self), now, dir),
-            Effect::PromoteFutureLog { log, generation } => self.moves.promote_future_log(cx!(self), log, generation),
-            Effect::Configure { log, config } => self.moves.configure_log(cx!(self), log, config),
-            Effect::Trim { log, generation, trim } => self.advance_log_start(log, generation, trim),
-            Effect::KeepLoss { log } => self.keep_loss(log),
-            Effect::ForgetLoss { log } => self.forget_loss(log),
-            Effect::MarkOlderRecords { log, are_kept } => self.mark_older_records(log, are_kept),
-            Effect::SaveDirEpoch { dir, epoch } => self.save_dir_epoch(dir, epoch),
-            Effect::Retain { log, generation, cleanup, tombstones } => {
-                self.clean(now, log, generation, cleanup, tombstones)
-            }
-            Effect::SaveProducers { log, generation, offset, bytes } => {
-                self.save_producers(now, log, generation, offset, bytes);
-            }
-            Effect::SaveEpochs { log, generation, epochs } => {
-                if let Ok((_, open)) = self.open_log(log, generation) {
-                    open.save_epochs(epochs);
-                }
-            }
-            Effect::Truncate { log, generation, to, removal } => {
-                self.truncate(now, log, generation, Truncation::From(to), None, removal)
-            }
-            Effect::Restart { log, generation, start, seed, removal } => {
-                self.truncate(now, log, generation, Truncation::All(start), seed.map(|seed| *seed), removal)
-            }
-            Effect::SaveHighWatermarks { offsets } => self.save_high_watermarks(&offsets),
-            other => return Some(other),
+    /// Writes the appends of a pass or starts their jobs, and starts a flush job for each directory that has work.
+    pub fn end_pass(&mut self, now: Millis, pass: &mut Pass<'_>) {
+        self.holds.set_last_pass(now);
+        self.write_appends(now, pass);
+        let cx = cx!(self);
+        for (log, generation) in pass.syncs.drain(..) {
+            sync::request_sync(cx, now, log, generation);
         }
-        None
+        sync::run_gathered_syncs(cx, now);
+        self.start_flushes();
     }
 
     /// Takes the result of a job.
     pub fn complete(&mut self, now: Millis, result: JobResult<D>) {
-        self.holds.now = now;
+        self.holds.set_now(now);
         match result.0 {
             Outcome::Opened(result) => self.opened(*result),
             Outcome::Foreign { dir, request } => self.found_foreign(now, dir, request),
             Outcome::Flushed(result) => {
                 self.flushed(now, *result);
-                self.queue_synced_logs(now);
+                self.cleaner.queue_synced_logs(cx!(self), &self.moves, now);
             }
             // Most completions are writes, so they skip the cleaner and the other directories.
             Outcome::Written { dir, log, id } if self.holds.has_only_appends(log) => {
@@ -413,76 +387,73 @@ impl<D: Disk> StorageManager<D> {
             }
             Outcome::Written { log, id, .. } | Outcome::Rolled { log, id } => self.job_done(now, log, id),
             Outcome::WriteAhead(done) => self.write_ahead_job_done(now, *done),
-            Outcome::CheckpointStored { dir, log, result } => self.log_checkpoint_stored(now, dir, log, result),
+            Outcome::CheckpointStored { dir, log, result } => {
+                self.checkpoints.log_checkpoint_stored(cx!(self), now, dir, log, result)
+            }
             Outcome::Truncated(log, result) => self.truncated(log, result),
             Outcome::Copied(future) => self.moves.copied(cx!(self), *future),
             Outcome::CopyPaused(job) => self.moves.copy_paused(cx!(self), now, job),
-            Outcome::Space(sample) => self.space_job_done(now, sample),
-            Outcome::Compacted(result) => self.compaction_stepped(now, *result),
+            Outcome::Space(sample) => {
+                if reserve::space_job_done(cx!(self), now, sample) {
+                    self.sweeper.sweep_all_dirs(cx!(self), now);
+                }
+            }
+            Outcome::Compacted(result) => {
+                let ended = self.cleaner.job_done(cx!(self), now, *result);
+                self.after_compaction(now, ended);
+            }
             Outcome::Scrubbed(job) => self.scrub_job_done(now, *job),
             Outcome::Discarded { dir, name, renamed, warning } => {
-                self.report_set_aside(dir, warning);
-                self.discarded(now, dir, &name, renamed);
+                set_aside::report_set_aside(cx!(self), dir, warning);
+                let waiting = self.deletions.discarded(cx!(self), dir, name, renamed);
+                self.open_logs(now, waiting);
             }
             Outcome::Processed { token, result } => self.out.inputs.push(Input::Processed { token, result }),
-            Outcome::Answer { token, answer } => self.answer(token, answer),
-            Outcome::Read { token, range, result } => {
-                if let Err(error) = &result {
-                    self.report_failed_read(error);
-                    self.scrubber.suspect_damage(cx!(self), range.log, range.segment..range.segment);
-                }
-                self.answer(token, QueryResult::Content(result));
-            }
-            Outcome::SetAside(event) => self.on_set_aside_job(*event),
+            Outcome::Answer { token, answer } => reads::answer(cx!(self), token, answer),
+            Outcome::Read { token, range, result } => reads::read_done(cx!(self), token, range, result),
+            Outcome::SetAside(event) => set_aside::job_done(cx!(self), *event),
             Outcome::LookedUp(lookup) => self.looked_up(now, *lookup),
-            Outcome::Warnings(warnings) => warnings.into_iter().for_each(|warning| self.report(Level::Warn, warning)),
+            Outcome::Warnings(warnings) => {
+                self.out.log_events.extend(warnings.into_iter().map(|warning| (Level::Warn, warning)));
+            }
         }
         self.run_cleaner(now);
-        self.run_scrubber(now);
+        self.scrubber.run(cx!(self), now, &self.moves);
         self.run_write_ahead_jobs(now);
         self.start_flushes();
     }
 
     /// When [`StorageManager::tick`] is due.
     pub fn deadline(&self) -> Option<Millis> {
-        [self.timers.checkpoint_at, self.timers.sweep_at, self.timers.retry_at, self.changes.deadline()]
+        [self.checkpoints.deadline(), self.sweeper.deadline(), self.holds.deadline(), self.suspects.deadline()]
             .into_iter()
             .flatten()
-            .chain(self.timers.roll_at)
-            .chain(self.watch.check_at)
+            .chain(self.cleaner.changes_deadline())
+            .chain(self.watch.deadline())
             .chain(self.moves.deadline())
-            .chain(self.dirs.iter().filter_map(|dir| dir.reserve.sample_at))
+            .chain(self.dirs.iter().filter_map(|dir| dir.reserve.deadline()))
             .chain(self.dirs.iter().filter_map(|dir| dir.log_checkpoints.deadline()))
             .chain(self.cleaner.deadline())
             .chain(self.scrubber.deadline())
             .chain(self.dirs.iter().filter(|dir| dir.online).filter_map(|dir| dir.wal.deadline()))
-            .chain(self.dirs.iter().filter_map(|dir| dir.gathering.deadline(&self.tuning.gather)))
+            .chain(self.dirs.iter().filter_map(|dir| dir.gathering.deadline(&self.options.tuning.gather)))
             .min()
     }
 
     /// Writes checkpoints and removes deleted segments, as far as that is due.
     pub fn tick(&mut self, now: Millis) {
-        self.holds.now = now;
+        self.holds.set_now(now);
         self.postpone_slow_rolls(now);
-        self.check_dirs(now);
-        if self.timers.checkpoint_at.take_if(|at| *at <= now).is_some() {
-            self.checkpoint_recovery_points();
-            self.choose_log_checkpoints();
-        }
-        self.store_due_log_checkpoints(now);
-        if self.timers.retry_at.take_if(|at| *at <= now).is_some() {
-            self.retry_checkpoints();
-        }
-        self.sample_due_space(now);
+        self.watch.tick(cx!(self), now, self.opener.is_metadata_current());
+        self.checkpoints.tick(cx!(self), now);
+        reserve::sample_due_space(cx!(self), now);
         self.moves.pace(cx!(self), now);
-        if self.timers.sweep_at.is_some_and(|at| at <= now) {
-            self.sweep(now, now, None);
-        }
+        self.sweeper.tick(cx!(self), now);
         self.run_cleaner(now);
-        self.run_scrubber(now);
+        self.scrubber.run(cx!(self), now, &self.moves);
         self.run_write_ahead_jobs(now);
-        self.run_gathered_syncs(now);
-        self.out.log_events.extend(self.changes.take(now));
+        sync::run_gathered_syncs(cx!(self), now);
+        self.cleaner.log_changes(cx!(self), now);
         self.start_flushes();
     }
 
@@ -498,10 +469,32 @@ impl<D: Disk> StorageManager<D> {
         // The last directory of a standalone node stays online: its other records can still be read.
         let may_fail = !self.is_standalone || self.dirs.iter().filter(|dir| dir.serves_partitions()).count() > 1;
         if may_fail && let Some(dir) = self.dirs.iter().position(|dir| path.starts_with(&dir.path)) {
-            self.disk_failed(dir, error);
+            let cx = cx!(self);
+            cx.disk_failed(dir, error);
         }
     }
 
+    /// The file of a range that was located in this pass.
+    ///
+    /// # Errors
+    /// The reason why the range can no longer be read.
+    pub fn file_of(&mut self, range: &FileRange) -> Result<D::File, String> {
+        reads::file_of(&mut self.logs, range)
+    }
+
+    /// The bytes of a range, if they were read when it was located in this pass.
+    pub fn take_loaded(&mut self, range: &FileRange) -> Option<Vec<u8>> {
+        self.reads.take_loaded(range)
+    }
+
+    /// Drops the loaded bytes that no response of this pass took.
+    pub fn drop_loaded(&mut self) {
+        self.reads.drop_loaded();
+    }
+}
+
+/// The state that a driver may look at.
+impl<D: Disk> StorageManager<D> {
     pub fn all_dirs_offline(&self) -> bool {
         self.dirs.iter().all(|dir| !dir.serves_partitions())
     }
@@ -509,66 +502,62 @@ impl<D: Disk> StorageManager<D> {
     /// The path of each configured directory, and whether it is online.
     pub fn dir_states(&self) -> impl Iterator<Item = (&Path, bool)> {
         let loaded = self.dirs.iter().map(|dir| (dir.path.as_path(), dir.online));
-        loaded.chain(self.unusable_dirs.iter().map(|path| (path.as_path(), false)))
+        loaded.chain(self.options.unusable_dirs.iter().map(|path| (path.as_path(), false)))
+    }
+
+    /// What each directory had stored at startup. Release 0.5.0 has left an epoch only at a clean shutdown.
+    pub(crate) fn dir_epochs(&self) -> Vec<Option<DirEpoch>> {
+        let of_shutdown = |epoch| DirEpoch { epoch, ..DirEpoch::default() };
+        self.dirs.iter().map(|dir| dir.epoch.clone().or(dir.last_run.broker_epoch.map(of_shutdown))).collect()
+    }
+
+    pub fn disks(&self) -> Vec<D> {
+        self.dirs.iter().map(|dir| dir.disk.clone()).collect()
+    }
+
+    /// The first directory that is stalled. [`StorageManager::close`] would wait for it.
+    pub fn stalled_dir(&self) -> Option<&Path> {
+        self.dirs.iter().find(|dir| dir.health.stalled_since.is_some()).map(|dir| dir.path.as_path())
+    }
+
+    /// `log.dir.stall.timeout.ms`.
+    pub fn stall_timeout_ms(&self) -> Millis {
+        self.watch.stall_timeout_ms()
+    }
+
+    /// The log that self-healing is moving to another log directory, or has just moved.
+    pub fn relieving_log(&self) -> Option<LogId> {
+        self.moves.relieving_log()
     }
 
     /// Every open log, with the index of its directory.
     pub fn logs(&self) -> impl Iterator<Item = (LogId, usize, &Log<D>)> {
-        self.logs_from(LogId(0))
+        self.logs.open_logs()
     }
 
     /// As [`StorageManager::logs`], from `first` on.
     pub fn logs_from(&self, first: LogId) -> impl Iterator<Item = (LogId, usize, &Log<D>)> {
-        context::logs_from(&self.entries, first)
+        self.logs.open_logs_from(first)
     }
 
     /// An open log, for reading.
     pub fn log_mut(&mut self, log: LogId) -> Option<&mut Log<D>> {
-        self.entry(log)?.log.as_mut()
+        self.logs.log_mut(log)
+    }
+
+    /// The size of the batches that wait for a write and lie in no [shared](Pass::share) buffer, such as those
+    /// that the broker has recompressed. A driver with writers must limit it, by reading no more requests.
+    pub fn unshared_bytes(&self) -> usize {
+        self.holds.unshared_bytes()
     }
 
     pub fn counters(&self) -> StorageCounters {
-        self.counters
+        self.appender.counters()
     }
 
     /// Panics if a write-ahead log breaks one of its rules. It waits for the flushers, so only tests call it.
     pub fn check_invariants(&self) {
         self.dirs.iter().for_each(|dir| flush::Flusher::check_invariants(&dir.flusher));
-    }
-
-    fn entry(&mut self, log: LogId) -> Option<&mut Entry<D>> {
-        self.entries.get_mut(log.0 as usize)?.as_deref_mut()
-    }
-
-    fn entries_in(&self, dir: usize) -> impl Iterator<Item = &Entry<D>> {
-        self.entries.iter().flatten().map(|entry| &**entry).filter(move |entry| entry.dir == dir)
-    }
-
-    /// A log and its directory, if that generation of it is open and online.
-    fn open_log(&mut self, log: LogId, generation: u32) -> Result<(usize, &mut Log<D>), StorageError> {
-        context::open_log(&mut self.entries, &self.dirs, log, generation)
-    }
-
-    /// Logs a disk error. An IO error also takes the directory offline; a full disk does not.
-    fn disk_failed(&mut self, dir: usize, error: &DiskError) {
-        self.report(Level::Error, error.what.clone());
-        self.sample_space_after(dir, error);
-        if error.kind == DiskErrorKind::Io && self.dirs[dir].online {
-            self.take_dir_offline(dir);
-            let path = self.dirs[dir].path.display();
-            let message =
-                format!("log directory {path} is offline until restart (hint: check the disk, then restart kqd)");
-            self.report(Level::Error, message);
-            self.out.inputs.push(Input::DirFailed { dir });
-        }
-    }
-
-    fn spawn(&mut self, worker: Worker, work: Work<D>) {
-        self.out.jobs.push(Job { worker, work });
-    }
-
-    fn report(&mut self, level: Level, message: String) {
-        self.out.log_events.push((level, message));
     }
 }
 

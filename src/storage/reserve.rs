@@ -4,8 +4,7 @@
 //! that, so each directory also has a preallocated file, which is released in parts as operations need them: whatever
 //! is released early goes to the program that fills the disk.
 
-use super::StorageManager;
-
+use super::context::Cx;
 use super::job::{Work, Worker};
 use crate::event::Level;
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
@@ -37,7 +36,14 @@ pub(super) struct Reserve {
     is_sampling: bool,
     /// The running sample may be outdated.
     samples_again: bool,
-    pub sample_at: Option<Millis>,
+    sample_at: Option<Millis>,
+}
+
+impl Reserve {
+    /// When a full directory is sampled next.
+    pub fn deadline(&self) -> Option<Millis> {
+        self.sample_at
+    }
 }
 
 /// Samples the free space, and creates or releases the file accordingly.
@@ -151,131 +157,141 @@ fn shorten_file<D: Disk>(disk: &D, by_bytes: u64, kept_bytes: u64) -> bool {
     after < before && file.set_len(after).and_then(|()| file.sync()).is_ok()
 }
 
-impl<D: Disk> StorageManager<D> {
-    /// Takes the periodic sample in the directory's health.
-    pub(super) fn on_space_sampled(&mut self, now: Millis, dir: usize) {
-        let state = &self.dirs[dir];
-        // The probe may have failed, and some disks report no size.
-        let Some(space) = state.health.space else { return };
-        let reserve_bytes = self.healing.reserve_of(space.total_bytes);
-        let is_file_due = due_file_bytes(space, reserve_bytes, state.reserve.file_bytes).is_some();
-        // This sample may be older than the last one of a job, so only the first decides anything.
-        match state.reserve.budget {
-            Some(budget) => self.dirs[dir].reserve.budget = Some(budget.min(self.sample_budget(space))),
-            None => self.apply_sample(now, dir, space),
+/// Takes the probe's sample in the directory's health. Returns whether the directory has become full.
+pub(super) fn space_probed<D: Disk>(cx: &mut Cx<'_, D>, now: Millis, dir: usize) -> bool {
+    let state = &cx.dirs[dir];
+    // The probe may have failed, and some disks report no size.
+    let Some(space) = state.health.space else { return false };
+    let reserve_bytes = cx.options.healing.reserve_of(space.total_bytes);
+    let is_file_due = due_file_bytes(space, reserve_bytes, state.reserve.file_bytes).is_some();
+    // This sample may be older than the last one of a job, so only the first decides anything.
+    let has_filled_up = match state.reserve.budget {
+        Some(budget) => {
+            cx.dirs[dir].reserve.budget = Some(budget.min(sample_budget(cx, space)));
+            false
         }
-        if is_file_due || space.usable_bytes < reserve_bytes || self.dirs[dir].health.is_full {
-            self.sample_space(dir);
-        }
+        None => apply_sample(cx, now, dir, space),
+    };
+    if is_file_due || space.usable_bytes < reserve_bytes || cx.dirs[dir].health.is_full {
+        sample_space(cx, dir);
     }
+    has_filled_up
+}
 
-    /// Counts batches of one log. Samples become more frequent as the reserve comes closer.
-    pub(super) fn count_appended(&mut self, dir: usize, bytes: u64) {
-        let Some(budget) = &mut self.dirs[dir].reserve.budget else { return };
-        *budget = budget.saturating_sub(bytes);
-        if *budget == 0 {
-            self.sample_space(dir);
-        }
+/// Counts batches of one log. Samples become more frequent as the reserve comes closer.
+pub(super) fn count_appended<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, bytes: u64) {
+    let Some(budget) = &mut cx.dirs[dir].reserve.budget else { return };
+    *budget = budget.saturating_sub(bytes);
+    if *budget == 0 {
+        sample_space(cx, dir);
     }
+}
 
-    /// The error alone does not prove a full disk: a lack of file descriptors has the same kind.
-    pub(super) fn sample_space_after(&mut self, dir: usize, error: &DiskError) {
-        if error.kind == DiskErrorKind::Full {
-            self.sample_space(dir);
-        }
+/// The error alone does not prove a full disk: a lack of file descriptors has the same kind.
+pub(super) fn sample_space_after<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, error: &DiskError) {
+    if error.kind == DiskErrorKind::Full {
+        sample_space(cx, dir);
     }
+}
 
-    /// Makes room for the next attempt of a failed write. A directory that counts as full gets only those that may use
-    /// the reserve, such as the writes of internal topics.
-    pub(super) fn make_room_after(&mut self, dir: usize, error: &DiskError) {
-        let state = &mut self.dirs[dir];
-        state.reserve.is_needed |= state.health.is_full && error.kind == DiskErrorKind::Full;
-        self.sample_space_after(dir, error);
-    }
+/// Makes room for the next attempt of a failed write. A directory that counts as full gets only those that may use
+/// the reserve, such as the writes of internal topics.
+pub(super) fn make_room_after<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, error: &DiskError) {
+    let state = &mut cx.dirs[dir];
+    state.reserve.is_needed |= state.health.is_full && error.kind == DiskErrorKind::Full;
+    sample_space_after(cx, dir, error);
+}
 
-    pub(super) fn sample_due_space(&mut self, now: Millis) {
-        for dir in 0..self.dirs.len() {
-            if self.dirs[dir].reserve.sample_at.take_if(|at| *at <= now).is_some() {
-                self.sample_space(dir);
-            }
+pub(super) fn sample_due_space<D: Disk>(cx: &mut Cx<'_, D>, now: Millis) {
+    for dir in 0..cx.dirs.len() {
+        if cx.dirs[dir].reserve.sample_at.take_if(|at| *at <= now).is_some() {
+            sample_space(cx, dir);
         }
     }
+}
 
-    pub(super) fn sample_space(&mut self, dir: usize) {
-        let state = &mut self.dirs[dir];
-        if !state.online {
-            return;
-        }
-        let Some(space) = state.health.space else { return };
-        state.reserve.samples_again = std::mem::replace(&mut state.reserve.is_sampling, true);
-        if !state.reserve.samples_again {
-            let reserve_bytes = self.healing.reserve_of(space.total_bytes);
-            let is_needed = std::mem::take(&mut state.reserve.is_needed);
-            let file_bytes = state.reserve.file_bytes;
-            let job = SpaceJob { dir, disk: state.disk.clone(), reserve_bytes, is_needed, file_bytes };
-            self.spawn(Worker::Roller(dir), Work::Space(job));
-        }
+pub(super) fn sample_space<D: Disk>(cx: &mut Cx<'_, D>, dir: usize) {
+    let state = &mut cx.dirs[dir];
+    if !state.online {
+        return;
     }
+    let Some(space) = state.health.space else { return };
+    state.reserve.samples_again = std::mem::replace(&mut state.reserve.is_sampling, true);
+    if !state.reserve.samples_again {
+        let reserve_bytes = cx.options.healing.reserve_of(space.total_bytes);
+        let is_needed = std::mem::take(&mut state.reserve.is_needed);
+        let file_bytes = state.reserve.file_bytes;
+        let job = SpaceJob { dir, disk: state.disk.clone(), reserve_bytes, is_needed, file_bytes };
+        cx.spawn(Worker::Roller(dir), Work::Space(job));
+    }
+}
 
-    pub(super) fn space_job_done(&mut self, now: Millis, SpaceSample { dir, space, file_bytes }: SpaceSample) {
-        let state = &mut self.dirs[dir];
-        let is_released = file_bytes.is_some() && file_bytes < state.reserve.file_bytes;
-        state.reserve.is_sampling = false;
-        state.reserve.file_bytes = file_bytes;
-        if let Some(space) = space.or(state.health.space) {
-            self.apply_sample(now, dir, space);
-        }
-        if is_released && self.dirs[dir].health.is_full {
-            let path = self.dirs[dir].path.display();
-            let message = format!("released a part of {path}/{RESERVE_FILE}, because the disk has no other space");
-            self.report(Level::Warn, message);
-        }
-        if self.dirs[dir].reserve.samples_again {
-            self.sample_space(dir);
-        }
+/// Returns whether the directory has become full.
+pub(super) fn space_job_done<D: Disk>(
+    cx: &mut Cx<'_, D>,
+    now: Millis,
+    SpaceSample { dir, space, file_bytes }: SpaceSample,
+) -> bool {
+    let state = &mut cx.dirs[dir];
+    let is_released = file_bytes.is_some() && file_bytes < state.reserve.file_bytes;
+    state.reserve.is_sampling = false;
+    state.reserve.file_bytes = file_bytes;
+    let has_filled_up = match space.or(state.health.space) {
+        Some(space) => apply_sample(cx, now, dir, space),
+        None => false,
+    };
+    if is_released && cx.dirs[dir].health.is_full {
+        let path = cx.dirs[dir].path.display();
+        let message = format!("released a part of {path}/{RESERVE_FILE}, because the disk has no other space");
+        cx.report(Level::Warn, message);
     }
+    if cx.dirs[dir].reserve.samples_again {
+        sample_space(cx, dir);
+    }
+    has_filled_up
+}
 
-    /// Other directories may be on the same file system.
-    fn sample_budget(&self, space: DiskSpace) -> u64 {
-        let above_reserve = space.usable_bytes.saturating_sub(self.healing.reserve_of(space.total_bytes));
-        (above_reserve / (2 * self.dirs.len() as u64)).max(SAMPLE_BYTES_MIN)
-    }
+/// Other directories may be on the same file system.
+fn sample_budget<D: Disk>(cx: &Cx<'_, D>, space: DiskSpace) -> u64 {
+    let above_reserve = space.usable_bytes.saturating_sub(cx.options.healing.reserve_of(space.total_bytes));
+    (above_reserve / (2 * cx.dirs.len() as u64)).max(SAMPLE_BYTES_MIN)
+}
 
-    fn apply_sample(&mut self, now: Millis, dir: usize, space: DiskSpace) {
-        let reserve_bytes = self.healing.reserve_of(space.total_bytes);
-        let budget = self.sample_budget(space);
-        let pause_ms = (self.healing.probe_interval_ms() / SAMPLES_PER_PROBE).max(10);
-        let state = &mut self.dirs[dir];
-        let was_full = state.health.is_full;
-        let was_low = state.reserve.is_low;
-        let free = space.usable_bytes;
-        // The margin keeps temporary files from switching the state back and forth.
-        let resume_bytes = reserve_bytes + reserve_bytes / 8;
-        let is_full = free < if was_full { resume_bytes } else { reserve_bytes };
-        let is_low = self.healing.is_reserve_low(space.total_bytes, free);
-        let allows_restores =
-            |space: DiskSpace| self.healing.has_space_for_restores(space.total_bytes, space.usable_bytes);
-        let stops_restores = state.health.space.is_some_and(allows_restores) && !allows_restores(space);
-        state.health.space = Some(space);
-        state.health.is_full = is_full;
-        state.reserve.budget = Some(budget);
-        state.reserve.is_low = is_low;
-        state.reserve.sample_at = if is_full { Some(now + pause_ms) } else { None };
-        let path = self.dirs[dir].path.display();
-        if is_full && !was_full {
-            let message = format!(
-                "log directory {path} is full: {free} bytes are free, and it refuses producers until {resume_bytes} are \
-                 (hint: delete a topic, run kq topic trim, or lower a retention)"
-            );
-            self.report(Level::Warn, message);
-            self.sweep(now, now, None);
-        } else if was_full && !is_full {
-            self.report(Level::Info, format!("log directory {path} accepts producers again: {free} bytes are free"));
-        }
-        if (is_full, is_low) != (was_full, was_low) || stops_restores {
-            self.report_dir_health(dir);
-        }
+/// Returns whether the directory has become full.
+fn apply_sample<D: Disk>(cx: &mut Cx<'_, D>, now: Millis, dir: usize, space: DiskSpace) -> bool {
+    let reserve_bytes = cx.options.healing.reserve_of(space.total_bytes);
+    let budget = sample_budget(cx, space);
+    let pause_ms = (cx.options.healing.probe_interval_ms() / SAMPLES_PER_PROBE).max(10);
+    let state = &mut cx.dirs[dir];
+    let was_full = state.health.is_full;
+    let was_low = state.reserve.is_low;
+    let free = space.usable_bytes;
+    // The margin keeps temporary files from switching the state back and forth.
+    let resume_bytes = reserve_bytes + reserve_bytes / 8;
+    let is_full = free < if was_full { resume_bytes } else { reserve_bytes };
+    let is_low = cx.options.healing.is_reserve_low(space.total_bytes, free);
+    let allows_restores =
+        |space: DiskSpace| cx.options.healing.has_space_for_restores(space.total_bytes, space.usable_bytes);
+    let stops_restores = state.health.space.is_some_and(allows_restores) && !allows_restores(space);
+    state.health.space = Some(space);
+    state.health.is_full = is_full;
+    state.reserve.budget = Some(budget);
+    state.reserve.is_low = is_low;
+    state.reserve.sample_at = if is_full { Some(now + pause_ms) } else { None };
+    let path = cx.dirs[dir].path.display();
+    if is_full && !was_full {
+        let message = format!(
+            "log directory {path} is full: {free} bytes are free, and it refuses producers until {resume_bytes} are \
+             (hint: delete a topic, run kq topic trim, or lower a retention)"
+        );
+        cx.report(Level::Warn, message);
+    } else if was_full && !is_full {
+        cx.report(Level::Info, format!("log directory {path} accepts producers again: {free} bytes are free"));
     }
+    if (is_full, is_low) != (was_full, was_low) || stops_restores {
+        cx.report_dir_health(dir);
+    }
+    is_full && !was_full
 }
 
 #[cfg(test)]

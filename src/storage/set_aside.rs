@@ -2,15 +2,16 @@
 //!
 //! A partition directory that the node has not opened counts too. It keeps its name, because later metadata may want it.
 
-use super::flush::Task;
-use super::job::Work;
+use super::context::Cx;
+use super::flush::{FlushResult, Task};
+use super::job::{Work, Worker};
 use super::strays::quarantine_unwanted;
-use super::{StorageManager, Worker, checkpoint_key, storage_error};
+use super::{checkpoint_key, storage_error};
 use crate::event::Level;
 use crate::log::parse_dir_name;
 use crate::log::{Disk, DiskErrorKind, Stray, StrayCursor, is_stray_dir};
 use crate::removal::Removal;
-use crate::step::{Input, SetAsideCommand, SetAsideEvent};
+use crate::step::{Input, SetAsideEvent};
 use crate::types::Millis;
 use std::collections::BTreeSet;
 
@@ -30,10 +31,20 @@ pub(super) struct Strays {
 }
 
 impl Strays {
-    /// `wanted` are the logs that made way for another topic's, and that an open may still restore.
+    /// `wanted` are the logs that another topic's log has displaced, and that an open may still restore.
     pub fn begin(&mut self, wanted: BTreeSet<String>) {
         self.known = Some(Vec::new());
         self.wanted = Some(wanted);
+    }
+
+    /// The stray of this name in the latest listing.
+    pub fn find(&self, folder: &str) -> Option<&Stray> {
+        self.known.iter().flatten().find(|stray| stray.folder == folder)
+    }
+
+    /// The next job deletes the stray.
+    pub fn queue_discard(&mut self, stray: Stray, removal: Removal) {
+        self.discards.push((stray, removal));
     }
 
     pub fn has_any(&self) -> bool {
@@ -83,7 +94,7 @@ impl<D: Disk> SetAsideJob<D> {
     }
 }
 
-fn deleted(Stray { folder, offsets, .. }: &Stray, removal: Removal) -> String {
+pub(super) fn deletion_message(Stray { folder, offsets, .. }: &Stray, removal: Removal) -> String {
     format!(
         "deleted {folder} with {} offset(s) from {} on, because {removal}",
         offsets.end - offsets.start,
@@ -97,116 +108,89 @@ fn discard<D: Disk>(disk: &D, stray: &Stray, removal: Removal) -> Option<String>
     let renamed = format!("{}.0-delete", stray.folder.trim_end_matches("-stray"));
     let name = if disk.rename(&stray.folder, &renamed).is_ok() { &renamed } else { &stray.folder };
     match disk.sync_dir("").and_then(|()| disk.remove_dir(name)).and_then(|()| disk.sync_dir("")) {
-        Ok(()) => Some(deleted(stray, removal)),
+        Ok(()) => Some(deletion_message(stray, removal)),
         Err(error) if error.kind == DiskErrorKind::NotFound => None,
         Err(error) => Some(error.what),
     }
 }
 
-impl<D: Disk> StorageManager<D> {
-    pub(super) fn on_set_aside_command(&mut self, now: Millis, command: SetAsideCommand) {
-        match command {
-            SetAsideCommand::Read { token, dir, folder, from } => {
-                let job = SetAsideJob::Read { token, disk: self.dirs[dir].disk.clone(), folder, from };
-                self.spawn(Worker::TimeLookup(dir), Work::SetAside(Box::new(job)));
-            }
-            SetAsideCommand::Discard { dir, folder, removal } => self.discard_stray(now, dir, &folder, removal),
-            SetAsideCommand::Erase { token, topic } => self.erase(token, &topic),
-        }
-    }
+pub(super) fn read_stray<D: Disk>(cx: &mut Cx<'_, D>, token: u64, dir: usize, folder: String, from: StrayCursor) {
+    let job = SetAsideJob::Read { token, disk: cx.dirs[dir].disk.clone(), folder, from };
+    cx.spawn(Worker::TimeLookup(dir), Work::SetAside(Box::new(job)));
+}
 
-    /// `warnings` has a line for each log from which a job has set records aside.
-    pub(super) fn report_set_aside(&mut self, dir: usize, warnings: impl IntoIterator<Item = String>) {
-        for warning in warnings {
-            self.report(Level::Warn, warning);
-            self.list_strays(dir);
-        }
+/// `warnings` has a line for each log from which a job has set records aside.
+pub(super) fn report_set_aside<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, warnings: impl IntoIterator<Item = String>) {
+    for warning in warnings {
+        cx.report(Level::Warn, warning);
+        list_strays(cx, dir);
     }
+}
 
-    /// Call this when the directory may have gained or lost a stray.
-    pub(super) fn list_strays(&mut self, dir: usize) {
-        let state = &mut self.dirs[dir];
-        if !state.online {
-            return;
-        }
-        let Some(known) = &state.strays.known else { return };
-        state.strays.is_outdated = std::mem::replace(&mut state.strays.is_listing, true);
-        if !state.strays.is_outdated {
-            let discards = std::mem::take(&mut state.strays.discards);
-            let wanted = state.strays.wanted.take();
-            let strays = Strays { known: Some(known.clone()), discards, wanted, ..Strays::default() };
-            // A clean stop checkpoints every log.
-            let is_checkpointed = |name: &String| {
-                parse_dir_name(name)
-                    .is_none_or(|(topic, index)| state.recovery_points.contains_key(&(topic.to_owned(), index)))
-            };
-            let put_back =
-                state.unopened.iter().filter(|name| state.was_clean && !is_checkpointed(name)).cloned().collect();
-            let job =
-                SetAsideJob::List { dir, disk: state.disk.clone(), strays, unopened: state.unopened.clone(), put_back };
-            self.spawn(Worker::Recovery(dir), Work::SetAside(Box::new(job)));
-        }
+/// Call this when the directory may have gained or lost a stray.
+pub(super) fn list_strays<D: Disk>(cx: &mut Cx<'_, D>, dir: usize) {
+    let state = &mut cx.dirs[dir];
+    if !state.online {
+        return;
     }
+    let Some(known) = &state.strays.known else { return };
+    state.strays.is_outdated = std::mem::replace(&mut state.strays.is_listing, true);
+    if !state.strays.is_outdated {
+        let discards = std::mem::take(&mut state.strays.discards);
+        let wanted = state.strays.wanted.take();
+        let strays = Strays { known: Some(known.clone()), discards, wanted, ..Strays::default() };
+        // A clean stop checkpoints every log.
+        let is_checkpointed = |name: &String| {
+            parse_dir_name(name)
+                .is_none_or(|(topic, index)| state.recovery_points.contains_key(&(topic.to_owned(), index)))
+        };
+        let put_back =
+            state.unopened.iter().filter(|name| state.was_clean && !is_checkpointed(name)).cloned().collect();
+        let job =
+            SetAsideJob::List { dir, disk: state.disk.clone(), strays, unopened: state.unopened.clone(), put_back };
+        cx.spawn(Worker::Recovery(dir), Work::SetAside(Box::new(job)));
+    }
+}
 
-    pub(super) fn on_set_aside_job(&mut self, SetAsideResult { mut event, warnings }: SetAsideResult) {
-        warnings.into_iter().for_each(|warning| self.report(Level::Warn, warning));
-        if let SetAsideEvent::Listed { dir, strays } = &mut event {
-            let state = &mut self.dirs[*dir];
-            strays.retain(|stray| is_stray_dir(&stray.folder) || state.unopened.contains(&stray.folder));
-            for stray in strays.iter_mut().filter(|stray| !is_stray_dir(&stray.folder)) {
-                stray.has_older_records =
-                    state.start_reasons.get(&checkpoint_key(&stray.name)).is_some_and(|start| start.is_before_leader());
-            }
-            state.strays.known = Some(strays.clone());
-            state.strays.is_listing = false;
-            if state.strays.is_outdated {
-                self.list_strays(*dir);
-            }
+pub(super) fn job_done<D: Disk>(cx: &mut Cx<'_, D>, SetAsideResult { mut event, warnings }: SetAsideResult) {
+    warnings.into_iter().for_each(|warning| cx.report(Level::Warn, warning));
+    if let SetAsideEvent::Listed { dir, strays } = &mut event {
+        let state = &mut cx.dirs[*dir];
+        strays.retain(|stray| is_stray_dir(&stray.folder) || state.unopened.contains(&stray.folder));
+        for stray in strays.iter_mut().filter(|stray| !is_stray_dir(&stray.folder)) {
+            stray.has_older_records =
+                state.start_reasons.get(&checkpoint_key(&stray.name)).is_some_and(|start| start.is_before_leader());
         }
-        self.send_set_aside_event(event);
+        state.strays.known = Some(strays.clone());
+        state.strays.is_listing = false;
+        if state.strays.is_outdated {
+            list_strays(cx, *dir);
+        }
     }
+    send_set_aside_event(cx, event);
+}
 
-    pub(super) fn send_set_aside_event(&mut self, event: SetAsideEvent) {
-        self.out.inputs.push(Input::SetAside(Box::new(event)));
+/// Has the flushers remove every remaining copy of a topic's deleted records.
+pub(super) fn erase<D: Disk>(cx: &mut Cx<'_, D>, token: u64, topic: &str) {
+    for entry in cx.logs.entries_mut().filter(|entry| entry.name.topic == topic) {
+        let Some(open) = &mut entry.log else { continue };
+        let is_checkpointed = entry.start >= Some(open.start());
+        let sweep = if is_checkpointed { open.defer_sweep(Millis::MAX, Some(open.start())) } else { None };
+        cx.dirs[entry.dir].tasks.extend(sweep.into_iter().chain([open.defer_erase_lost()]).map(Task::Deferred));
     }
+    cx.logs.clear_copies();
+    cx.dirs.iter_mut().for_each(|dir| dir.tasks.push(Task::Erase(token)));
+}
 
-    fn discard_stray(&mut self, now: Millis, dir: usize, folder: &str, removal: Removal) {
-        let state = &mut self.dirs[dir];
-        if !state.online {
-            return;
-        }
-        let known = state.strays.known.iter().flatten().find(|stray| stray.folder == folder);
-        // The broker decides from a listing, which may be outdated.
-        let Some(stray) = known.cloned() else { return };
-        let deletes = removal.cause().is_none();
-        if is_stray_dir(folder) {
-            if deletes {
-                state.strays.discards.push((stray, removal));
-            }
-        } else if !state.unopened.contains(folder) {
-            return;
-        } else if self.discard_unopened(now, dir, stray.name.clone(), removal) {
-            if deletes {
-                self.report(Level::Warn, deleted(&stray, removal));
-            }
-        } else {
-            match self.dirs[dir].rename_to_stray(folder) {
-                Ok(_) if !deletes => {}
-                Ok(folder) => self.dirs[dir].strays.discards.push((Stray { folder, ..stray }, removal)),
-                Err(error) => self.disk_failed(dir, &error),
-            }
-        }
-        self.list_strays(dir);
+/// Reports the logs that a round of group commit has set aside, and the erasures that it has done.
+pub(super) fn round_done<D: Disk>(cx: &mut Cx<'_, D>, result: &mut FlushResult<D>) {
+    report_set_aside(cx, result.dir, std::mem::take(&mut result.set_aside));
+    for &token in &result.erased {
+        let error = result.failure.as_ref().or(result.deferred_errors.first()).map(storage_error);
+        send_set_aside_event(cx, SetAsideEvent::Erased { token, result: error.map_or(Ok(()), Err) });
     }
+}
 
-    fn erase(&mut self, token: u64, topic: &str) {
-        for entry in self.entries.iter_mut().flatten().filter(|entry| entry.name.topic == topic) {
-            let Some(open) = &mut entry.log else { continue };
-            let is_checkpointed = entry.start >= Some(open.start());
-            let sweep = if is_checkpointed { open.defer_sweep(Millis::MAX, Some(open.start())) } else { None };
-            self.dirs[entry.dir].tasks.extend(sweep.into_iter().chain([open.defer_erase_lost()]).map(Task::Deferred));
-        }
-        self.copies.clear();
-        self.dirs.iter_mut().for_each(|dir| dir.tasks.push(Task::Erase(token)));
-    }
+fn send_set_aside_event<D: Disk>(cx: &mut Cx<'_, D>, event: SetAsideEvent) {
+    cx.out.inputs.push(Input::SetAside(Box::new(event)));
 }

@@ -1,8 +1,11 @@
 //! Clean shutdown: syncs every log, writes the checkpoints, and leaves the clean-shutdown file.
 
+use super::checkpoint::log_starts;
+use super::context::{Cx, cx};
 use super::dir::sync_everything;
 use super::flush::Flusher;
 use super::log_checkpoints::only_disk_failure;
+use super::moves::Moves;
 use super::{StorageManager, checkpoint_key};
 use crate::log::checkpoint::{LOG_STARTS, Offsets, RECOVERY_POINTS, write_clean_shutdown_of, write_offsets};
 use crate::log::{Disk, DiskErrorKind, DiskResult, start_reasons};
@@ -15,8 +18,8 @@ impl<D: Disk> StorageManager<D> {
     /// Whether [`StorageManager::close`] may be called. A node that never became ready after a crash or a data loss must
     /// not leave a clean-shutdown file, which would hide that from the controller.
     pub fn may_close_cleanly(&self, logs_loaded: bool) -> bool {
-        let is_intact = || self.entries.iter().flatten().all(|entry| entry.missing_range.is_none());
-        self.metadata_is_current || (logs_loaded && self.dirs.iter().all(|dir| dir.was_clean) && is_intact())
+        let is_intact = || self.logs.entries().all(|entry| entry.missing_range.is_none());
+        self.opener.is_metadata_current() || (logs_loaded && self.dirs.iter().all(|dir| dir.was_clean) && is_intact())
     }
 
     /// The oldest broker epoch in the clean-shutdown files that were found.
@@ -45,7 +48,9 @@ impl<D: Disk> StorageManager<D> {
     /// What failed. Those directories get no clean-shutdown file.
     pub fn close(mut self) -> Result<(), String> {
         let is_promoting = self.moves.has_promotions();
-        self.finish_all_jobs();
+        while let Some(log) = self.holds.next_at_shutdown() {
+            self.finish_job(self.holds.last_pass(), log);
+        }
         if is_promoting {
             // Opening a promoted log leaves work for the flusher, such as its leader epoch checkpoint.
             self.start_flushes();
@@ -58,7 +63,7 @@ impl<D: Disk> StorageManager<D> {
             let flush_failure = Flusher::failure(&self.dirs[dir].flusher);
             if !self.dirs[dir].online {
                 failures.push(format!("log directory {} is offline", self.dirs[dir].path.display()));
-            } else if let Some(error) = flush_failure.or_else(|| self.close_dir(dir).err()) {
+            } else if let Some(error) = flush_failure.or_else(|| close_dir(cx!(self), &self.moves, dir).err()) {
                 if error.kind != DiskErrorKind::Full {
                     self.dirs[dir].take_offline();
                 }
@@ -67,50 +72,46 @@ impl<D: Disk> StorageManager<D> {
         }
         if failures.is_empty() { Ok(()) } else { Err(failures.join("; ")) }
     }
+}
 
-    fn close_dir(&mut self, dir: usize) -> DiskResult<()> {
-        let state = &self.dirs[dir];
-        let disk = state.disk.clone();
-        Flusher::close(&state.flusher, &disk)?;
-        let together = self.entries_in(dir).count() >= SYNC_TOGETHER_LOGS;
-        let starts = self.log_starts(dir);
-        let reasons = self.start_reasons(dir, &starts);
-        // The clean-shutdown file vouches for every log that has a recovery point.
-        let mut points = if state.was_clean { state.of_unopened(&state.recovery_points) } else { Offsets::new() };
-        let mut epochs = Vec::new();
-        let mut checkpoints = Vec::new();
-        let mut all_closed = true;
-        for (index, entry) in self.entries.iter_mut().enumerate() {
-            let Some(entry) = entry.as_mut().filter(|entry| entry.dir == dir) else {
-                continue;
-            };
-            let Some(mut open) = entry.log.take() else {
-                all_closed = false;
-                points.extend(entry.recovery_point.map(|point| (checkpoint_key(&entry.name), point)));
-                continue;
-            };
-            checkpoints.extend(open.last_checkpoint(state.recorded_high_watermark(&entry.name)));
-            let end = if together {
-                epochs.extend(open.finish()?.epochs);
-                open.end()
-            } else {
-                open.close()?
-            };
-            // Any other loss has been reported to the controller, which settles it.
-            let point =
-                if index == META_LOG.0 as usize || entry.keeps_loss { entry.checkpointed_point(end, end) } else { end };
-            points.insert(checkpoint_key(&entry.name), point);
-        }
-        if together {
-            sync_everything(&disk)?;
-            epochs.iter().try_for_each(|staged| staged.put_in_place(&disk))?;
-            sync_everything(&disk)?;
-        }
-        write_offsets(&disk, RECOVERY_POINTS, &points)?;
-        start_reasons::write(&disk, &reasons)?;
-        write_offsets(&disk, LOG_STARTS, &starts)?;
-        checkpoints.iter().try_for_each(|write| only_disk_failure(write.run()))?;
-        // A log that was not open was not closed either, so the next startup has to recover it.
-        if all_closed { write_clean_shutdown_of(&disk, self.dirs[dir].last_run) } else { Ok(()) }
+fn close_dir<D: Disk>(cx: &mut Cx<'_, D>, moves: &Moves<D>, dir: usize) -> DiskResult<()> {
+    let state = &cx.dirs[dir];
+    let disk = state.disk.clone();
+    Flusher::close(&state.flusher, &disk)?;
+    let together = cx.logs.entries().filter(|entry| entry.dir == dir).count() >= SYNC_TOGETHER_LOGS;
+    let starts = log_starts(cx, moves, dir);
+    let reasons = super::start_reasons::start_reasons(cx, dir, &starts);
+    // The clean-shutdown file vouches for every log that has a recovery point.
+    let mut points = if state.was_clean { state.of_unopened(&state.recovery_points) } else { Offsets::new() };
+    let mut epochs = Vec::new();
+    let mut checkpoints = Vec::new();
+    let mut all_closed = true;
+    for (log, entry) in cx.logs.with_ids_mut().filter(|(_, entry)| entry.dir == dir) {
+        let Some(mut open) = entry.log.take() else {
+            all_closed = false;
+            points.extend(entry.recovery_point.map(|point| (checkpoint_key(&entry.name), point)));
+            continue;
+        };
+        checkpoints.extend(open.last_checkpoint(state.recorded_high_watermark(&entry.name)));
+        let end = if together {
+            epochs.extend(open.finish()?.epochs);
+            open.end()
+        } else {
+            open.close()?
+        };
+        // Any other loss has been reported to the controller, which handles it.
+        let point = if log == META_LOG || entry.keeps_loss { entry.checkpointed_point(end, end) } else { end };
+        points.insert(checkpoint_key(&entry.name), point);
     }
+    if together {
+        sync_everything(&disk)?;
+        epochs.iter().try_for_each(|staged| staged.put_in_place(&disk))?;
+        sync_everything(&disk)?;
+    }
+    write_offsets(&disk, RECOVERY_POINTS, &points)?;
+    start_reasons::write(&disk, &reasons)?;
+    write_offsets(&disk, LOG_STARTS, &starts)?;
+    checkpoints.iter().try_for_each(|write| only_disk_failure(write.run()))?;
+    // A log that was not open was not closed either, so the next startup has to recover it.
+    if all_closed { write_clean_shutdown_of(&disk, cx.dirs[dir].last_run) } else { Ok(()) }
 }

@@ -1,9 +1,10 @@
 //! Partition directories that belong to no known topic. One whose name is needed is renamed, and then
 //! counts as [set aside](super::set_aside).
 
+use super::checkpoint_key;
+use super::context::Cx;
 use super::dir::LogDir;
-
-use super::{StorageManager, checkpoint_key};
+use super::set_aside::list_strays;
 use crate::event::{Level, LogName};
 use crate::log::{
     Disk, DiskResult, aside_dir_name, is_aside_dir, parse_dir_name, quarantine, stray_dir_name, stray_of_aside,
@@ -12,7 +13,8 @@ use crate::log::{
 use crate::types::TopicId;
 use std::collections::BTreeSet;
 
-/// Turns the logs that made way for another topic's into strays, unless an open may still restore them. Returns warnings.
+/// Turns the logs that another topic's log has displaced into strays, unless an open may still restore them. Returns
+/// warnings.
 pub(super) fn quarantine_unwanted<D: Disk>(disk: &D, wanted: &BTreeSet<String>) -> Vec<String> {
     let names = disk.list("").unwrap_or_default();
     let unwanted = names.iter().filter(|name| is_aside_dir(name) && !wanted.contains(*name));
@@ -22,77 +24,73 @@ pub(super) fn quarantine_unwanted<D: Disk>(disk: &D, wanted: &BTreeSet<String>) 
         .collect()
 }
 
-impl<D: Disk> StorageManager<D> {
-    /// Call once, when the node becomes ready: its metadata is now at least as new as its logs.
-    pub fn metadata_caught_up(&mut self) {
-        self.metadata_is_current = true;
-        self.rename_duplicate_logs();
-        self.forget_absent_logs();
-        // A log that could not be opened for lack of space is tried again.
-        let closed = self.entries.iter().flatten().filter(|entry| entry.log.is_none());
-        let wanted: BTreeSet<String> = closed.map(|entry| aside_dir_name(&entry.name)).collect();
-        for index in 0..self.dirs.len() {
-            if self.dirs[index].replayed.is_damaged {
-                // If this fails, the next start reports the damage again.
-                let _ = self.dirs[index].disk.remove(super::wal::DAMAGED_FILE);
-            }
-            self.dirs[index].strays.begin(wanted.clone());
-            self.list_strays(index);
+/// Lists the strays for the first time, once the metadata is at least as new as the logs.
+pub(super) fn find_strays<D: Disk>(cx: &mut Cx<'_, D>) {
+    rename_duplicate_logs(cx);
+    forget_absent_logs(cx);
+    // A log that could not be opened for lack of space is tried again.
+    let closed = cx.logs.entries().filter(|entry| entry.log.is_none());
+    let wanted: BTreeSet<String> = closed.map(|entry| aside_dir_name(&entry.name)).collect();
+    for index in 0..cx.dirs.len() {
+        if cx.dirs[index].replayed.is_damaged {
+            // If this fails, the next start reports the damage again.
+            let _ = cx.dirs[index].disk.remove(super::wal::DAMAGED_FILE);
+        }
+        cx.dirs[index].strays.begin(wanted.clone());
+        list_strays(cx, index);
+    }
+}
+
+/// Drops the recovery points of logs that are neither on disk nor wanted by the node. A crash after a log was set
+/// aside leaves one, and a later topic of that name would count as damaged.
+fn forget_absent_logs<D: Disk>(cx: &mut Cx<'_, D>) {
+    let wanted: BTreeSet<_> = cx.logs.entries().map(|entry| checkpoint_key(&entry.name)).collect();
+    for dir in cx.dirs.iter_mut() {
+        let present = dir.of_unopened(&dir.recovery_points);
+        let absent = dir.recovery_points.keys().filter(|key| !wanted.contains(*key) && !present.contains_key(*key));
+        for key in absent.cloned().collect::<Vec<_>>() {
+            dir.mark_stale(key);
         }
     }
+}
 
-    /// Drops the recovery points of logs that are neither on disk nor wanted by the node. A crash after a log was set
-    /// aside leaves one, and a later topic of that name would count as damaged.
-    fn forget_absent_logs(&mut self) {
-        let wanted: BTreeSet<_> = self.entries.iter().flatten().map(|entry| checkpoint_key(&entry.name)).collect();
-        for dir in &mut self.dirs {
-            let present = dir.of_unopened(&dir.recovery_points);
-            let absent = dir.recovery_points.keys().filter(|key| !wanted.contains(*key) && !present.contains_key(*key));
-            for key in absent.cloned().collect::<Vec<_>>() {
-                dir.mark_stale(key);
+/// Renames the second copy of an open log, which a crash at the end of a move between log directories leaves. It
+/// falls behind from now on, and would be served whenever the other disk is missing. Blocks, so that no write
+/// comes first.
+fn rename_duplicate_logs<D: Disk>(cx: &mut Cx<'_, D>) {
+    for entry in cx.logs.entries().filter(|entry| entry.log.is_some()) {
+        let name = entry.name.dir_name();
+        for dir in cx.dirs.iter_mut().filter(|dir| dir.online && dir.unopened.contains(&name)) {
+            // A crash during its creation leaves a directory without a topic ID, which this topic would adopt too.
+            if topic_id_of(&dir.disk, &name).is_ok_and(|id| id.is_some_and(|id| id != entry.name.topic_id)) {
+                continue;
             }
-        }
-    }
-
-    /// Renames the second copy of an open log, which a crash at the end of a move between log directories leaves. It
-    /// falls behind from now on, and would be served whenever the other disk is missing. Blocks, so that no write
-    /// comes first.
-    fn rename_duplicate_logs(&mut self) {
-        for entry in self.entries.iter().flatten().filter(|entry| entry.log.is_some()) {
-            let name = entry.name.dir_name();
-            for dir in self.dirs.iter_mut().filter(|dir| dir.online && dir.unopened.contains(&name)) {
-                // A crash during its creation leaves a directory without a topic ID, which this topic would adopt too.
-                if topic_id_of(&dir.disk, &name).is_ok_and(|id| id.is_some_and(|id| id != entry.name.topic_id)) {
-                    continue;
+            let path = dir.path.join(&name).display().to_string();
+            let message = match dir.rename_to_stray(&name) {
+                Ok(stray) => {
+                    format!("{path} is a second copy of a log, and was renamed to {stray} (hint: kq set-aside list)")
                 }
-                let path = dir.path.join(&name).display().to_string();
-                let message = match dir.rename_to_stray(&name) {
-                    Ok(stray) => format!(
-                        "{path} is a second copy of a log, and was renamed to {stray} (hint: kq set-aside list)"
-                    ),
-                    Err(error) => format!(
-                        "{path} is a second copy of a log, and could not be renamed: {error} (hint: move it out of the \
-                         log directory)"
-                    ),
-                };
-                self.out.log_events.push((Level::Warn, message));
-            }
+                Err(error) => format!(
+                    "{path} is a second copy of a log, and could not be renamed: {error} (hint: move it out of the \
+                     log directory)"
+                ),
+            };
+            cx.out.log_events.push((Level::Warn, message));
         }
     }
+}
 
-    /// Renames every log that the node has not opened. For `--accept-damaged-metadata`: the metadata may have lost
-    /// their topics, and a new topic of the same name must not replace them. Blocks.
-    pub fn rename_unopened_logs(&mut self) {
-        for dir in &mut self.dirs {
-            let aside = dir.disk.list("").unwrap_or_default().into_iter().filter(|name| is_aside_dir(name));
-            for name in dir.unopened.clone().into_iter().chain(aside) {
-                let path = dir.path.join(&name).display().to_string();
-                let message = match dir.rename_to_stray(&name) {
-                    Ok(stray) => format!("{path} belongs to no topic and was renamed to {stray}"),
-                    Err(error) => format!("{path} belongs to no topic and could not be renamed: {error}"),
-                };
-                self.out.log_events.push((Level::Warn, message));
-            }
+/// Makes a stray of every log that the node has not opened. Blocks.
+pub(super) fn rename_unopened_logs<D: Disk>(cx: &mut Cx<'_, D>) {
+    for dir in cx.dirs.iter_mut() {
+        let aside = dir.disk.list("").unwrap_or_default().into_iter().filter(|name| is_aside_dir(name));
+        for name in dir.unopened.clone().into_iter().chain(aside) {
+            let path = dir.path.join(&name).display().to_string();
+            let message = match dir.rename_to_stray(&name) {
+                Ok(stray) => format!("{path} belongs to no topic and was renamed to {stray}"),
+                Err(error) => format!("{path} belongs to no topic and could not be renamed: {error}"),
+            };
+            cx.out.log_events.push((Level::Warn, message));
         }
     }
 }

@@ -1,7 +1,9 @@
-//! Has the flusher remove the files of deleted segments once `file.delete.delay.ms` has passed, or the disk is full.
+//! [`Sweeper`]: has the flusher remove the files of deleted segments once `file.delete.delay.ms` has passed, or the disk
+//! is full. Each log knows its own files, so the sweeper only keeps the earliest time at which any is due.
 
+use super::context::Cx;
 use super::flush::Task;
-use super::{Entry, StorageManager};
+use super::logs::Entry;
 use crate::log::Disk;
 use crate::types::Millis;
 
@@ -10,16 +12,39 @@ const SWEEP_LOGS_MAX: usize = 16;
 /// The pause before the next logs are swept.
 const SWEEP_PAUSE_MS: Millis = 10;
 
-impl<D: Disk> StorageManager<D> {
-    /// Removes the files of deleted segments whose delay ends by `due`, in one directory or in all.
-    pub(super) fn sweep(&mut self, now: Millis, due: Millis, only_dir: Option<usize>) {
-        if only_dir.is_none() {
-            self.timers.sweep_at = None;
+#[derive(Default)]
+pub(super) struct Sweeper {
+    due_at: Option<Millis>,
+}
+
+impl Sweeper {
+    pub fn deadline(&self) -> Option<Millis> {
+        self.due_at
+    }
+
+    pub fn tick<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis) {
+        if self.due_at.is_some_and(|at| at <= now) {
+            self.sweep_all_dirs(cx, now);
         }
+    }
+
+    /// Removes the files that are due. Call this when a log start offset has become durable, or a disk has become full.
+    pub fn sweep_all_dirs<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis) {
+        self.due_at = None;
+        self.sweep(cx, now, now, None);
+    }
+
+    /// Removes one directory's files without their delay.
+    pub fn free_space<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, dir: usize) {
+        self.sweep(cx, now, Millis::MAX, Some(dir));
+    }
+
+    /// Removes the files of deleted segments whose delay ends by `due`, in one directory or in all.
+    fn sweep<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, due: Millis, only_dir: Option<usize>) {
         let mut budget = SWEEP_LOGS_MAX;
-        for entry in &mut self.entries {
-            let Some(Entry { dir, log: Some(open), start, .. }) = entry.as_deref_mut() else { continue };
-            let state = &mut self.dirs[*dir];
+        for entry in cx.logs.entries_mut() {
+            let Entry { dir, log: Some(open), start, .. } = entry else { continue };
+            let state = &mut cx.dirs[*dir];
             if !state.online || only_dir.is_some_and(|only| only != *dir) {
                 continue;
             }
@@ -27,7 +52,7 @@ impl<D: Disk> StorageManager<D> {
             let due = if state.health.is_full && is_checkpointed { Millis::MAX } else { due };
             if open.sweep_due().is_some_and(|at| at <= due) {
                 if budget == 0 {
-                    self.timers.sweep_at = Some(now + SWEEP_PAUSE_MS);
+                    self.due_at = Some(now + SWEEP_PAUSE_MS);
                     return;
                 }
                 budget -= 1;
@@ -40,7 +65,7 @@ impl<D: Disk> StorageManager<D> {
                 state.due.log_starts |= std::mem::take(&mut state.failed.log_starts);
             }
             if let Some(next) = open.sweep_due().map(|next| next.max(now + 1)) {
-                self.timers.sweep_at = Some(self.timers.sweep_at.map_or(next, |at| at.min(next)));
+                self.due_at = Some(self.due_at.map_or(next, |at| at.min(next)));
             }
         }
     }

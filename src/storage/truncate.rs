@@ -3,11 +3,16 @@
 //! The flusher first records a recovery point at the log's stored checkpoint, or else at the start of the affected
 //! segment, so that recovery after a crash scans from there. Other jobs then truncate and rebuild the producer state.
 
+use super::context::Cx;
+use super::delete::Deletions;
 use super::flush::Task;
 use super::job::{Work, Worker};
 use super::recover::{OpenResult, describe};
-use super::{StorageManager, checkpoint_key, storage_error};
-use crate::event::StorageError;
+use super::reserve::make_room_after;
+use super::set_aside::report_set_aside;
+use super::start_reasons::record_moved_start;
+use super::{checkpoint_key, storage_error};
+use crate::event::{LogName, StorageError};
 use crate::log::checkpoint::HIGH_WATERMARKS;
 use crate::log::{Disk, DiskResult, Log, LogSeed, Truncation};
 use crate::removal::{Cause, Removal, StartReason};
@@ -49,95 +54,101 @@ impl<D: Disk> TruncatedLog<D> {
     }
 }
 
-impl<D: Disk> StorageManager<D> {
-    pub(super) fn truncate(
-        &mut self,
-        now: Millis,
-        log: LogId,
-        generation: u32,
-        truncation: Truncation,
-        seed: Option<LogSeed>,
-        removal: Removal,
-    ) {
-        // The log may have been deleted while the truncation was held. The node then expects no answer.
-        let Some(entry) = self.entries.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
-        entry.generation = generation;
-        entry.in_job = false;
-        let dir = entry.dir;
-        let marked = self.dirs[dir].mark_in_use();
-        let is_usable = marked.is_ok() && self.dirs[dir].online;
-        let (Some(open), true) = (entry.log.take(), is_usable) else {
-            let not_open = StorageError::new(format!("cannot truncate {}: the log is not open", entry.name.dir_name()));
-            if let Err(error) = marked {
-                self.disk_failed(dir, &error);
-            }
-            return self.out.inputs.push(Input::Opened { log, generation, result: Err(not_open) });
-        };
-        let intact_end = match truncation {
-            Truncation::From(to) => open
-                .segments()
-                .map(|(base, _)| base)
-                .chain(open.stored_checkpoint())
-                .filter(|offset| *offset <= to)
-                .max(),
-            Truncation::All(_) => None,
-        };
-        entry.recovery_point = intact_end.map(|offset| offset.min(open.recovery_point()));
-        entry.in_job = true;
-        // After a crash, a log that ends below its checkpointed high watermark would count as damaged.
-        let (Truncation::From(end) | Truncation::All(end)) = truncation;
-        let state = &mut self.dirs[dir];
-        if let Some(offset) = state.high_watermarks.get_mut(&checkpoint_key(open.name())).filter(|at| **at > end) {
-            *offset = end;
-            state.tasks.push(Task::Checkpoint(HIGH_WATERMARKS, state.high_watermarks.clone()));
+/// Takes the log out of its entry, and hands it to the flusher. Returns false if the log is not open.
+pub(super) fn start_truncation<D: Disk>(
+    cx: &mut Cx<'_, D>,
+    now: Millis,
+    log: LogId,
+    generation: u32,
+    truncation: Truncation,
+    seed: Option<LogSeed>,
+    removal: Removal,
+) -> bool {
+    assert!(!cx.holds.contains(log), "a truncation meets no write, roll or promotion of its log");
+    // The log may have been deleted while the truncation was held. The node then expects no answer.
+    let Some(entry) = cx.logs.get_mut(log) else { return false };
+    entry.generation = generation;
+    entry.in_job = false;
+    let dir = entry.dir;
+    let marked = cx.dirs[dir].mark_in_use();
+    let is_usable = marked.is_ok() && cx.dirs[dir].online;
+    let (Some(open), true) = (entry.log.take(), is_usable) else {
+        let not_open = StorageError::new(format!("cannot truncate {}: the log is not open", entry.name.dir_name()));
+        if let Err(error) = marked {
+            cx.disk_failed(dir, &error);
         }
-        state.tasks.push(Task::CancelAppends(open.name().dir_name()));
-        self.schedule_checkpoint(now);
-        self.dirs[dir].due.recovery_points = true;
-        self.dirs[dir].tasks.push(Task::Truncate(Box::new(TruncatedLog {
-            log,
-            generation,
-            dir,
-            open,
-            truncation,
-            seed,
-            removal,
-            warning: None,
-            now,
-        })));
+        cx.out.inputs.push(Input::Opened { log, generation, result: Err(not_open) });
+        return false;
+    };
+    let intact_end = match truncation {
+        Truncation::From(to) => {
+            open.segments().map(|(base, _)| base).chain(open.stored_checkpoint()).filter(|offset| *offset <= to).max()
+        }
+        Truncation::All(_) => None,
+    };
+    entry.recovery_point = intact_end.map(|offset| offset.min(open.recovery_point()));
+    entry.in_job = true;
+    // After a crash, a log that ends below its checkpointed high watermark would count as damaged.
+    let (Truncation::From(end) | Truncation::All(end)) = truncation;
+    let state = &mut cx.dirs[dir];
+    if let Some(offset) = state.high_watermarks.get_mut(&checkpoint_key(open.name())).filter(|at| **at > end) {
+        *offset = end;
+        state.tasks.push(Task::Checkpoint(HIGH_WATERMARKS, state.high_watermarks.clone()));
     }
+    state.tasks.push(Task::CancelAppends(open.name().dir_name()));
+    cx.dirs[dir].due.recovery_points = true;
+    cx.dirs[dir].tasks.push(Task::Truncate(Box::new(TruncatedLog {
+        log,
+        generation,
+        dir,
+        open,
+        truncation,
+        seed,
+        removal,
+        warning: None,
+        now,
+    })));
+    true
+}
 
-    pub(super) fn truncated(&mut self, mut truncated: Box<TruncatedLog<D>>, outcome: DiskResult<()>) {
-        self.report_set_aside(truncated.dir, truncated.warning.take());
-        let TruncatedLog { log, generation, dir, ref open, truncation, removal, .. } = *truncated;
-        if let Err(error) = outcome {
-            self.make_room_after(dir, &error);
-            self.disk_failed(dir, &error);
-            if self.deleting.contains_key(&open.name().dir_name()) {
-                return self.discard(dir, open.name().clone());
-            }
-            if let Some(entry) = self.entry(log).filter(|entry| entry.generation == generation) {
-                entry.in_job = false;
-            }
-            return self.out.inputs.push(Input::Opened { log, generation, result: Err(storage_error(&error)) });
+/// Starts the job that rebuilds the log's state, or reports the failure. If the truncation has failed and the log was
+/// deleted meanwhile, returns its log directory and its name, to be discarded.
+pub(super) fn finish_truncation<D: Disk>(
+    cx: &mut Cx<'_, D>,
+    deletions: &Deletions,
+    mut truncated: Box<TruncatedLog<D>>,
+    outcome: DiskResult<()>,
+) -> Option<(usize, LogName)> {
+    report_set_aside(cx, truncated.dir, truncated.warning.take());
+    let TruncatedLog { log, generation, dir, ref open, truncation, removal, .. } = *truncated;
+    if let Err(error) = outcome {
+        make_room_after(cx, dir, &error);
+        cx.disk_failed(dir, &error);
+        if deletions.is_deleting(&open.name().dir_name()) {
+            return Some((dir, open.name().clone()));
         }
-        if let (Some(entry), Truncation::All(start)) = (self.entry(log), truncation)
-            && entry.generation == generation
-        {
-            entry.start = Some(start);
-            let has_advanced = start > entry.start_reason.unwrap_or_default().offset();
-            if has_advanced && removal.cause() != Some(Cause::LogStart) {
-                self.record_moved_start(log, start, StartReason::Source);
-            }
-            self.dirs[dir].due.log_starts = true;
+        if let Some(entry) = cx.entry(log).filter(|entry| entry.generation == generation) {
+            entry.in_job = false;
         }
-        let state = &mut self.dirs[dir];
-        if let Some(offset) = state.cleaner_offsets.get_mut(&checkpoint_key(open.name())).filter(|at| **at > open.end())
-        {
-            // The records that replace the tail are not compacted.
-            *offset = open.end();
-            state.due.cleaner_offsets = true;
-        }
-        self.spawn(Worker::Recovery(dir), Work::Reload(truncated));
+        cx.out.inputs.push(Input::Opened { log, generation, result: Err(storage_error(&error)) });
+        return None;
     }
+    if let (Some(entry), Truncation::All(start)) = (cx.entry(log), truncation)
+        && entry.generation == generation
+    {
+        entry.start = Some(start);
+        let has_advanced = start > entry.start_reason.unwrap_or_default().offset();
+        if has_advanced && removal.cause() != Some(Cause::LogStart) {
+            record_moved_start(cx, log, start, StartReason::Source);
+        }
+        cx.dirs[dir].due.log_starts = true;
+    }
+    let state = &mut cx.dirs[dir];
+    if let Some(offset) = state.cleaner_offsets.get_mut(&checkpoint_key(open.name())).filter(|at| **at > open.end()) {
+        // The records that replace the tail are not compacted.
+        *offset = open.end();
+        state.due.cleaner_offsets = true;
+    }
+    cx.spawn(Worker::Recovery(dir), Work::Reload(truncated));
+    None
 }

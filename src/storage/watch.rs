@@ -1,10 +1,11 @@
-//! Watches the log directories: [probes](super::probe) them, and notices work that does not end.
+//! [`Watch`] [probes](super::probe) the log directories, and notices work that does not end.
 //!
 //! A directory has three queues: flushes, writes and rolls. It is stalled once one of them has not advanced for
 //! `log.dir.stall.timeout.ms`, so a long queue that moves is no stall. The queues are sampled, which costs a job only a
 //! timestamp. The time by which a check is late does not count, because the whole process may have been paused.
 
-use super::StorageManager;
+use super::LogDir;
+use super::context::Cx;
 use super::detach::DetachedMemory;
 use super::flush::{FlushResult, Task};
 use super::probe::Probe;
@@ -13,9 +14,8 @@ use crate::event::DirUse;
 use crate::log::{Disk, DiskErrorKind};
 use crate::memory::MemoryLimit;
 use crate::step::Input;
-use crate::types::{LogId, META_LOG, Millis};
+use crate::types::Millis;
 use std::collections::VecDeque;
-use std::path::Path;
 
 /// The number of probes whose median is reported.
 const RECENT_PROBES: usize = 5;
@@ -41,7 +41,7 @@ type Heads = [Option<Head>; 3];
 #[derive(Default)]
 pub(super) struct Watch {
     /// `None` until the driver enables the watch.
-    pub check_at: Option<Millis>,
+    check_at: Option<Millis>,
     checked_at: Option<Millis>,
     probe_at: Millis,
     timeout_ms: Millis,
@@ -100,121 +100,98 @@ impl Watch {
     fn check_by(&mut self, time: Millis) {
         self.check_at = self.check_at.map(|at| at.min(time));
     }
-}
 
-impl<D: Disk> StorageManager<D> {
-    /// Probes the directories from the next tick on, and reports [`Input::DirHealth`] and [`Input::LogSizes`].
-    pub(crate) fn watch_dirs(&mut self) {
-        self.watch.check_at = Some(0);
-        for (index, dir) in (0..).zip(&mut self.dirs) {
+    pub fn deadline(&self) -> Option<Millis> {
+        self.check_at
+    }
+
+    pub fn stall_timeout_ms(&self) -> Millis {
+        self.timeout_ms
+    }
+
+    pub fn memory_limit(&self) -> MemoryLimit {
+        self.detached.memory
+    }
+
+    pub fn set_memory_limit(&mut self, limit: MemoryLimit) {
+        self.detached.memory = limit;
+    }
+
+    /// Checks the directories from the next tick on.
+    pub fn start<D: Disk>(&mut self, cx: &mut Cx<'_, D>) {
+        self.check_at = Some(0);
+        for (index, dir) in (0..).zip(cx.dirs.iter_mut()) {
             dir.health.path = dir.path.display().to_string();
             dir.health.file_system = index;
         }
     }
 
-    pub(crate) fn set_memory_limit(&mut self, limit: MemoryLimit) {
-        self.watch.detached.memory = limit;
-    }
-
-    pub(super) fn memory_limit(&self) -> MemoryLimit {
-        self.watch.detached.memory
-    }
-
-    /// `log.dir.stall.timeout.ms`.
-    pub fn stall_timeout_ms(&self) -> Millis {
-        self.watch.timeout_ms
-    }
-
-    /// The first directory that is stalled. [`StorageManager::close`] would wait for it.
-    pub fn stalled_dir(&self) -> Option<&Path> {
-        self.dirs.iter().find(|dir| dir.health.stalled_since.is_some()).map(|dir| dir.path.as_path())
-    }
-
-    /// The log that self-healing is moving to another log directory, or has just moved.
-    pub fn relieving_log(&self) -> Option<LogId> {
-        self.moves.relieving_log()
-    }
-
-    pub fn disks(&self) -> Vec<D> {
-        self.dirs.iter().map(|dir| dir.disk.clone()).collect()
-    }
-
-    pub(super) fn report_dir_health(&mut self, dir: usize) {
-        self.dirs[dir].health.has_metadata = self.holds_metadata(dir);
-        self.out.inputs.push(Input::DirHealth { dir, health: Box::new(self.dirs[dir].health.clone()) });
-    }
-
-    /// Queues a probe, unless one is under way.
-    fn probe_dir(&mut self, dir: usize) {
-        if self.dirs[dir].online && !std::mem::replace(&mut self.watch.dirs[dir].is_probing, true) {
-            self.dirs[dir].tasks.push(Task::Probe);
-        }
-    }
-
-    /// Looks for stalls and starts probes, if that is due.
-    pub(super) fn check_dirs(&mut self, now: Millis) {
-        let Some(due) = self.watch.check_at.filter(|at| *at <= now) else { return };
-        let previous = self.watch.checked_at.replace(now);
+    /// Looks for stalls and starts probes, if that is due. The sizes of the logs are reported only with `has_all_logs`,
+    /// which is false during startup.
+    pub fn tick<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, has_all_logs: bool) {
+        let Some(due) = self.check_at.filter(|at| *at <= now) else { return };
+        let previous = self.checked_at.replace(now);
         let late_ms = now - due;
-        let is_probe_due = self.watch.probe_at <= now;
+        let is_probe_due = self.probe_at <= now;
         if is_probe_due {
-            self.watch.probe_at = now + self.watch.interval_ms;
+            self.probe_at = now + self.interval_ms;
         }
-        self.watch.check_at = Some(self.watch.probe_at);
-        self.watch.stalled_jobs.clear();
-        for (dir, mut heads) in self.sample_queues().into_iter().enumerate() {
-            for (head, earlier) in heads.iter_mut().zip(self.watch.dirs[dir].heads) {
+        self.check_at = Some(self.probe_at);
+        self.stalled_jobs.clear();
+        for (dir, mut heads) in self.sample_queues(cx).into_iter().enumerate() {
+            for (head, earlier) in heads.iter_mut().zip(self.dirs[dir].heads) {
                 let Some(head) = head else { continue };
                 // Another head has reached the front since the previous check.
                 let earliest = earlier.filter(|earlier| earlier.id == head.id).map(|same| same.since).or(previous);
                 head.since = earliest.map_or(now, |at| head.since.max(at + late_ms).min(now));
             }
-            self.watch.dirs[dir].heads = heads;
-            let has_changed = self.update_stall(now, dir);
+            self.dirs[dir].heads = heads;
+            let has_changed = self.update_stall(cx, now, dir);
             // A probe that ends in time is reported with its result.
-            if has_changed || previous.is_none() || (is_probe_due && self.watch.dirs[dir].is_probing) {
-                self.report_dir_health(dir);
+            if has_changed || previous.is_none() || (is_probe_due && self.dirs[dir].is_probing) {
+                cx.report_dir_health(dir);
             }
             if is_probe_due {
-                self.probe_dir(dir);
+                self.probe_dir(cx, dir);
             }
         }
-        if self.stalled_dir().is_some() {
-            self.holds.detach(&self.watch.detached, |log| {
-                let entry = self.entries.get(log.0 as usize).and_then(Option::as_ref);
-                entry.is_some_and(|entry| self.dirs[entry.dir].health.stalled_since.is_some())
-            });
+        let is_stalled = |dir: usize| cx.dirs[dir].health.stalled_since.is_some();
+        if (0..cx.dirs.len()).any(is_stalled) {
+            cx.holds.detach(&self.detached, |log| cx.logs.dir_of(log).is_some_and(is_stalled));
         }
-        // During startup, logs would be missing.
-        if is_probe_due && self.metadata_is_current {
-            let sizes = self.logs().map(|(id, _, log)| (id, log.size_bytes())).collect();
-            self.out.inputs.push(Input::LogSizes(sizes));
+        if is_probe_due && has_all_logs {
+            let sizes = cx.logs.open_logs().map(|(id, _, log)| (id, log.size_bytes())).collect();
+            cx.out.inputs.push(Input::LogSizes(sizes));
         }
     }
 
-    pub(super) fn watch_round(&mut self, now: Millis, result: &mut FlushResult<D>) {
-        let watch = &mut self.watch.dirs[result.dir];
-        let health = &mut self.dirs[result.dir].health;
+    /// Queues a probe, unless one is under way.
+    fn probe_dir<D: Disk>(&mut self, cx: &mut Cx<'_, D>, dir: usize) {
+        if cx.dirs[dir].online && !std::mem::replace(&mut self.dirs[dir].is_probing, true) {
+            cx.dirs[dir].tasks.push(Task::Probe);
+        }
+    }
+
+    pub fn round_done<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, result: &FlushResult<D>) {
+        let watch = &mut self.dirs[result.dir];
+        let health = &mut cx.dirs[result.dir].health;
         watch.flushes_done += result.jobs;
         watch.round_started_at = now;
         if result.failure.is_none() && !result.synced.is_empty() {
             health.synced_at = Some(now);
         }
         let head = watch.heads[Queue::Flushes as usize];
-        if head.is_some_and(|head| now - head.since >= self.watch.timeout_ms) {
-            self.watch.check_by(now);
-        }
-        if let Some(probe) = result.probe.take() {
-            self.probed(now, result.dir, probe);
+        if head.is_some_and(|head| now - head.since >= self.timeout_ms) {
+            self.check_by(now);
         }
     }
 
     /// Fills in the sizes from the last probes, because a hung file system may not answer. Returns false without them.
-    pub(super) fn fill_probed_space(&self, usages: &mut [DirUse]) -> bool {
-        let dirs = || self.dirs.iter().zip(&self.watch.dirs);
+    pub fn fill_probed_space<D: Disk>(&self, log_dirs: &[LogDir<D>], usages: &mut [DirUse]) -> bool {
+        let dirs = || log_dirs.iter().zip(&self.dirs);
         let is_starting = dirs()
             .any(|(dir, watch)| dir.online && dir.health.stalled_since.is_none() && watch.is_accessible.is_none());
-        if self.watch.check_at.is_none() || is_starting {
+        if self.check_at.is_none() || is_starting {
             return false;
         }
         for (usage, (dir, watch)) in usages.iter_mut().zip(dirs()) {
@@ -227,33 +204,17 @@ impl<D: Disk> StorageManager<D> {
         true
     }
 
-    /// A failing disk may hang as well, so its flusher does the I/O, unless the node is about to exit.
-    pub(super) fn take_dir_offline(&mut self, dir: usize) {
-        self.dirs[dir].online = false;
-        if self.watch.check_at.is_none() {
-            self.dirs[dir].take_offline();
-        } else if self.all_dirs_offline() || self.holds_metadata(dir) {
-            self.dirs.iter_mut().filter(|dir| !dir.online).for_each(|dir| dir.take_offline());
-        } else {
-            self.dirs[dir].tasks.push(Task::DistrustCache);
-        }
-    }
-
-    fn holds_metadata(&self, dir: usize) -> bool {
-        self.entries.get(META_LOG.0 as usize).and_then(Option::as_ref).is_some_and(|entry| entry.dir == dir)
-    }
-
-    fn sample_queues(&self) -> Vec<Heads> {
-        let mut all = vec![Heads::default(); self.dirs.len()];
-        for ((heads, dir), watch) in all.iter_mut().zip(&self.dirs).zip(&self.watch.dirs) {
+    fn sample_queues<D: Disk>(&self, cx: &Cx<'_, D>) -> Vec<Heads> {
+        let mut all = vec![Heads::default(); cx.dirs.len()];
+        for ((heads, dir), watch) in all.iter_mut().zip(cx.dirs.iter()).zip(&self.dirs) {
             if watch.flushes_done < watch.flushes_started {
                 let id = watch.flushes_done.wrapping_add(dir.disk.flush_progress());
                 heads[Queue::Flushes as usize] = Some(Head { id, since: watch.round_started_at });
             }
         }
-        for (log, queue, job) in self.holds.jobs() {
-            let Some(Some(entry)) = self.entries.get(log.0 as usize) else { continue };
-            let head = &mut all[entry.dir][queue as usize];
+        for (log, queue, job) in cx.holds.jobs() {
+            let Some(dir) = cx.logs.dir_of(log) else { continue };
+            let head = &mut all[dir][queue as usize];
             if head.is_none_or(|head| job.id < head.id) {
                 *head = Some(job);
             }
@@ -262,24 +223,24 @@ impl<D: Disk> StorageManager<D> {
     }
 
     /// Returns whether the node needs a report: a stall has begun or ended, or it is one that the node may be tolerating.
-    fn update_stall(&mut self, now: Millis, dir: usize) -> bool {
-        let heads = self.watch.dirs[dir].heads;
-        let timeout_ms = self.watch.timeout_ms;
+    fn update_stall<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, dir: usize) -> bool {
+        let heads = self.dirs[dir].heads;
+        let timeout_ms = self.timeout_ms;
         let oldest = heads.iter().flatten().map(|head| head.since).min();
         let stalled_since = oldest.filter(|since| now - *since >= timeout_ms);
         if stalled_since.is_some() {
             let jobs = heads[Queue::Writes as usize..].iter().flatten();
-            self.watch.stalled_jobs.extend(jobs.filter(|job| now - job.since >= timeout_ms).map(|job| job.id));
+            self.stalled_jobs.extend(jobs.filter(|job| now - job.since >= timeout_ms).map(|job| job.id));
         } else if let Some(since) = oldest {
-            self.watch.check_by(since.saturating_add(timeout_ms));
+            self.check_by(since.saturating_add(timeout_ms));
         }
         let mut writes = heads[Queue::Writes as usize..].iter().flatten();
-        let only_syncs_stall = stalled_since.is_some() && writes.all(|job| now - job.since < self.tuning.slow_ms);
+        let only_syncs_stall = stalled_since.is_some() && writes.all(|job| now - job.since < cx.options.tuning.slow_ms);
         if only_syncs_stall {
-            self.watch.check_by(now + self.tuning.slow_ms);
+            self.check_by(now + cx.options.tuning.slow_ms);
         }
 
-        let health = &mut self.dirs[dir].health;
+        let health = &mut cx.dirs[dir].health;
         let had_only_stalled_syncs = std::mem::replace(&mut health.only_syncs_stall, only_syncs_stall);
         let has_changed = health.stalled_since.is_some() != stalled_since.is_some();
         if has_changed {
@@ -288,9 +249,10 @@ impl<D: Disk> StorageManager<D> {
         has_changed || had_only_stalled_syncs
     }
 
-    fn probed(&mut self, now: Millis, dir: usize, probe: Probe) {
-        let watch = &mut self.watch.dirs[dir];
-        let health = &mut self.dirs[dir].health;
+    /// Records a probe in the directory's health.
+    pub fn probe_done<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, dir: usize, probe: Probe) {
+        let watch = &mut self.dirs[dir];
+        let health = &mut cx.dirs[dir].health;
         watch.is_probing = false;
         watch.is_accessible = Some(probe.space.is_ok());
         let space = probe.space.ok().flatten();
@@ -310,14 +272,8 @@ impl<D: Disk> StorageManager<D> {
             // The disk has answered, and lacks only space or a descriptor.
             Err(error) if error.kind == DiskErrorKind::Full => health.synced_at = Some(now),
             // Any other error means that no file can be written, as in a directory that was removed.
-            Err(error) => self.disk_failed(dir, &error.unsynced()),
+            Err(error) => cx.disk_failed(dir, &error.unsynced()),
         }
-        self.on_space_sampled(now, dir);
-        self.write_due_dir_epoch(dir);
-        if self.dirs[dir].strays.has_any() {
-            self.list_strays(dir);
-        }
-        self.report_dir_health(dir);
     }
 }
 
@@ -325,7 +281,7 @@ impl<D: Disk> StorageManager<D> {
 mod tests {
     use super::*;
     use crate::log::memory::MemoryDisk;
-    use crate::storage::{Job, LogDir, Worker};
+    use crate::storage::{Job, StorageManager, Worker};
 
     const START: Millis = 1_000_000;
 

@@ -8,7 +8,7 @@ mod relief;
 #[cfg(test)]
 mod tests;
 
-pub(super) use promotion::{PromoteJob, Promoted};
+pub(super) use promotion::PromoteJob;
 #[cfg(test)]
 pub(super) use relief::relief_target;
 
@@ -19,10 +19,11 @@ use crate::step::Input;
 use crate::storage::checkpoint_key;
 use crate::storage::context::Cx;
 use crate::storage::job::{Outcome, Work, Worker};
+use crate::storage::logs::Logs;
 use crate::types::{LogId, Millis, Offset};
 use promotion::Promotion;
 use relief::Relief;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 /// A future log has caught up once a round copies no more than this.
 const CAUGHT_UP_BYTES: u64 = 4 << 20;
@@ -187,7 +188,7 @@ impl<D: Disk> Moves<D> {
     /// Starts to move a log to `dir`. If it is there already, this cancels a move in progress.
     pub fn start(&mut self, cx: &mut Cx<'_, D>, log: LogId, generation: u32, dir: usize) {
         self.abandon_future_log(cx, log);
-        let is_busy = cx.busy.contains(&log);
+        let is_busy = cx.logs.are_segments_locked(log);
         let is_online = cx.dirs.get(dir).is_some_and(|dir| dir.online);
         // The log may have been deleted since the move was requested.
         let Some(entry) = cx.entry(log) else { return };
@@ -208,7 +209,7 @@ impl<D: Disk> Moves<D> {
             return;
         }
         // Compaction would replace a copied segment with another file of the same name.
-        cx.busy.insert(log);
+        cx.logs.lock_segments(log);
         self.targets.insert(log, dir);
         cx.report(Level::Info, format!("moving {} to {}", name.dir_name(), cx.dirs[dir].path.display()));
         let source = cx.dirs[from].disk.clone();
@@ -274,7 +275,7 @@ impl<D: Disk> Moves<D> {
     }
 
     fn copy_rate(&self, cx: &Cx<'_, D>, job: &CopyJob<D>) -> Option<u64> {
-        if self.is_relief(job) { Some(cx.healing.copy_bytes_per_second) } else { self.pacer.rate }
+        if self.is_relief(job) { Some(cx.options.healing.copy_bytes_per_second) } else { self.pacer.rate }
     }
 
     pub fn start_deferred(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
@@ -290,7 +291,7 @@ impl<D: Disk> Moves<D> {
         let generation = future.generation;
         let dir = future.dir;
         self.pacer.next_at -= future.unused_ms;
-        cx.busy.remove(&log);
+        cx.logs.unlock_segments(log);
         self.targets.remove(&log);
         let failure = match &future.copy {
             // Either disk may be at fault. Normal use will show which.
@@ -318,8 +319,8 @@ impl<D: Disk> Moves<D> {
     }
 
     /// Whether compaction must leave a log alone.
-    pub fn is_busy(&self, busy: &BTreeSet<LogId>, log: LogId) -> bool {
-        busy.contains(&log) || self.future_logs.contains_key(&log)
+    pub fn is_busy(&self, logs: &Logs<D>, log: LogId) -> bool {
+        logs.are_segments_locked(log) || self.future_logs.contains_key(&log)
     }
 
     pub fn abandon_future_log(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
@@ -338,7 +339,8 @@ fn spawn_copy<D: Disk>(cx: &mut Cx<'_, D>, mut job: Box<CopyJob<D>>, step_bytes:
     if cx.dirs[job.dir].health.is_full {
         job.target = Err(at_reserve());
     }
-    job.reserve_bytes = cx.dirs[job.dir].health.space.map_or(0, |space| cx.healing.reserve_of(space.total_bytes));
+    job.reserve_bytes =
+        cx.dirs[job.dir].health.space.map_or(0, |space| cx.options.healing.reserve_of(space.total_bytes));
     job.step_bytes = step_bytes;
     cx.spawn(Worker::Mover(job.dir), Work::Copy(job));
 }

@@ -5,7 +5,7 @@
 //! keeps its generation and its state, and only sees the results later.
 
 use super::{FutureLog, Moves, forget_in_checkpoints};
-use crate::event::{Opened, StorageError, StorageQuery};
+use crate::event::{Opened, StorageError};
 use crate::log::Checks;
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, LogConfig, Opening, Transfer};
 use crate::step::Input;
@@ -24,8 +24,6 @@ pub(super) struct Promotion<D: Disk> {
     job: SharedJob<PromoteJob<D>>,
     /// The name of the log's directory, if the log was deleted meanwhile.
     deleted: Option<String>,
-    /// The queries that wait for the log, with their tokens.
-    queries: Vec<(u64, StorageQuery)>,
     /// The log's settings, if they have changed meanwhile.
     config: Option<Arc<LogConfig>>,
 }
@@ -119,12 +117,6 @@ fn reopen<D: Disk>(disk: D, dir: usize, old: &Log<D>, now: Millis) -> DiskResult
     Ok((log, Opened { epochs, damaged: found.damaged, ..describe(dir, found) }))
 }
 
-/// The result of a promotion, with the queries that have waited for it.
-pub(in crate::storage) struct Promoted<D: Disk> {
-    pub done: OpenResult<D>,
-    pub queries: Vec<(u64, StorageQuery)>,
-}
-
 impl<D: Disk> Moves<D> {
     pub fn is_promoting(&self, log: LogId) -> bool {
         self.promotions.contains_key(&log)
@@ -145,11 +137,6 @@ impl<D: Disk> Moves<D> {
         let future = self.future_logs.get(&log)?;
         let (_, start) = future.checkpoint.filter(|(current, _)| *current == id)?;
         Some((future.generation, future.dir, start))
-    }
-
-    /// Keeps a query until the log's promotion is done. The log must have one.
-    pub fn postpone_query(&mut self, log: LogId, token: u64, query: StorageQuery) {
-        self.promotions.get_mut(&log).expect("the log is being promoted").queries.push((token, query));
     }
 
     /// Changes a log's settings, at once or after its promotion.
@@ -174,13 +161,13 @@ impl<D: Disk> Moves<D> {
     }
 
     /// Takes the log back from its promotion, if it has one. Blocks unless the job has run.
-    pub fn finish_promotion(&mut self, log: LogId) -> Option<Promoted<D>> {
-        let Promotion { job, queries, config, .. } = self.promotions.remove(&log)?;
+    pub fn finish_promotion(&mut self, log: LogId) -> Option<OpenResult<D>> {
+        let Promotion { job, config, .. } = self.promotions.remove(&log)?;
         let mut done = job.into_result();
         if let (Ok((open, _)), Some(config)) = (&mut done.result, config) {
             open.configure(config);
         }
-        Some(Promoted { done, queries })
+        Some(done)
     }
 
     /// Carries out an [`Effect::PromoteFutureLog`](crate::step::Effect::PromoteFutureLog).
@@ -261,7 +248,7 @@ impl<D: Disk> Moves<D> {
             now,
         };
         let job = SharedJob::new(job);
-        self.promotions.insert(log, Promotion { job: job.clone(), deleted: None, queries: Vec::new(), config: None });
+        self.promotions.insert(log, Promotion { job: job.clone(), deleted: None, config: None });
         let id = cx.holds.begin(log, generation, Awaited::Promotion);
         cx.spawn(Worker::Recovery(dir), Work::Promote { log, id, job });
     }

@@ -36,8 +36,8 @@ impl<D: Disk> Moves<D> {
     /// Carries out an [`Effect::RelieveDir`](crate::step::Effect::RelieveDir).
     pub fn relieve_dir(&mut self, cx: &mut Cx<'_, D>, now: Millis, from: usize) {
         let Some(usage) = cx.dirs[from].health.space.and_then(usage_of) else { return };
-        let limit = cx.healing.disk_limit.percent();
-        let goal = cx.healing.disk_limit.relieved_percent();
+        let limit = cx.options.healing.disk_limit.percent();
+        let goal = cx.options.healing.disk_limit.relieved_percent();
         let excess = usage.bytes_above(goal);
         if excess == 0 || limit == 100 {
             self.relief.sources.remove(&from);
@@ -47,11 +47,12 @@ impl<D: Disk> Moves<D> {
         if !self.may_start_relief(cx, now) || !self.relief.sources.contains(&from) || !cx.dirs[from].is_responsive() {
             return;
         }
-        let Some((bytes_max, to)) = relief_target(cx.dirs, cx.healing, from, goal) else { return };
+        let Some((bytes_max, to)) = relief_target(cx.dirs, &cx.options.healing, from, goal) else { return };
         let is_worthwhile = |bytes: u64| usage.is_relieved_by(bytes) && bytes <= bytes_max;
         let sizes = cx
-            .logs()
-            .filter(|(log, dir, _)| *dir == from && *log != META_LOG && !self.is_busy(cx.busy, *log))
+            .logs
+            .open_logs()
+            .filter(|(log, dir, _)| *dir == from && *log != META_LOG && !self.is_busy(cx.logs, *log))
             .filter(|(_, _, open)| is_worthwhile(open.size_bytes()) && !open.has_unfinished_swap())
             .map(|(log, _, open)| (log, open.size_bytes()));
         let Some((log, bytes)) = choose_log(sizes, excess) else { return };
@@ -71,13 +72,13 @@ impl<D: Disk> Moves<D> {
 
     /// Whether no move is running, and the samples show the effect of the last one.
     fn may_start_relief(&mut self, cx: &mut Cx<'_, D>, now: Millis) -> bool {
-        if !self.targets.is_empty() || self.relief.current.is_some_and(|(log, _)| self.is_busy(cx.busy, log)) {
+        if !self.targets.is_empty() || self.relief.current.is_some_and(|(log, _)| self.is_busy(cx.logs, log)) {
             return false;
         }
         if let Some((log, to)) = self.relief.current.take() {
             let has_failed = cx.entry(log).is_some_and(|entry| entry.dir != to);
-            let backoff_ms = if has_failed { cx.healing.delay_ms } else { 0 };
-            self.relief.not_before = now.saturating_add(backoff_ms.max(cx.healing.probe_interval_ms() * 3 / 2));
+            let backoff_ms = if has_failed { cx.options.healing.delay_ms } else { 0 };
+            self.relief.not_before = now.saturating_add(backoff_ms.max(cx.options.healing.probe_interval_ms() * 3 / 2));
         }
         now >= self.relief.not_before
     }

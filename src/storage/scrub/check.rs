@@ -19,8 +19,6 @@ const STEP_BYTES: u64 = 1 << 20;
 /// The limits of a paced step, which is small so that a sync never waits long behind it.
 pub(super) const PACED_BYTES_MIN: u64 = 4 << 10;
 const PACED_BYTES_MAX: u64 = 256 << 10;
-/// Failed reads cause one check of a segment in this time.
-const SUSPECT_AGAIN_MS: Millis = 10_000;
 
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum Purpose {
@@ -52,34 +50,29 @@ impl Check {
 }
 
 impl Scrubber {
-    /// Checks the segments of offsets that a reader has failed on, unless the first offset is marked.
-    pub fn suspect_damage<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId, offsets: Range<Offset>) {
-        let now = cx.holds.last_pass;
-        let first = offsets.start..offsets.start.saturating_add(1);
-        let Some(open) = cx.log_mut(log).filter(|open| open.check_readable(first).is_ok()) else { return };
-        let key = (log, open.whole_segments(&offsets).start);
-        self.suspected.retain(|_, at| now - *at < SUSPECT_AGAIN_MS);
-        if self.suspected.contains_key(&key) {
-            return;
+    /// Turns the [suspects](crate::storage::suspects) into checks. Call this before any other change to the queues of
+    /// checks, so that they run in the order in which they were requested.
+    pub(super) fn queue_suspects<D: Disk>(&mut self, cx: &mut Cx<'_, D>) {
+        for suspect in cx.suspects.take() {
+            self.push_check(suspect.dir, suspect.log, suspect.segments, Purpose::Suspicion);
+            self.wake(suspect.since);
         }
-        self.suspected.insert(key, now);
-        self.queue_check(cx, log, &offsets, Purpose::Suspicion);
-        self.wake(now);
     }
 
     /// Checks the segment whose file a driver could not read.
     pub fn suspect_segment<D: Disk>(&mut self, cx: &mut Cx<'_, D>, path: &Path) {
+        self.queue_suspects(cx);
         let base = path.file_name().and_then(|name| name.to_str()?.split('.').next()?.parse::<Offset>().ok());
         let is_its_log =
             |dir: usize, open: &Log<D>| path.parent() == Some(&cx.dirs[dir].path.join(open.name().dir_name()));
-        let log = cx.logs().find(|(_, dir, open)| is_its_log(*dir, open)).map(|(log, ..)| log);
+        let log = cx.logs.open_logs().find(|(_, dir, open)| is_its_log(*dir, open)).map(|(log, ..)| log);
         if let Some((log, base)) = log.zip(base) {
             self.queue_check(cx, log, &(base..base), Purpose::Suspicion);
-            self.wake(cx.holds.last_pass);
+            self.wake(cx.holds.last_pass());
         }
     }
 
-    /// Logs and publishes new marks.
+    /// Logs and publishes new damaged regions.
     pub fn report_damage<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId, found: &[Range<Offset>]) {
         if found.is_empty() {
             return;
@@ -107,6 +100,10 @@ impl Scrubber {
     ) {
         let found = cx.entry(log).and_then(|entry| Some((entry.dir, entry.log.as_ref()?.whole_segments(offsets))));
         let Some((dir, left)) = found else { return end_check(cx, log, purpose, false) };
+        self.push_check(dir, log, left, purpose);
+    }
+
+    fn push_check(&mut self, dir: usize, log: LogId, left: Range<Offset>, purpose: Purpose) {
         let checks = &mut self.dirs[dir].checks;
         let is_queued =
             checks.iter().any(|other| other.log == log && other.purpose == purpose && other.left.start == left.start);

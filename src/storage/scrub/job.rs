@@ -78,6 +78,7 @@ impl Scrubber {
     }
 
     pub fn job_done<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, job: ScrubJob<D>) -> Option<FollowUp> {
+        self.queue_suspects(cx);
         let ScrubJob { dir, action } = job;
         self.dirs[dir].has_job &= matches!(action, Action::Read { .. });
         self.wake(now);
@@ -98,7 +99,7 @@ impl Scrubber {
                     return None;
                 }
                 if result.as_ref().is_err_and(|error| error.kind == DiskErrorKind::Damaged) {
-                    self.suspect_damage(cx, log, offsets.start..offsets.start + 1);
+                    cx.suspect_damage(log, offsets.start..offsets.start + 1);
                 }
                 send_event(cx, ScrubEvent::Read { token, result: result.map_err(|error| storage_error(&error)) });
             }

@@ -21,7 +21,7 @@ use crate::metrics::{self, Sink};
 use crate::step::{Input, ScrubCommand, ScrubEvent, ScrubProgress};
 use crate::storage::context::Cx;
 use crate::storage::moves::Moves;
-use crate::types::{LogId, META_LOG, Millis, Offset};
+use crate::types::{LogId, META_LOG, Millis};
 use check::{Check, Purpose};
 use pass::{Schedule, ScrubPass};
 use std::collections::{BTreeMap, VecDeque};
@@ -35,10 +35,8 @@ pub(super) struct Scrubber {
     interval_ms: Millis,
     /// When a directory may have a job to start.
     wake_at: Option<Millis>,
-    /// The logs with marks, and what the node knows of them since they were opened.
+    /// The logs with damaged regions, and what the node knows of them since they were opened.
     reported: BTreeMap<LogId, Option<Vec<DamagedRange>>>,
-    /// When a failed read last caused a check, by log and segment.
-    suspected: BTreeMap<(LogId, Offset), Millis>,
     /// The logs whose producer state was rebuilt around damage, with the generation that has this state.
     incomplete: BTreeMap<LogId, u32>,
     mends: Vec<mend::RunningMend>,
@@ -95,6 +93,7 @@ impl Scrubber {
     }
 
     pub fn on_command<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, command: ScrubCommand) {
+        self.queue_suspects(cx);
         match command {
             ScrubCommand::Start { logs } => self.start_manual_pass(cx, logs),
             ScrubCommand::Verify { log, offsets } => {
@@ -114,6 +113,7 @@ impl Scrubber {
     }
 
     pub fn run<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, moves: &Moves<D>) {
+        self.queue_suspects(cx);
         if !self.mends.is_empty() {
             self.finish_mends(cx, now, moves);
         }
@@ -161,11 +161,11 @@ impl Scrubber {
         }
     }
 
-    /// Saves and reports a log's marks, if they have changed.
+    /// Saves and reports a log's damaged regions, if they have changed.
     fn publish_damage<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
         let mut ranges = Vec::new();
         let mut has_damaged_regions = false;
-        if let Some(entry) = cx.entries.get_mut(log.0 as usize).and_then(Option::as_mut) {
+        if let Some(entry) = cx.logs.get_mut(log) {
             // The node must learn first that the log is open.
             let (Some(open), None) = (&mut entry.log, &entry.unsynced_recovery) else { return };
             cx.dirs[entry.dir].tasks.extend(open.defer_save_damaged_regions().map(Task::Deferred));

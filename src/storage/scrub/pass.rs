@@ -255,9 +255,8 @@ impl Scrubber {
 }
 
 fn ranked_logs<D: Disk>(cx: &Cx<'_, D>, dir: usize, salt: i64) -> Vec<(i64, LogId)> {
-    let ranked = (0..).zip(cx.entries.iter()).filter_map(|(id, entry)| {
-        entry.as_ref().filter(|entry| entry.dir == dir).map(|entry| (rank(&entry.name, salt), LogId(id)))
-    });
+    let in_dir = cx.logs.with_ids().filter(|(_, entry)| entry.dir == dir);
+    let ranked = in_dir.map(|(log, entry)| (rank(&entry.name, salt), log));
     let mut logs: Vec<(i64, LogId)> = ranked.collect();
     logs.shared_sort_by_key(|log| std::cmp::Reverse(*log));
     logs

@@ -1,0 +1,53 @@
+//! [`Suspects`]: segments in which a reader has failed, on their way to the [scrubber](super::scrub).
+//!
+//! Any part adds to this queue, and only the scrubber takes from it. Readers retry, so a segment is queued at most once
+//! in [`SUSPECT_AGAIN_MS`].
+
+use super::logs::Logs;
+use crate::log::Disk;
+use crate::types::{LogId, Millis, Offset};
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+const SUSPECT_AGAIN_MS: Millis = 10_000;
+
+#[derive(Default)]
+pub(super) struct Suspects {
+    /// When a failed read last caused a check, by log and segment.
+    recent: BTreeMap<(LogId, Offset), Millis>,
+    queued: Vec<Suspect>,
+}
+
+pub(super) struct Suspect {
+    pub log: LogId,
+    pub dir: usize,
+    /// The offsets of the whole segments.
+    pub segments: Range<Offset>,
+    pub since: Millis,
+}
+
+impl Suspects {
+    /// Queues the segments of `offsets`, unless the first offset is known to be damaged.
+    pub fn add<D: Disk>(&mut self, now: Millis, logs: &Logs<D>, log: LogId, offsets: &Range<Offset>) {
+        let Some(entry) = logs.get(log) else { return };
+        let first = offsets.start..offsets.start.saturating_add(1);
+        let Some(open) = entry.log.as_ref().filter(|open| open.check_readable(first).is_ok()) else { return };
+        let segments = open.whole_segments(offsets);
+        let key = (log, segments.start);
+        self.recent.retain(|_, at| now - *at < SUSPECT_AGAIN_MS);
+        if self.recent.contains_key(&key) {
+            return;
+        }
+        self.recent.insert(key, now);
+        self.queued.push(Suspect { log, dir: entry.dir, segments, since: now });
+    }
+
+    /// When the scrubber has to run, to take the queue.
+    pub fn deadline(&self) -> Option<Millis> {
+        self.queued.iter().map(|suspect| suspect.since).min()
+    }
+
+    pub fn take(&mut self) -> Vec<Suspect> {
+        std::mem::take(&mut self.queued)
+    }
+}
