@@ -1,16 +1,8 @@
-//! Appends, in three steps so that another thread can do the writing: [`Log::plan_write`] does no I/O,
-//! [`SegmentWrite::perform`] does not touch the log, and the commit makes the batches part of it. Until then the log
-//! ends where it did, and nothing may append to it, roll it or truncate it.
+//! The values that an [append](super::partition) passes between the log and the thread that writes.
 
-use super::disk::{Disk, DiskFile, DiskResult};
-use super::partition::Log;
+use super::disk::{DiskFile, DiskResult};
 use super::scanner::{BatchSummary, HEADER_BYTES};
-use super::segment::Pending;
-use super::side_writes::IndexFile;
-use crate::event::Appended;
-use crate::planted::Flaw;
-use crate::record::BatchHeader;
-use crate::types::{Epoch, Millis, Offset};
+use crate::types::{Epoch, Offset};
 
 /// Maximum number of batches in an append that needs no heap allocation.
 const BATCHES_INLINE: usize = 16;
@@ -45,6 +37,10 @@ pub(crate) struct SegmentWrite<F> {
 }
 
 impl<F: DiskFile> SegmentWrite<F> {
+    pub(super) fn new(file: F, position: u32) -> Self {
+        SegmentWrite { file, position: u64::from(position) }
+    }
+
     /// Writes the batches with one call, filling in their base offset and leader epoch. May block.
     pub(crate) fn perform(self, batches: &[AppendBatch<'_>]) -> DiskResult<()> {
         let written = match batches.len() {
@@ -92,6 +88,16 @@ impl WrittenBatches {
     pub(crate) fn count(&self) -> usize {
         self.heads.len()
     }
+
+    /// The header of each batch, with as many of its bytes as the transaction index needs.
+    pub(super) fn batches(&self) -> impl Iterator<Item = (BatchSummary, &[u8])> {
+        let mut at = 0;
+        self.heads.iter().map(move |head| {
+            let from = at;
+            at += tracked_bytes(head);
+            (*head, &self.tracked[from..at])
+        })
+    }
 }
 
 /// How much of a batch the transaction index needs.
@@ -103,121 +109,7 @@ fn tracked_bytes(head: &BatchSummary) -> usize {
     }
 }
 
-impl<D: Disk> Log<D> {
-    /// Appends contiguous batches at the log end offset, filling in their base offset and leader epoch. Uses one
-    /// vectored write per segment.
-    ///
-    /// # Errors
-    /// Any disk error. The caller takes the log directory offline, or retries later for
-    /// [`DiskErrorKind::Full`](super::DiskErrorKind::Full). If a segment was rolled midway, the batches below
-    /// [`Log::end`] were appended and the others were not.
-    ///
-    /// # Panics
-    /// If the first batch does not start at the log end offset or a batch is malformed. The caller must validate
-    /// batches.
-    pub fn append(&mut self, now: Millis, batches: &[AppendBatch<'_>]) -> DiskResult<Appended> {
-        let mut written = self.append_until_roll(now, batches)?;
-        let rolled = written < batches.len();
-        while written < batches.len() {
-            self.roll(now)?;
-            written += self.append_until_roll(now, &batches[written..])?;
-        }
-        Ok(Appended { end: self.end, rolled })
-    }
-
-    /// Like [`Log::append`], but stops at the first batch that needs a new segment. Returns the number appended.
-    pub(crate) fn append_until_roll(&mut self, now: Millis, batches: &[AppendBatch<'_>]) -> DiskResult<usize> {
-        let mut written = 0;
-        while written < batches.len() {
-            let rest = &batches[written..];
-            let run = &rest[..self.run_length(now, rest.iter().copied())];
-            if run.is_empty() {
-                break;
-            }
-            self.plan_write(now).perform(run)?;
-            self.track_batches(run.iter().map(|batch| (head_of(batch), batch.bytes)));
-            self.write_side_files()?;
-            written += run.len();
-        }
-        Ok(written)
-    }
-
-    /// The number of leading batches that fit into the active segment. The log must roll if there is none.
-    pub(crate) fn run_length<'a>(&self, now: Millis, batches: impl Iterator<Item = AppendBatch<'a>>) -> usize {
-        if self.pending_roll.is_some() {
-            return 0;
-        }
-        let segment = self.active_segment();
-        let roll_ms = self.roll_ms();
-        let mut pending = Pending::default();
-        let mut end = self.end;
-        for batch in batches {
-            let head = head_of(&batch);
-            assert_eq!(head.base_offset, end, "appended batches must follow the log end offset without a gap");
-            if end != segment.base
-                && segment.must_roll(&head, pending, now, roll_ms, &self.config)
-                && !(self.is_roll_postponed() && segment.can_hold(&head, pending))
-            {
-                break;
-            }
-            pending.batches += 1;
-            pending.bytes += head.size;
-            end = head.last_offset + 1;
-        }
-        pending.batches as usize
-    }
-
-    /// The write for the batches that [`Log::run_length`] has counted.
-    pub(crate) fn plan_write(&mut self, now: Millis) -> SegmentWrite<D::File> {
-        self.active_mut().last_write = Some(now);
-        let base = self.active_segment().base;
-        let position = self.write_position();
-        self.read_positions.copies.begin_write(base, position);
-        self.active_dirty |= Flaw::SyncOvertakesWrite.is_planted();
-        SegmentWrite { file: self.active.clone(), position: u64::from(position) }
-    }
-
-    /// Adds the batches of a successful write to the log. This may queue [side writes](super::side_writes).
-    pub(crate) fn commit_write(&mut self, written: &WrittenBatches) {
-        let mut at = 0;
-        self.track_batches(written.heads.iter().map(|head| {
-            let from = at;
-            at += tracked_bytes(head);
-            (*head, &written.tracked[from..at])
-        }));
-    }
-
-    fn track_batches<'a>(&mut self, batches: impl Iterator<Item = (BatchSummary, &'a [u8])>) {
-        // Not before the write: a sync that starts meanwhile would clear the flag without covering these batches.
-        self.active_dirty |= !Flaw::SyncOvertakesWrite.is_planted();
-        let interval = self.config.index_interval_bytes;
-        let had_transactions = self.has_transactions();
-        let mut is_index_due = false;
-        let mut is_transactional = false;
-        let mut has_aborts = false;
-        for (head, bytes) in batches {
-            assert_eq!(head.base_offset, self.end, "the log has changed during a write");
-            self.remember_batch(&head);
-            is_index_due |= self.active_mut().track_batch(&head, interval);
-            self.end = head.last_offset + 1;
-            self.sizes_bytes += u64::from(head.size);
-            if head.is_transactional() {
-                is_transactional = true;
-                let transactions = self.transactions.get_or_insert_default();
-                has_aborts |=
-                    BatchHeader::peek(bytes).is_ok_and(|header| transactions.apply(&header, bytes, head.base_offset));
-            }
-        }
-        if is_transactional {
-            self.transactions_appended(!had_transactions, has_aborts);
-        }
-        if is_index_due {
-            self.queue_indexes(self.segments.len() - 1, [IndexFile::Extended, IndexFile::Extended]);
-        }
-    }
-}
-
-fn head_of(batch: &AppendBatch<'_>) -> BatchSummary {
+pub(super) fn head_of(batch: &AppendBatch<'_>) -> BatchSummary {
     // Ignore the client's base offset, which is not validated.
     let mut bytes = [0; HEADER_BYTES];
     bytes[8..].copy_from_slice(&batch.bytes[8..HEADER_BYTES]);

@@ -1,7 +1,7 @@
 //! Log compaction (rule 23): keeps the last record of each key in the closed segments. Offsets never change.
 //!
-//! Compaction has three steps. [`Log::compaction_plan`] selects closed, synced segments. [`CompactionPlan::run`], on
-//! any thread, writes the retained records to `.cleaned` files and syncs them. [`Log::install`] swaps them in so
+//! Compaction has three steps. `Log::compaction_plan` selects closed, synced segments. [`CompactionPlan::run`], on
+//! any thread, writes the retained records to `.cleaned` files and syncs them. `Log::install` swaps them in so
 //! that a crash at any point leaves either the old segments or the new one:
 //!
 //! ```text
@@ -25,22 +25,37 @@ mod swap;
 
 pub(crate) use round::Round;
 pub(crate) use swap::PendingSwap;
-pub(super) use swap::UnfinishedSwap;
 
 use super::config::LogConfig;
 use super::disk::{Disk, DiskResult};
-use super::partition::Log;
 use super::segment::Segment;
+use super::segments::Segments;
+use super::txn_index::TxnIndex;
 use crate::collections::CollectMap;
 use crate::event::Tombstones;
+use crate::removal::EarlyRoll;
 use crate::types::{Millis, Offset, ProducerId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use swap::UnfinishedSwap;
 
 /// Default memory limit for the key map of one round. Keys that do not fit are left for the next round.
 pub const KEYS_BYTES_MAX: usize = 128 << 20;
 
-/// The plan for one round of compaction, created by [`Log::compaction_plan`].
+/// How far a log is compacted, and the round that is in progress. It plans a round, and keeps the file operations of
+/// its result until all of them have run.
+#[derive(Default)]
+pub(crate) struct Compactor {
+    /// All lower offsets are compacted.
+    cleaned_to: Offset,
+    early_roll: Option<EarlyRoll>,
+    /// The number of damaged regions that had been found when the last round was planned.
+    damage_count: u64,
+    /// The compaction whose files are not all in place yet.
+    swap: Option<Box<UnfinishedSwap>>,
+}
+
+/// The plan for one round of compaction, created by `Log::compaction_plan`.
 pub struct CompactionPlan<D: Disk> {
     disk: D,
     dir: String,
@@ -75,7 +90,7 @@ impl<D: Disk> Source<D> {
     }
 }
 
-/// The result of a round of compaction, to be passed to [`Log::install`].
+/// The result of a round of compaction, to be passed to `Log::install`.
 pub struct Compacted {
     outputs: Vec<Output>,
     /// Offsets below this are compacted.
@@ -98,49 +113,111 @@ impl Compacted {
     pub fn removed_aborts(&self) -> &[Offset] {
         &self.removed_aborts
     }
+
+    pub(super) fn into_outputs(self) -> Vec<Output> {
+        self.outputs
+    }
 }
 
-struct Output {
+pub(super) struct Output {
     /// Base offsets of the replaced segments. The first is also the new segment's base offset.
-    covers: Vec<Offset>,
-    segment: Segment,
+    pub covers: Vec<Offset>,
+    pub segment: Segment,
 }
 
-impl<D: Disk> Log<D> {
-    /// Plans compaction below the last stable offset for the high watermark `upto`. Returns `None` if there is too
-    /// little to gain. Only one plan per log may be in progress.
-    ///
-    /// # Errors
-    /// Any disk error.
-    pub fn compaction_plan(&mut self, now: Millis, upto: Offset) -> DiskResult<Option<CompactionPlan<D>>> {
-        self.complete_swap()?;
-        let last = self.segments_to_compact(now, upto)?;
-        if last == 0 {
-            return Ok(None);
+impl Compactor {
+    /// The offset up to which the log is compacted, for `cleaner-offset-checkpoint`.
+    pub(crate) fn cleaned_to(&self) -> Offset {
+        self.cleaned_to
+    }
+
+    /// Restores the offset from `cleaner-offset-checkpoint` after opening the log.
+    pub(crate) fn set_cleaned_to(&mut self, offset: Offset) {
+        self.cleaned_to = offset;
+    }
+
+    pub(super) fn on_truncated(&mut self, end: Offset) {
+        self.cleaned_to = self.cleaned_to.min(end);
+    }
+
+    /// Returns whether the active segment is due by this rule. Compaction then takes a log with that much of it dirty.
+    pub(crate) fn plan_early_roll<D: Disk>(&mut self, segments: &Segments<D>, rule: Option<EarlyRoll>) -> bool {
+        self.early_roll = rule;
+        let active = u64::from(segments.active().size);
+        let closed = segments.size_bytes() - active;
+        rule.is_some_and(|rule| {
+            active >= u64::from(rule.bytes_min) && active * u64::from(rule.closed_divisor) >= closed
+        })
+    }
+
+    /// The number of leading segments that a round would cover, or 0 if there is too little to gain.
+    pub(super) fn segments_to_compact<D: Disk>(
+        &self,
+        segments: &mut Segments<D>,
+        txn_index: &TxnIndex,
+        recovery_point: Offset,
+        now: Millis,
+        upto: Offset,
+    ) -> DiskResult<usize> {
+        if !segments.config().compact {
+            return Ok(0);
         }
-        let cleaned_to = self.cleaned_to.clamp(self.start, self.end);
+        // A marker that is not synced could still be lost.
+        let upto = upto.min(recovery_point);
+        // Damaged records may be those that a later tombstone or marker is kept for.
+        let upto = segments.damage().regions().first().map_or(upto, |region| upto.min(region.segment));
+        let stable = txn_index.last_stable_offset(upto);
+        let last = last_cleanable(segments, now, stable)?;
+        let cleaned_to = self.cleaned_to.clamp(segments.start(), segments.end());
+        let bytes = |from: Offset| -> u64 {
+            let dirty = segments.all()[..last].iter().enumerate().filter(|(i, _)| segments.end_of(*i) > from);
+            dirty.map(|(_, s)| u64::from(s.size)).sum()
+        };
+        let dirty = bytes(cleaned_to);
+        let all = bytes(0);
+        if dirty == 0 {
+            return Ok(0);
+        }
+        let is_early = self.early_roll.is_some_and(|rule| dirty * u64::from(rule.closed_divisor) >= all - dirty);
+        let dirty_enough = is_early || dirty as f64 / all as f64 >= segments.config().min_cleanable_dirty_ratio;
+        if !dirty_enough && !overdue(segments, now, cleaned_to, last)? {
+            return Ok(0);
+        }
+        Ok(last)
+    }
+
+    /// Plans a round for the segments before the `last`-th.
+    pub(super) fn plan<D: Disk>(
+        &mut self,
+        segments: &mut Segments<D>,
+        txn_index: &TxnIndex,
+        now: Millis,
+        last: usize,
+    ) -> DiskResult<CompactionPlan<D>> {
+        assert!(last < segments.all().len(), "the active segment is never compacted");
+        let cleaned_to = self.cleaned_to.clamp(segments.start(), segments.end());
         let mut sources = Vec::with_capacity(last);
         for i in 0..last {
-            let base = self.segments[i].base;
-            let end = self.segment_end(i);
-            let size = self.segments[i].size;
-            let created = self.segments[i].created;
-            sources.push(Source { base, end, size, created, file: Some(self.segment_file(base)?) });
+            let base = segments.all()[i].base;
+            let end = segments.end_of(i);
+            let size = segments.all()[i].size;
+            let created = segments.all()[i].created;
+            sources.push(Source { base, end, size, created, file: Some(segments.file(base)?) });
         }
-        let disk = self.disk.clone();
-        let dir = self.dir.clone();
-        let config = self.config.clone();
+        let disk = segments.disk().clone();
+        let dir = segments.dir().to_owned();
+        let config = segments.config().clone();
         let keys_bytes_max = KEYS_BYTES_MAX;
         let tombstones = Tombstones::Expire;
         // The marker may be in a later segment than the sources.
-        let aborts = (0..self.segments.len()).flat_map(|i| self.aborts_of(i));
+        let aborts = (0..segments.all().len()).flat_map(|i| txn_index.aborts_of(segments, i));
         let aborted = aborts
-            .filter(|entry| entry.first_offset < self.segments[last].base)
+            .filter(|entry| entry.first_offset < segments.all()[last].base)
             .map(|entry| ((entry.producer_id, entry.marker_offset), entry.first_offset))
             .collect_map();
-        self.damage.is_new = false;
-        let fails_at_damage = self.damage.is_kept;
-        Ok(Some(CompactionPlan {
+        self.damage_count = segments.damage().added_count();
+        let fails_at_damage = segments.damage().is_kept();
+        Ok(CompactionPlan {
             disk,
             dir,
             config,
@@ -152,82 +229,7 @@ impl<D: Disk> Log<D> {
             tombstones_upto: Offset::MAX,
             aborted,
             fails_at_damage,
-        }))
-    }
-
-    /// The number of leading segments that a round would cover, or 0 if there is too little to gain.
-    pub(crate) fn segments_to_compact(&mut self, now: Millis, upto: Offset) -> DiskResult<usize> {
-        if !self.config.compact {
-            return Ok(0);
-        }
-        // A marker that is not synced could still be lost.
-        let upto = upto.min(self.recovery_point);
-        // Damaged records may be those that a later tombstone or marker is kept for.
-        let upto = self.damage.marks.first().map_or(upto, |mark| upto.min(mark.segment));
-        let stable = self.transactions.as_ref().map_or(upto, |transactions| transactions.last_stable_offset(upto));
-        let last = self.last_cleanable(now, stable)?;
-        let cleaned_to = self.cleaned_to.clamp(self.start, self.end);
-        let bytes = |from: Offset| -> u64 {
-            let dirty = self.segments[..last].iter().enumerate().filter(|(i, _)| self.segment_end(*i) > from);
-            dirty.map(|(_, s)| u64::from(s.size)).sum()
-        };
-        let dirty = bytes(cleaned_to);
-        let all = bytes(0);
-        if dirty == 0 {
-            return Ok(0);
-        }
-        let is_early = self.early_roll.is_some_and(|rule| dirty * u64::from(rule.closed_divisor) >= all - dirty);
-        let dirty_enough = is_early || dirty as f64 / all as f64 >= self.config.min_cleanable_dirty_ratio;
-        if !dirty_enough && !self.overdue(now, cleaned_to, last)? {
-            return Ok(0);
-        }
-        Ok(last)
-    }
-
-    /// The offset at which the closed segments end.
-    pub(crate) fn closed_end(&self) -> Offset {
-        self.active_segment().base
-    }
-
-    /// Number of leading segments that are closed, synced, below `upto` and older than `min.compaction.lag.ms`.
-    fn last_cleanable(&mut self, now: Millis, upto: Offset) -> DiskResult<usize> {
-        let closed = self.segments.len() - 1;
-        let lag = self.config.min_compaction_lag_ms;
-        for i in 0..closed {
-            if self.segment_end(i) > upto {
-                return Ok(i);
-            }
-            if lag > 0 {
-                self.ensure_indexed(i)?;
-                if self.segments[i].size > 0 && self.newest_time(i, now)? > now.saturating_sub(lag) {
-                    return Ok(i);
-                }
-            }
-        }
-        Ok(closed)
-    }
-
-    /// Whether an uncompacted record is older than `max.compaction.lag.ms`.
-    fn overdue(&mut self, now: Millis, cleaned_to: Offset, last: usize) -> DiskResult<bool> {
-        if self.config.max_compaction_lag_ms == i64::MAX {
-            return Ok(false);
-        }
-        let first = self.segment_floor(cleaned_to);
-        if first >= last {
-            return Ok(false);
-        }
-        let oldest = self.first_batch(first, cleaned_to)?.map(|(_, head)| head.max_timestamp);
-        Ok(oldest.is_some_and(|oldest| now.saturating_sub(oldest) > self.config.max_compaction_lag_ms))
-    }
-
-    /// The offset up to which the log is compacted, for `cleaner-offset-checkpoint`.
-    pub fn cleaned_to(&self) -> Offset {
-        self.cleaned_to
-    }
-
-    /// Restores the offset from `cleaner-offset-checkpoint` after opening the log.
-    pub fn set_cleaned_to(&mut self, offset: Offset) {
-        self.cleaned_to = offset;
+        })
     }
 }
 
@@ -264,4 +266,35 @@ impl<D: Disk> CompactionPlan<D> {
         round.step(u64::MAX)?;
         Ok(round.finish())
     }
+}
+
+/// Number of leading segments that are closed, synced, below `upto` and older than `min.compaction.lag.ms`.
+fn last_cleanable<D: Disk>(segments: &mut Segments<D>, now: Millis, upto: Offset) -> DiskResult<usize> {
+    let closed = segments.all().len() - 1;
+    let lag = segments.config().min_compaction_lag_ms;
+    for i in 0..closed {
+        if segments.end_of(i) > upto {
+            return Ok(i);
+        }
+        if lag > 0 {
+            segments.ensure_indexed(i)?;
+            if segments.all()[i].size > 0 && segments.newest_time(i, now)? > now.saturating_sub(lag) {
+                return Ok(i);
+            }
+        }
+    }
+    Ok(closed)
+}
+
+/// Whether an uncompacted record is older than `max.compaction.lag.ms`.
+fn overdue<D: Disk>(segments: &mut Segments<D>, now: Millis, cleaned_to: Offset, last: usize) -> DiskResult<bool> {
+    if segments.config().max_compaction_lag_ms == i64::MAX {
+        return Ok(false);
+    }
+    let first = segments.floor(cleaned_to);
+    if first >= last {
+        return Ok(false);
+    }
+    let oldest = segments.first_batch(first, cleaned_to)?.map(|(_, head)| head.max_timestamp);
+    Ok(oldest.is_some_and(|oldest| now.saturating_sub(oldest) > segments.config().max_compaction_lag_ms))
 }

@@ -1,7 +1,7 @@
 //! File operations that the event loop decides on and a worker performs.
 
-use super::disk::{Disk, DiskErrorKind, DiskResult};
-use super::partition::Log;
+use super::disk::{Disk, DiskResult};
+use super::segments::Segments;
 use std::cell::LazyCell;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
@@ -32,33 +32,33 @@ pub(crate) struct DeferredIo<D: Disk> {
     pub work: Arc<DeferredWrite<D>>,
 }
 
-impl<D: Disk> Log<D> {
-    /// Wraps `work`, which is given the disk and the log's directory.
-    pub(super) fn defer(
-        &mut self,
-        work: impl FnOnce(&D, &str) -> DiskResult<Vec<D::File>> + Send + 'static,
-    ) -> DeferredIo<D> {
-        let disk = self.disk.clone();
-        let dir = self.dir.clone();
-        let work = Deferred::shared(move || work(&disk, &dir));
-        self.deferred.retain(|earlier| earlier.strong_count() > 0);
-        self.deferred.push(Arc::downgrade(&work));
-        DeferredIo { dir: self.dir.clone(), work }
+/// The changes to a log's directory that were handed to the flusher, oldest first. The log runs those that are left
+/// before it is closed, moved or reopened.
+pub(crate) struct DeferredQueue<D: Disk> {
+    writes: Vec<Weak<DeferredWrite<D>>>,
+}
+
+impl<D: Disk> DeferredQueue<D> {
+    pub(super) fn new() -> Self {
+        DeferredQueue { writes: Vec::new() }
     }
 
-    /// Runs the changes that are still queued, so that none happens after the log is closed, moved or reopened.
-    pub(super) fn run_deferred(&mut self) -> DiskResult<()> {
-        self.checkpoints.finish_write();
-        for work in std::mem::take(&mut self.deferred).iter().filter_map(Weak::upgrade) {
-            match work.run() {
-                Ok(files) => self.dirty.extend(files),
-                Err(error) if error.kind == DiskErrorKind::Io => return Err(error),
-                // The flusher reports it.
-                Err(_) => {}
-            }
-            self.dir_dirty = true;
-        }
-        self.epochs.due |= self.epochs.take_failure();
-        Ok(())
+    /// Wraps `work`, which is given the disk and the log's directory.
+    pub(super) fn push(
+        &mut self,
+        segments: &Segments<D>,
+        work: impl FnOnce(&D, &str) -> DiskResult<Vec<D::File>> + Send + 'static,
+    ) -> DeferredIo<D> {
+        let disk = segments.disk().clone();
+        let dir = segments.dir().to_owned();
+        let work = Deferred::shared(move || work(&disk, &dir));
+        self.writes.retain(|earlier| earlier.strong_count() > 0);
+        self.writes.push(Arc::downgrade(&work));
+        DeferredIo { dir: segments.dir().to_owned(), work }
+    }
+
+    /// Empties the queue. A change that the flusher has completed can no longer be upgraded.
+    pub(super) fn take(&mut self) -> Vec<Weak<DeferredWrite<D>>> {
+        std::mem::take(&mut self.writes)
     }
 }

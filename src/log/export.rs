@@ -1,7 +1,7 @@
 //! [`LocalLog`]: a snapshot of a log, from which a job on another thread copies batches. Its methods may block.
 
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
-use super::partition::Log;
+use super::segments::Segments;
 use crate::record::batch;
 use crate::types::{Millis, Offset};
 use std::ops::Range;
@@ -42,37 +42,38 @@ pub(crate) trait BatchSource {
     fn next_chunk(&mut self) -> DiskResult<Vec<u8>>;
 }
 
-struct Snapshot<D: Disk>(Log<D>);
+struct Snapshot<D: Disk> {
+    segments: Segments<D>,
+    cleaned_to: Offset,
+}
 
 struct FileSource<F> {
     file: F,
     left: Range<u64>,
 }
 
-impl<D: Disk> Log<D> {
-    pub(crate) fn export(&self) -> Box<dyn LocalLog> {
-        let mut log = self.read_snapshot(0);
-        log.cleaned_to = self.cleaned_to;
-        Box::new(Snapshot(log))
-    }
+pub(super) fn export<D: Disk>(segments: &Segments<D>, cleaned_to: Offset) -> Box<dyn LocalLog> {
+    Box::new(Snapshot { segments: segments.snapshot(0).segments, cleaned_to })
 }
 
 impl<D: Disk> Snapshot<D> {
     /// The position in segment `i` of the first batch that ends at or after `offset`, or the segment's size.
     fn position(&mut self, i: usize, offset: Offset) -> DiskResult<u64> {
-        let log = &mut self.0;
-        let size = u64::from(log.segments[i].size);
-        if offset <= log.segments[i].base {
+        let segments = &mut self.segments;
+        let size = u64::from(segments.all()[i].size);
+        if offset <= segments.all()[i].base {
             return Ok(0);
         }
-        if offset >= log.segment_end(i) {
+        if offset >= segments.end_of(i) {
             return Ok(size);
         }
-        if let Some(mark) = log.first_barrier(offset..offset + 1) {
-            return Ok(mark.bytes.start);
+        if let Some(region) = segments.damage().first_overlap(offset..offset + 1) {
+            return Ok(region.bytes.start);
         }
-        match log.look_for_batch(i, offset)? {
-            (None, stopped) if stopped < size => Err(log.corruption_error(&format!("no batch at offset {offset}"))),
+        match segments.look_for_batch(i, offset)? {
+            (None, stopped) if stopped < size => {
+                Err(segments.corruption_error(&format!("no batch at offset {offset}")))
+            }
             (_, position) => Ok(position),
         }
     }
@@ -80,49 +81,50 @@ impl<D: Disk> Snapshot<D> {
 
 impl<D: Disk> LocalLog for Snapshot<D> {
     fn start(&self) -> Offset {
-        self.0.start
+        self.segments.start()
     }
 
     fn cleaned_to(&self) -> Offset {
-        self.0.cleaned_to
+        self.cleaned_to
     }
 
     fn spans(&self) -> Vec<SegmentSpan> {
-        let span = |i: usize| SegmentSpan { end: self.0.segment_end(i), bytes: u64::from(self.0.segments[i].size) };
-        (0..self.0.segments.len()).map(span).collect()
+        let span =
+            |i: usize| SegmentSpan { end: self.segments.end_of(i), bytes: u64::from(self.segments.all()[i].size) };
+        (0..self.segments.all().len()).map(span).collect()
     }
 
     fn newest_time(&mut self, i: usize, now: Millis) -> DiskResult<Millis> {
-        self.0.ensure_indexed(i)?;
-        self.0.newest_time(i, now)
+        self.segments.ensure_indexed(i)?;
+        self.segments.newest_time(i, now)
     }
 
     fn last_write(&mut self, i: usize) -> DiskResult<Millis> {
-        let segment = &self.0.segments[i];
+        let segment = &self.segments.all()[i];
         let base = segment.base;
         let created = segment.created;
         match segment.last_write {
             Some(written) => Ok(written),
-            None => Ok(self.0.segment_file(base)?.modified()?.unwrap_or(created)),
+            None => Ok(self.segments.file(base)?.modified()?.unwrap_or(created)),
         }
     }
 
     fn bytes_from(&mut self, offset: Offset) -> DiskResult<u64> {
-        let i = self.0.segment_floor(offset);
-        let bytes: u64 = self.0.segments[i..].iter().map(|segment| u64::from(segment.size)).sum();
+        let i = self.segments.floor(offset);
+        let bytes: u64 = self.segments.all()[i..].iter().map(|segment| u64::from(segment.size)).sum();
         Ok(bytes - self.position(i, offset)?)
     }
 
     fn open(&mut self, from: Offset, upto: Offset) -> DiskResult<Box<dyn BatchSource>> {
-        self.0.check_readable(from..upto)?;
-        let i = self.0.segment_floor(from);
+        self.segments.check_readable(from..upto)?;
+        let i = self.segments.floor(from);
         let left = self.position(i, from)?..self.position(i, upto)?;
-        let base = self.0.segments[i].base;
-        Ok(Box::new(FileSource { file: self.0.segment_file(base)?, left }))
+        let base = self.segments.all()[i].base;
+        Ok(Box::new(FileSource { file: self.segments.file(base)?, left }))
     }
 
     fn is_outdated(&self) -> bool {
-        self.0.read_positions.is_outdated()
+        self.segments.is_outdated()
     }
 }
 

@@ -1,9 +1,8 @@
 //! Finds the first record that a consumer gets from an offset on, for a group's lag in seconds.
 
 use super::disk::{Disk, DiskResult};
-use super::partition::Log;
-use super::read::DECODED_BYTES_MAX;
 use super::scanner::{BatchScanner, HEADER_SCAN_BYTES};
+use super::segments::{DECODED_BYTES_MAX, LogSnapshot};
 use crate::record::{BatchHeader, TimestampType, records};
 use crate::types::{Millis, Offset, ProducerId};
 use std::ops::Range;
@@ -33,21 +32,22 @@ impl RecordSearch {
     }
 }
 
-impl<D: Disk> Log<D> {
+impl<D: Disk> LogSnapshot<D> {
     /// Passes over transaction markers, aborted records and what compaction has removed. A batch is read only if its
     /// header does not have the answer.
     pub(crate) fn first_record(&mut self, search: &RecordSearch) -> DiskResult<Option<FoundRecord>> {
-        let from = search.offsets.start.max(self.start);
+        let segments = &mut self.segments;
+        let from = search.offsets.start.max(segments.start());
         let upto = search.offsets.end;
         let mut skipped = 0;
-        for i in self.segment_floor(from)..self.segments.len() {
-            let Some((position, _)) = self.first_batch(i, from)? else { continue };
-            let base = self.segments[i].base;
-            let size = u64::from(self.segments[i].size);
-            let from_segment: u64 = self.segments[i..].iter().map(|segment| u64::from(segment.size)).sum();
-            let file = self.segment_file(base)?;
-            let mut walk =
-                BatchScanner::new(&file, position, size, HEADER_SCAN_BYTES).skipping(self.damaged_regions_of(base));
+        for i in segments.floor(from)..segments.all().len() {
+            let Some((position, _)) = segments.first_batch(i, from)? else { continue };
+            let base = segments.all()[i].base;
+            let size = u64::from(segments.all()[i].size);
+            let from_segment: u64 = segments.all()[i..].iter().map(|segment| u64::from(segment.size)).sum();
+            let file = segments.file(base)?;
+            let mut walk = BatchScanner::new(&file, position, size, HEADER_SCAN_BYTES)
+                .skipping(segments.damage().regions_in(base));
             while let Some((at, head)) = walk.next()? {
                 if head.base_offset >= upto {
                     return Ok(None);

@@ -1,5 +1,7 @@
 //! A partition log in Kafka's on-disk format. All numbers are big-endian.
 //!
+//! This page describes the files. For the code, begin with [`Log`] in `partition`, which lists its parts.
+//!
 //! # Log directory
 //!
 //! ```text
@@ -95,11 +97,9 @@
 
 mod append;
 mod aside;
-mod cached_ranges;
 pub mod checkpoint;
 pub mod compact;
 mod config;
-mod copies;
 mod damage;
 mod deferred;
 mod dir_epoch;
@@ -112,20 +112,15 @@ pub mod memory;
 mod names;
 pub(crate) mod offline;
 mod partition;
-mod prefetch;
 mod producer_snapshot;
-mod read;
-mod read_positions;
-mod recent_batches;
 mod recover;
-mod replay;
 mod resume;
 mod retain;
 mod retained_batches;
 mod roll;
 mod scanner;
-mod seed;
 mod segment;
+mod segments;
 mod side_writes;
 pub(crate) mod start_reasons;
 mod stray;
@@ -134,8 +129,8 @@ mod tail;
 #[cfg(test)]
 mod tests;
 mod transfer;
-mod truncate;
 mod txn_index;
+mod unsynced;
 
 pub use append::AppendBatch;
 pub(crate) use append::{SegmentWrite, WrittenBatches};
@@ -143,8 +138,7 @@ pub(crate) use aside::has_records;
 pub use aside::{move_away, quarantine, restore_aside, set_aside};
 pub use compact::{Compacted, CompactionPlan};
 pub use config::LogConfig;
-pub(crate) use copies::CopyRing;
-pub(crate) use damage::{CheckStep, Checked, Mend, PendingMend, SegmentCursor};
+pub(crate) use damage::{Mend, PendingMend};
 pub(crate) use deferred::DeferredIo;
 pub use dir_epoch::DirEpoch;
 pub(crate) use disk::read_or_zeros;
@@ -157,12 +151,14 @@ pub use names::{
     replace_file, stray_dir_name, stray_of_aside, topic_id_of,
 };
 pub(crate) use names::{deleted_dir_name, is_same_topic, read_optional, remove_optional};
-pub use partition::{DirtyFiles, Log};
+pub(crate) use partition::LogSeed;
+pub use partition::{Log, Truncation};
 pub(crate) use recover::Checks;
 pub use recover::{Opening, Recovered, exists};
 pub(crate) use resume::{CheckpointWrite, LogCheckpoint};
 pub(crate) use roll::PendingRoll;
-pub(crate) use seed::LogSeed;
+pub use segments::Segments;
+pub(crate) use segments::{CheckStep, Checked, CopyRing, LogSnapshot, SegmentCursor};
 pub(crate) use side_writes::{SideResult, SideWrites};
 pub use stray::{Stray, StrayBatches, StrayCursor};
 pub(crate) use stray::{StrayWriter, WholeLog};
@@ -170,4 +166,4 @@ pub use sync_guard::SyncGuard;
 pub(crate) use tail::{NO_ENTRY, TailAppend, UnsyncedTail, is_superseded, open_if_active};
 pub(crate) mod synced_end;
 pub use transfer::Transfer;
-pub use truncate::Truncation;
+pub use unsynced::DirtyFiles;

@@ -1,43 +1,34 @@
-//! Writes producer snapshots, and deletes those that recovery no longer needs.
+//! Lists and writes producer snapshots, and deletes those that recovery no longer needs.
 
-use super::deferred::DeferredIo;
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{SNAPSHOT, parse_file_name, read_optional, remove_optional, segment_path};
-use super::partition::Log;
-use super::recover::SNAPSHOT_BYTES_MAX;
+use super::segments::Segments;
 use crate::types::Offset;
 
-impl<D: Disk> Log<D> {
-    /// Writes the producer snapshot for `offset`, durable after the next sync. Deletes snapshots that recovery no
-    /// longer needs.
-    ///
-    /// # Errors
-    /// Any disk error.
-    pub fn save_producers(&mut self, offset: Offset, bytes: &[u8]) -> DiskResult<()> {
-        if self.has_state_gap() {
-            return Ok(());
-        }
-        self.queue_txn_checkpoint();
-        self.write_side_files()?;
-        let files = write_snapshot(&self.disk, &self.dir, offset, bytes, self.recovery_point)?;
-        self.dir_dirty |= !files.is_empty();
-        self.dirty.extend(files);
-        Ok(())
-    }
+/// Maximum size of a producer snapshot that is read.
+pub(super) const SNAPSHOT_BYTES_MAX: usize = 16 << 30;
 
-    /// Like [`Log::save_producers`], but leaves the snapshot files to a worker. The caller has written the transaction
-    /// checkpoint.
-    pub(crate) fn defer_save_producers(&mut self, offset: Offset, bytes: Vec<u8>) -> DeferredIo<D> {
-        if self.has_state_gap() {
-            return self.defer(|_, _| Ok(Vec::new()));
-        }
-        let recovery_point = self.recovery_point;
-        self.defer(move |disk, dir| write_snapshot(disk, dir, offset, &bytes, recovery_point))
+/// The offsets of the producer snapshots, ascending.
+pub(super) fn list_snapshots<D: Disk>(segments: &Segments<D>) -> DiskResult<Vec<Offset>> {
+    Ok(snapshot_offsets(&segments.disk().list(segments.dir())?))
+}
+
+pub(super) fn snapshot_offsets(names: &[String]) -> Vec<Offset> {
+    let files = names.iter().filter_map(|name| parse_file_name(name));
+    let mut offsets: Vec<Offset> = files.filter(|(_, ext)| *ext == SNAPSHOT).map(|(offset, _)| offset).collect();
+    offsets.sort_unstable();
+    offsets
+}
+
+pub(super) fn remove_snapshots_above<D: Disk>(segments: &Segments<D>, end: Offset) -> DiskResult<()> {
+    for offset in list_snapshots(segments)?.into_iter().filter(|offset| *offset > end) {
+        remove_optional(segments.disk(), &segment_path(segments.dir(), offset, SNAPSHOT))?;
     }
+    Ok(())
 }
 
 /// Returns the file, if it was written.
-fn write_snapshot<D: Disk>(
+pub(super) fn write_snapshot<D: Disk>(
     disk: &D,
     dir: &str,
     offset: Offset,

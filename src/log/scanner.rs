@@ -85,7 +85,7 @@ pub(super) struct BatchScanner<'a, F> {
     /// Read size for the next header.
     stride: usize,
     /// The damage ahead. The nearest is last.
-    marks: Vec<DamagedRegion>,
+    regions: Vec<DamagedRegion>,
     salvages: bool,
 }
 
@@ -100,29 +100,30 @@ impl<'a, F: DiskFile> BatchScanner<'a, F> {
             buffer_at: position,
             chunk,
             stride: chunk,
-            marks: Vec::new(),
+            regions: Vec::new(),
             salvages: false,
         }
     }
 
-    /// Passes over these ascending marks.
-    pub(super) fn skipping(mut self, mut marks: Vec<DamagedRegion>) -> Self {
-        marks.reverse();
-        self.marks = marks;
+    /// Passes over these ascending regions.
+    pub(super) fn skipping(mut self, mut regions: Vec<DamagedRegion>) -> Self {
+        regions.reverse();
+        self.regions = regions;
         self
     }
 
-    /// Like `skipping`, but returns a marked batch whose header fits its mark, because producer state needs every batch.
-    pub(super) fn salvaging(mut self, marks: Vec<DamagedRegion>) -> Self {
+    /// Like `skipping`, but returns a damaged batch whose header fits its region, because producer state needs every
+    /// batch.
+    pub(super) fn salvaging(mut self, regions: Vec<DamagedRegion>) -> Self {
         self.salvages = true;
-        self.skipping(marks)
+        self.skipping(regions)
     }
 
-    /// The header of a mark that is one batch. In a batch as small as a marker, the checksum also locates a flipped bit,
-    /// which is corrected in the buffer.
-    fn salvage(&mut self, mark: &DamagedRegion) -> DiskResult<Option<BatchSummary>> {
-        let at = mark.bytes.start;
-        let size = mark.bytes.end - mark.bytes.start;
+    /// The header of a region that is one batch. In a batch as small as a marker, the checksum also locates a flipped
+    /// bit, which is corrected in the buffer.
+    fn salvage(&mut self, region: &DamagedRegion) -> DiskResult<Option<BatchSummary>> {
+        let at = region.bytes.start;
+        let size = region.bytes.end - region.bytes.start;
         let len = size.min(MARKER_BYTES_MAX) as usize;
         if len < HEADER_BYTES || !self.fill(at, len, self.chunk)? {
             return Ok(None);
@@ -137,9 +138,9 @@ impl<'a, F: DiskFile> BatchScanner<'a, F> {
                 bytes[bit / 8] ^= 1 << (bit % 8);
             }
         }
-        bytes[..8].copy_from_slice(&mark.offsets.start.to_be_bytes());
+        bytes[..8].copy_from_slice(&region.offsets.start.to_be_bytes());
         bytes[8..12].copy_from_slice(&(size as u32 - LENGTH_PREFIX_BYTES as u32).to_be_bytes());
-        Ok(BatchSummary::parse(bytes).filter(|head| head.last_offset + 1 == mark.offsets.end))
+        Ok(BatchSummary::parse(bytes).filter(|head| head.last_offset + 1 == region.offsets.end))
     }
 
     /// Tunes the read size for batches of about `size` bytes.
@@ -161,12 +162,12 @@ impl<'a, F: DiskFile> BatchScanner<'a, F> {
 
     /// The next batch's position and header. Returns `None` at the end, or at an invalid or incomplete batch.
     pub(super) fn next(&mut self) -> DiskResult<Option<(u64, BatchSummary)>> {
-        while let Some(mark) = self.marks.pop_if(|mark| mark.bytes.start <= self.next) {
+        while let Some(region) = self.regions.pop_if(|region| region.bytes.start <= self.next) {
             let at = self.next;
-            self.next = at.max(mark.bytes.end);
+            self.next = at.max(region.bytes.end);
             if self.salvages
-                && at == mark.bytes.start
-                && let Some(head) = self.salvage(&mark)?
+                && at == region.bytes.start
+                && let Some(head) = self.salvage(&region)?
             {
                 return Ok(Some((at, head)));
             }

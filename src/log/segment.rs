@@ -3,7 +3,7 @@
 use super::config::LogConfig;
 use super::disk::{Disk, DiskFile, DiskResult};
 use super::index::{OffsetIndex, TimeIndex, offset_entry, read_offset_entry, read_time_entry, time_entry};
-use super::names::{CLEANED, INDEX, LOG, SWAP, TIME_INDEX, segment_path};
+use super::names::{CLEANED, INDEX, LOG, SWAP, TIME_INDEX, remove_optional, segment_path};
 use super::scanner::{BatchScanner, BatchSummary, HEADER_BYTES, HEADER_SCAN_BYTES};
 use crate::types::{Millis, Offset};
 
@@ -372,6 +372,25 @@ impl Segment {
 pub(super) struct Pending {
     pub batches: u32,
     pub bytes: u32,
+}
+
+/// Creates a segment's empty log and index files.
+pub(super) fn create_segment<D: Disk>(disk: &D, dir: &str, base: Offset, config: &LogConfig) -> DiskResult<D::File> {
+    disk.create(&segment_path(dir, base, INDEX))?;
+    disk.create(&segment_path(dir, base, TIME_INDEX))?;
+    let file = disk.create(&segment_path(dir, base, LOG))?;
+    if config.preallocate {
+        file.set_len(u64::from(config.segment_bytes))?;
+    }
+    Ok(file)
+}
+
+/// Removes a segment's log and index files.
+pub(super) fn remove_segment<D: Disk>(disk: &D, dir: &str, base: Offset) -> DiskResult<()> {
+    for ext in [LOG, INDEX, TIME_INDEX] {
+        remove_optional(disk, &segment_path(dir, base, ext))?;
+    }
+    Ok(())
 }
 
 /// Opens a file of a segment. The names of a staged file are tried in the order in which it gets them, so a concurrent

@@ -1,6 +1,6 @@
 //! Writes to the files beside a log's segments: the offset, time and transaction indexes, and `txnindex-checkpoint`.
 //!
-//! The log queues them in order. Like an [append](super::append), they are then taken, performed on any thread, and
+//! The log queues them in order. Like an [append](super::partition), they are then taken, performed on any thread, and
 //! committed. The queue must be empty before segments are rolled, replaced, truncated or deleted.
 //!
 //! These files are derived data, so a full disk is no error: the entries stay in memory, and a file that lacks some is
@@ -8,8 +8,8 @@
 
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{INDEX, TIME_INDEX, TXN_INDEX, parse_file_name, read_optional, remove_optional, segment_path};
-use super::partition::Log;
-use super::segment::open_or_create;
+use super::segment::{Segment, open_or_create};
+use super::segments::Segments;
 use super::txn_index::FILE_BYTES_MAX;
 use crate::record::transactions::AbortedTxn;
 use crate::types::Offset;
@@ -35,7 +35,7 @@ pub(super) enum IndexFile<F> {
 }
 
 /// What a write has changed.
-enum Change<F> {
+pub(super) enum Change<F> {
     /// An index file now has this many bytes of entries.
     IndexStored {
         base: Offset,
@@ -48,6 +48,11 @@ enum Change<F> {
     TxnIndexRemoved,
 }
 
+/// The writes that no thread has taken yet.
+pub(crate) struct SideWriteQueue<F> {
+    writes: Vec<SideWrite<F>>,
+}
+
 /// The writes that a log had queued.
 pub(crate) struct SideWrites<D: Disk> {
     disk: D,
@@ -55,11 +60,42 @@ pub(crate) struct SideWrites<D: Disk> {
     writes: Vec<SideWrite<D::File>>,
 }
 
-/// For [`Log::commit_side_writes`].
+/// For [`Log::commit_side_writes`](super::Log::commit_side_writes).
 pub(crate) struct SideResult<F> {
-    changes: Vec<Change<F>>,
-    is_full: bool,
+    pub(super) changes: Vec<Change<F>>,
+    pub(super) is_full: bool,
     pub result: DiskResult<()>,
+}
+
+impl<F: DiskFile> SideWriteQueue<F> {
+    pub(super) fn new() -> Self {
+        SideWriteQueue { writes: Vec::new() }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.writes.is_empty()
+    }
+
+    pub(super) fn push(&mut self, write: SideWrite<F>) {
+        self.writes.push(write);
+    }
+
+    /// Queues the buffered entries of a segment for its offset index and its time index.
+    pub(super) fn push_indexes(&mut self, segment: &Segment, files: [IndexFile<F>; 2]) {
+        let buffered = [(INDEX, segment.offsets.buffered()), (TIME_INDEX, segment.times.buffered())];
+        for (file, (ext, (position, entries))) in files.into_iter().zip(buffered) {
+            self.writes.push(SideWrite::Index { base: segment.base, ext, file, position, entries });
+        }
+    }
+
+    /// Takes the queued writes. Their result must be committed before any more are taken.
+    pub(crate) fn take<D: Disk<File = F>>(&mut self, segments: &Segments<D>) -> Option<SideWrites<D>> {
+        if self.is_empty() {
+            return None;
+        }
+        let writes = std::mem::take(&mut self.writes);
+        Some(SideWrites { disk: segments.disk().clone(), dir: segments.dir().to_owned(), writes })
+    }
 }
 
 impl<D: Disk> SideWrites<D> {
@@ -131,68 +167,5 @@ fn perform<D: Disk>(write: SideWrite<D::File>, disk: &D, dir: &str, done: &mut S
             changes.extend([Change::Dirty(file.clone()), Change::Created]);
             file.write_at(&[&bytes[..]], 0)
         }
-    }
-}
-
-impl<D: Disk> Log<D> {
-    /// Queues the buffered entries of segment `i` for its offset index and its time index.
-    pub(super) fn queue_indexes(&mut self, i: usize, files: [IndexFile<D::File>; 2]) {
-        let segment = &self.segments[i];
-        let buffered = [(INDEX, segment.offsets.buffered()), (TIME_INDEX, segment.times.buffered())];
-        for (file, (ext, (position, entries))) in files.into_iter().zip(buffered) {
-            self.side_writes.push(SideWrite::Index { base: segment.base, ext, file, position, entries });
-        }
-    }
-
-    pub(crate) fn has_side_writes(&self) -> bool {
-        !self.side_writes.is_empty()
-    }
-
-    /// Takes the queued writes. Their result must be committed before any more are taken.
-    pub(crate) fn take_side_writes(&mut self) -> Option<SideWrites<D>> {
-        if self.has_side_writes() {
-            Some(SideWrites {
-                disk: self.disk.clone(),
-                dir: self.dir.clone(),
-                writes: std::mem::take(&mut self.side_writes),
-            })
-        } else {
-            None
-        }
-    }
-
-    /// Records what was written, so that the next sync makes it durable.
-    pub(crate) fn commit_side_writes(&mut self, done: SideResult<D::File>) -> DiskResult<()> {
-        for change in done.changes {
-            match change {
-                Change::IndexStored { base, ext, bytes } => {
-                    let Ok(i) = self.segments.binary_search_by_key(&base, |segment| segment.base) else { continue };
-                    match ext {
-                        INDEX => self.segments[i].offsets.mark_stored(bytes),
-                        _ => self.segments[i].times.mark_stored(bytes),
-                    }
-                }
-                Change::Dirty(file) => self.dirty.push(file),
-                Change::DirtyTxnIndex(base, file) => {
-                    let earlier = self.dirty_txn_index.replace((base, file)).filter(|(other, _)| *other != base);
-                    self.dirty.extend(earlier.map(|(_, file)| file));
-                }
-                Change::Created => self.dir_dirty = true,
-                Change::TxnIndexRemoved => {
-                    self.dirty.extend(self.dirty_txn_index.take().map(|(_, file)| file));
-                    self.dir_dirty = true;
-                }
-            }
-        }
-        if done.is_full || done.result.is_err() {
-            self.indexed_aborts = None;
-        }
-        done.result
-    }
-
-    /// Performs and commits the queued writes. Blocks.
-    pub(crate) fn write_side_files(&mut self) -> DiskResult<()> {
-        let Some(writes) = self.take_side_writes() else { return Ok(()) };
-        self.commit_side_writes(writes.perform())
     }
 }

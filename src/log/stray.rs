@@ -7,13 +7,13 @@
 use super::checkpoint::format_epochs;
 use super::damage::visit_intact;
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult, read_or_zeros};
+use super::epochs::read_epochs;
 use super::names::{
     CLEANED, EPOCHS_FILE, LOG, METADATA_BYTES_MAX, METADATA_FILE, deleted_dir_name, metadata_text, numbered_name,
     parse_dir_name, parse_file_name, read_optional, segment_path, stray_dir_name, topic_id_of,
 };
-use super::partition::Log;
-use super::recover::read_epochs;
 use super::segment::Segment;
+use super::segments::Segments;
 use crate::event::LogName;
 use crate::removal::Cause;
 use crate::types::{Epoch, Millis, Offset, TopicId};
@@ -269,7 +269,7 @@ fn is_readable<F: DiskFile>(file: &F, bytes: Range<u64>) -> DiskResult<bool> {
     Ok(true)
 }
 
-/// The line for `server.log`. Records whose grace period begins at once give way to a full disk.
+/// The line for `server.log`. Records whose grace period begins at once are deleted if the disk is full.
 fn report(dir: &str, cause: Cause, offsets: &Range<Offset>, result: DiskResult<String>) -> DiskResult<String> {
     let records = format!("{dir}: offsets {} to {}", offsets.start, offsets.end - 1);
     match result {
@@ -281,115 +281,114 @@ fn report(dir: &str, cause: Cause, offsets: &Range<Offset>, result: DiskResult<S
     }
 }
 
-impl<D: Disk> Log<D> {
-    /// Sets the records from offset `from` on aside, before a truncation. Returns a warning, unless there are none.
-    pub(crate) fn set_aside_tail(&mut self, from: Offset, cause: Cause, now: Millis) -> DiskResult<Option<String>> {
-        let mut offsets = from.max(self.start)..self.end;
-        if offsets.is_empty() {
-            return Ok(None);
-        }
-        self.complete_swap()?;
-        let i = self.segment_floor(offsets.start);
-        // The truncation stops at the same batch, or at the same damage.
-        let (kept, end) = self.index_up_to(i, offsets.start)?;
-        offsets.start = offsets.start.min(end).max(self.start);
-        let bytes = u64::from(kept.size)..u64::from(self.segments[i].size);
-        let write = |log: &mut Self| {
-            let writer = StrayWriter::begin(&log.disk, &log.name)?;
-            copy(&log.segment_file(kept.base)?, bytes, &writer.create_segment(end)?)?;
-            log.link_after(i, &writer)?;
-            writer.finish(cause, Some(now), offsets.clone())
-        };
-        let result = write(self);
-        report(&self.dir, cause, &offsets, result).map(Some)
+/// Sets aside the last records of a log, which have these `offsets`. Returns a warning.
+pub(super) fn set_aside_tail<D: Disk>(
+    segments: &mut Segments<D>,
+    mut offsets: Range<Offset>,
+    cause: Cause,
+    now: Millis,
+) -> DiskResult<String> {
+    let i = segments.floor(offsets.start);
+    // The truncation stops at the same batch, or at the same damage.
+    let (kept, end) = segments.index_up_to(i, offsets.start)?;
+    offsets.start = offsets.start.min(end).max(segments.start());
+    let bytes = u64::from(kept.size)..u64::from(segments.all()[i].size);
+    let write = |segments: &mut Segments<D>| {
+        let writer = StrayWriter::begin(segments.disk(), segments.name())?;
+        copy(&segments.file(kept.base)?, bytes, &writer.create_segment(end)?)?;
+        link_after(segments, i, &writer)?;
+        writer.finish(cause, Some(now), offsets.clone())
+    };
+    let result = write(segments);
+    report(segments.dir(), cause, &offsets, result)
+}
+
+/// Sets all records of a synced log aside, before it starts again at `new_start`.
+pub(super) fn set_aside_all<D: Disk>(
+    segments: &Segments<D>,
+    new_start: Offset,
+    cause: Cause,
+    now: Millis,
+) -> DiskResult<Option<String>> {
+    let warning = WholeLog { cause, start: segments.start(), now }.set_aside(segments.disk(), segments.name())?;
+
+    // The restart empties these files in place, which would also empty their links.
+    let is_linked = warning.is_some();
+    for segment in
+        segments.all().iter().filter(|segment| is_linked && [segments.start(), new_start].contains(&segment.base))
+    {
+        let path = segment_path(segments.dir(), segment.base, LOG);
+        let staged = format!("{path}{CLEANED}");
+        segments.disk().create(&staged)?;
+        segments.disk().rename(&staged, &path)?;
     }
+    Ok(warning)
+}
 
-    /// Sets all records aside, before the log starts again at `new_start`.
-    pub(crate) fn set_aside_all(&mut self, new_start: Offset, cause: Cause, now: Millis) -> DiskResult<Option<String>> {
-        self.complete_swap()?;
-        self.run_deferred()?;
-        // This brings the file of leader epochs up to date.
-        self.take_dirty().sync(&self.disk)?;
-        let warning = WholeLog { cause, start: self.start, now }.set_aside(&self.disk, &self.name)?;
-
-        // The restart empties these files in place, which would also empty their links.
-        let is_linked = warning.is_some();
-        for segment in
-            self.segments.iter().filter(|segment| is_linked && [self.start, new_start].contains(&segment.base))
-        {
-            let path = segment_path(&self.dir, segment.base, LOG);
+/// Sets aside what recovery is about to cut: segment `i` from `position` on, and the later ones. A torn write that no
+/// intact batch follows was never acknowledged. Returns a warning, and whether the bytes were all readable.
+pub(super) fn set_aside_cut<D: Disk>(
+    segments: &Segments<D>,
+    (i, position): (usize, u64),
+    recovery_point: Offset,
+    cause: Cause,
+    now: Millis,
+) -> DiskResult<(Option<String>, bool)> {
+    let mut end = None;
+    let mut cut = position..position;
+    let mut has_bytes = false;
+    for (n, segment) in segments.all().iter().enumerate().skip(i) {
+        let file = segments.disk().open(&segment_path(segments.dir(), segment.base, LOG))?;
+        let from = if n == i { position } else { 0 };
+        let size = file.len()?;
+        let near = if segments.config().preallocate { size.min(from + PREALLOCATED_SEARCH_BYTES) } else { size };
+        let mut used = from;
+        for limit in [near, size] {
+            visit_intact(&file, used..limit, |at, head, _| {
+                end = Some(head.last_offset + 1);
+                used = at + u64::from(head.size);
+                true
+            })?;
+            if used == from {
+                break;
+            }
+        }
+        has_bytes |= size > from;
+        cut.end = if n == i { used.max(near) } else { cut.end };
+    }
+    let path = segment_path(segments.dir(), segments.all()[i].base, LOG);
+    let file = segments.disk().open(&path)?;
+    let is_whole = is_readable(&file, cut.clone())?;
+    if end.is_none() && is_whole && !(has_bytes && segments.end() < recovery_point) {
+        return Ok((None, true));
+    }
+    let offsets = segments.end()..end.unwrap_or(0).max(recovery_point).max(segments.end() + 1);
+    let write = || {
+        let writer = StrayWriter::begin(segments.disk(), segments.name())?;
+        // A sector may be readable again later, so the file itself is kept, and the log gets a copy of its start.
+        if !is_whole && segments.disk().try_link(&path, &format!("{}/unreadable", writer.staged)) {
             let staged = format!("{path}{CLEANED}");
-            self.disk.create(&staged)?;
-            self.disk.rename(&staged, &path)?;
+            let replacement = segments.disk().create(&format!("{path}{CLEANED}"))?;
+            copy(&file, 0..cut.end, &replacement)?;
+            replacement.sync()?;
+            segments.disk().sync_dir(&writer.staged)?;
+            segments.disk().rename(&staged, &path)?;
         }
-        Ok(warning)
-    }
+        if !cut.is_empty() {
+            copy(&file, cut, &writer.create_segment(segments.end())?)?;
+        }
+        link_after(segments, i, &writer)?;
+        writer.finish(cause, Some(now), offsets.clone())
+    };
+    Ok((Some(report(segments.dir(), cause, &offsets, write())?), is_whole))
+}
 
-    /// Sets aside what recovery is about to cut: segment `i` from `position` on, and the later ones. A torn write that no
-    /// intact batch follows was never acknowledged. Returns a warning, and whether the bytes were all readable.
-    pub(super) fn set_aside_cut(
-        &mut self,
-        (i, position): (usize, u64),
-        recovery_point: Offset,
-        cause: Cause,
-        now: Millis,
-    ) -> DiskResult<(Option<String>, bool)> {
-        let mut end = None;
-        let mut cut = position..position;
-        let mut has_bytes = false;
-        for (n, segment) in self.segments.iter().enumerate().skip(i) {
-            let file = self.disk.open(&segment_path(&self.dir, segment.base, LOG))?;
-            let from = if n == i { position } else { 0 };
-            let size = file.len()?;
-            let near = if self.config.preallocate { size.min(from + PREALLOCATED_SEARCH_BYTES) } else { size };
-            let mut used = from;
-            for limit in [near, size] {
-                visit_intact(&file, used..limit, |at, head, _| {
-                    end = Some(head.last_offset + 1);
-                    used = at + u64::from(head.size);
-                    true
-                })?;
-                if used == from {
-                    break;
-                }
-            }
-            has_bytes |= size > from;
-            cut.end = if n == i { used.max(near) } else { cut.end };
+fn link_after<D: Disk>(segments: &Segments<D>, i: usize, writer: &StrayWriter<D>) -> DiskResult<()> {
+    for segment in segments.all()[i + 1..].iter().filter(|segment| segment.size > 0) {
+        match writer.link(&segment_path(segments.dir(), segment.base, LOG), segment.base) {
+            Err(error) if error.kind == DiskErrorKind::NotFound => {}
+            linked => linked?,
         }
-        let path = segment_path(&self.dir, self.segments[i].base, LOG);
-        let file = self.disk.open(&path)?;
-        let is_whole = is_readable(&file, cut.clone())?;
-        if end.is_none() && is_whole && !(has_bytes && self.end < recovery_point) {
-            return Ok((None, true));
-        }
-        let offsets = self.end..end.unwrap_or(0).max(recovery_point).max(self.end + 1);
-        let write = || {
-            let writer = StrayWriter::begin(&self.disk, &self.name)?;
-            // A sector may be readable again later, so the file itself is kept, and the log gets a copy of its start.
-            if !is_whole && self.disk.try_link(&path, &format!("{}/unreadable", writer.staged)) {
-                let staged = format!("{path}{CLEANED}");
-                let replacement = self.disk.create(&format!("{path}{CLEANED}"))?;
-                copy(&file, 0..cut.end, &replacement)?;
-                replacement.sync()?;
-                self.disk.sync_dir(&writer.staged)?;
-                self.disk.rename(&staged, &path)?;
-            }
-            if !cut.is_empty() {
-                copy(&file, cut, &writer.create_segment(self.end)?)?;
-            }
-            self.link_after(i, &writer)?;
-            writer.finish(cause, Some(now), offsets.clone())
-        };
-        Ok((Some(report(&self.dir, cause, &offsets, write())?), is_whole))
     }
-
-    fn link_after(&self, i: usize, writer: &StrayWriter<D>) -> DiskResult<()> {
-        for segment in self.segments[i + 1..].iter().filter(|segment| segment.size > 0) {
-            match writer.link(&segment_path(&self.dir, segment.base, LOG), segment.base) {
-                Err(error) if error.kind == DiskErrorKind::NotFound => {}
-                linked => linked?,
-            }
-        }
-        Ok(())
-    }
+    Ok(())
 }

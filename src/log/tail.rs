@@ -6,7 +6,6 @@
 
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{LOG, parse_file_name, segment_path, topic_id_of};
-use super::partition::Log;
 use crate::types::{Offset, TopicId};
 use std::ops::Range;
 use std::sync::atomic::AtomicI64;
@@ -32,6 +31,17 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl<F: DiskFile> UnsyncedTail<F> {
+    pub(super) fn new(dir: String, topic_id: TopicId) -> Self {
+        let last_entry = AtomicI64::new(NO_ENTRY);
+        UnsyncedTail { dir, topic_id, last_entry, unsynced: Mutex::default(), failure: Mutex::default() }
+    }
+
+    /// Adds `bytes` of the active segment, which has this file.
+    pub(super) fn add(&self, file: F, bytes: u64) {
+        let bytes = self.bytes() + bytes;
+        *lock(&self.unsynced) = Some((file, bytes));
+    }
+
     pub fn bytes(&self) -> u64 {
         lock(&self.unsynced).as_ref().map_or(0, |(_, bytes)| *bytes)
     }
@@ -74,45 +84,8 @@ pub(crate) struct TailAppend<F> {
     pub positions: Range<u32>,
     /// Their bytes, if they need not be read from the file.
     pub copy: Option<Vec<u8>>,
-    /// The offset to pass to [`Log::synced`] afterwards.
+    /// The offset to pass to [`Log::synced`](super::Log::synced) afterwards.
     pub end: Offset,
-}
-
-impl<D: Disk> Log<D> {
-    /// Takes the place of [`Log::take_dirty`] if only the active segment has changed, by at most `bytes_max`.
-    pub(crate) fn take_tail(&mut self, bytes_max: u64) -> Option<TailAppend<D::File>> {
-        let base = self.active_segment().base;
-        let size = self.active_segment().size;
-        let positions = self.tail_position?..size;
-        if self.has_begun_roll || self.has_dirty_side_files() || !(1..=bytes_max).contains(&(positions.len() as u64)) {
-            return None;
-        }
-        let tail = Arc::clone(self.tail.get_or_insert_with(|| {
-            let dir = self.dir.clone();
-            let topic_id = self.name.topic_id;
-            let last_entry = AtomicI64::new(NO_ENTRY);
-            Arc::new(UnsyncedTail { dir, topic_id, last_entry, unsynced: Mutex::default(), failure: Mutex::default() })
-        }));
-        let bytes = tail.bytes() + positions.len() as u64;
-        *lock(&tail.unsynced) = Some((self.active.clone(), bytes));
-        self.tail_position = Some(size);
-        self.active_dirty = false;
-        Some(TailAppend { tail, file: self.active.clone(), base, positions, copy: None, end: self.end })
-    }
-
-    /// The bytes that the active segment has gained since its last sync was queued. 0 if that is unknown.
-    pub(crate) fn untaken_bytes(&self) -> u64 {
-        self.tail_position.map_or(0, |position| u64::from(self.active_segment().size.saturating_sub(position)))
-    }
-
-    pub(crate) fn unsynced_tail(&self) -> Option<Arc<UnsyncedTail<D::File>>> {
-        self.tail.clone()
-    }
-
-    /// Afterwards, no other thread syncs the active segment until the next [`Log::take_tail`].
-    pub(crate) fn sync_tail(&self) -> DiskResult<()> {
-        self.tail.as_ref().map_or(Ok(()), |tail| tail.sync())
-    }
 }
 
 /// Opens segment `base` of a log that is not open, if it is still the active segment of that topic's log.

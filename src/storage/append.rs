@@ -135,15 +135,16 @@ impl Appender {
                     continue;
                 }
             };
-            let count = open.run_length(now, mergeable(held, generation).map(PendingAppend::as_batch));
+            let count =
+                open.roller.run_length(&open.segments, now, mergeable(held, generation).map(PendingAppend::as_batch));
             if count > 0 {
-                let position = open.write_position();
+                let position = open.segments.write_position();
                 let write = open.plan_write(now);
                 let batches = take_appends(held, count);
                 copy_write(cx, position, &batches);
                 cx.holds.forget(&batches);
                 return spawn_write(cx, log, Some((write, batches)));
-            } else if !open.has_side_writes() {
+            } else if open.side_writes.is_empty() {
                 return start_roll(cx, log, generation);
             }
             break;
@@ -199,7 +200,7 @@ fn write_on_loop<D: Disk>(
 ) -> Result<(usize, Offset), StorageError> {
     let (dir, open) = check_append(cx, &batches[0])?;
     let list: Vec<AppendBatch<'_>> = batches.iter().map(PendingAppend::as_batch).collect();
-    let position = open.write_position();
+    let position = open.segments.write_position();
     let result = open.append_until_roll(now, &list).map(|written| (written, open.end()));
     let (written, end) = result.map_err(|error| append_failed(cx, dir, &error))?;
     copy_write(cx, position, &batches[..written]);
@@ -210,7 +211,7 @@ fn write_on_loop<D: Disk>(
 fn copy_write<D: Disk>(cx: &mut Cx<'_, D>, position: u32, batches: &[PendingAppend<'_>]) {
     let Some(first) = batches.first().filter(|first| first.log != META_LOG) else { return };
     if let Some((open, copies)) = cx.logs.with_copies(first.log) {
-        open.copy_write(copies, position, batches.iter().map(PendingAppend::as_batch));
+        open.segments.copy_write(copies, position, batches.iter().map(PendingAppend::as_batch));
     }
 }
 

@@ -117,7 +117,7 @@ impl Checkpoints {
     ) {
         cx.dirs[dir].log_checkpoints.write_done(now);
         if result.as_ref().is_err_and(|error| error.kind == DiskErrorKind::Full) {
-            cx.log_mut(log).into_iter().for_each(Log::store_checkpoint_again);
+            cx.log_mut(log).into_iter().for_each(|open| open.checkpoints.on_write_failed());
             self.schedule(now);
         }
         if let Err(error) = only_disk_failure(result) {
@@ -237,7 +237,7 @@ fn recovery_points<D: Disk>(cx: &Cx<'_, D>, dir: usize) -> Offsets {
 
 fn cleaner_offsets<D: Disk>(cx: &Cx<'_, D>, dir: usize) -> Offsets {
     let mut offsets = cx.dirs[dir].cleaner_offsets.clone();
-    offsets.extend(offsets_in(cx.logs, dir, |entry| entry.log.as_ref().map(Log::cleaned_to)));
+    offsets.extend(offsets_in(cx.logs, dir, |entry| entry.log.as_ref().map(|open| open.compactor.cleaned_to())));
     offsets
 }
 

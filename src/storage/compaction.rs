@@ -21,7 +21,7 @@ use crate::change_log::ChangeLog;
 use crate::config::BrokerSettings;
 use crate::event::{Level, Tombstones};
 use crate::log::compact::{PendingSwap, Round};
-use crate::log::{Compacted, Disk, DiskError, DiskErrorKind, DiskResult, Log};
+use crate::log::{Compacted, Disk, DiskError, DiskErrorKind, DiskResult};
 use crate::pacing::RateLimiter;
 use crate::removal::Cleanup;
 use crate::step::Input;
@@ -312,14 +312,14 @@ impl<D: Disk> Cleaner<D> {
         if let Err(error) = cleaned {
             return cx.disk_failed(dir, &error);
         }
-        if let Some(offset) = cx.log_mut(log).and_then(Log::take_new_gap) {
+        if let Some(offset) = cx.log_mut(log).and_then(|open| open.segments.take_new_gap()) {
             cx.suspect_damage(log, offset..offset + 1);
         }
         // A quiet log, or one that acknowledges from the page cache, may never ask for a sync. But a deleted file keeps
         // its space while it waits for one.
         let (_, open) = cx.expect_open(log, generation);
         let is_dirty = open.is_dirty();
-        let may_skip = open.config().compact && open.sweep_due().is_none();
+        let may_skip = open.config().compact && open.deleted.sweep_due(&open.segments).is_none();
         if log != META_LOG && is_dirty && (!may_skip || self.take_sync_turn(now, log)) {
             sync_if_dirty(cx, log, generation);
         }
@@ -351,7 +351,7 @@ impl<D: Disk> Cleaner<D> {
             return Ok(());
         }
         let synced = open.recovery_point();
-        let closed = open.closed_end();
+        let closed = open.segments.closed_end();
         if open.segments_to_compact(clock, request.cleanup.upto())? > 0 {
             self.awaiting_sync.remove(&log);
             self.queued.insert(log, (request, now));
@@ -507,7 +507,7 @@ impl<D: Disk> Cleaner<D> {
         }
         let Ok((dir, open)) = cx.open_log(log, generation) else { return self.end_round(cx, log, true) };
         let name = open.name().dir_name();
-        let closed = open.start()..open.closed_end();
+        let closed = open.start()..open.segments.closed_end();
         let mut compacted = match result {
             Ok(compacted) => compacted,
             Err(error) => {
@@ -527,7 +527,7 @@ impl<D: Disk> Cleaner<D> {
         let warnings = std::mem::take(&mut compacted.notes);
         let kept = compacted.records_kept;
         let dropped = compacted.records_dropped;
-        let is_stale = open.is_stale(&compacted);
+        let is_stale = open.compactor.is_stale(&open.segments, &compacted);
         let freed = open.start_swap(compacted);
         if is_stale {
             self.installing.remove(&log);
@@ -548,7 +548,7 @@ impl<D: Disk> Cleaner<D> {
     /// Has the flusher continue a swap that stopped earlier. Returns false if the log has no unfinished swap.
     fn resume_swap(&mut self, cx: &mut Cx<'_, D>, log: LogId, generation: u32) -> bool {
         let (_, open) = cx.expect_open(log, generation);
-        if !open.has_unfinished_swap() {
+        if !open.compactor.has_unfinished_swap() {
             return false;
         }
         let summary = format!("{}: completed the interrupted swap of compacted segments", open.name().dir_name());
@@ -560,7 +560,8 @@ impl<D: Disk> Cleaner<D> {
 
     fn queue_swap(&mut self, cx: &mut Cx<'_, D>, log: LogId, generation: u32, freed_bytes: u64, summary: String) {
         let (dir, open) = cx.expect_open(log, generation);
-        let (pending, io) = open.defer_swap().expect("the log has an unfinished swap");
+        let (pending, io) =
+            open.compactor.defer_swap(&open.segments, &mut open.deferred).expect("the log has an unfinished swap");
         cx.dirs[dir].tasks.push(Task::Deferred(io));
         self.swapping.insert(log, Swap { pending, generation, freed_bytes, summary });
     }
@@ -584,7 +585,7 @@ impl<D: Disk> Cleaner<D> {
     /// Goes on with the round's next part, or ends the round.
     pub fn continue_after_swap(&mut self, cx: &mut Cx<'_, D>, swap: EndedSwap) -> Option<EndedRound> {
         let EndedSwap { log, generation, may_continue } = swap;
-        let is_installed = cx.open_log(log, generation).is_ok_and(|(_, open)| !open.has_unfinished_swap());
+        let is_installed = cx.open_log(log, generation).is_ok_and(|(_, open)| !open.compactor.has_unfinished_swap());
         if let Some(round) = self.installing.remove(&log)
             && is_installed
         {
@@ -601,8 +602,8 @@ impl<D: Disk> Cleaner<D> {
     /// Applies the outcome of an attempt to swap. Returns whether the log may be queued again at once.
     fn apply_swap(&self, cx: &mut Cx<'_, D>, log: LogId, swap: &Swap, outcome: DiskResult<()>) -> bool {
         let Ok((dir, open)) = cx.open_log(log, swap.generation) else { return true };
-        let was_cleaned_to = open.cleaned_to();
-        let has_transactions = open.has_transactions();
+        let was_cleaned_to = open.compactor.cleaned_to();
+        let has_transactions = open.txn_index.has_transactions();
         let outcome = outcome.map(|()| open.queue_txn_indexes()).and_then(|()| write_side_files(cx, log));
         let (_, open) = cx.expect_open(log, swap.generation);
         if let Err(error) = outcome {
@@ -616,7 +617,7 @@ impl<D: Disk> Cleaner<D> {
         }
         open.finish_swap();
         let key = checkpoint_key(open.name());
-        let cleaned_to = open.cleaned_to();
+        let cleaned_to = open.compactor.cleaned_to();
         cx.dirs[dir].cleaner_offsets.insert(key, cleaned_to);
         cx.dirs[dir].due.cleaner_offsets = true;
         if !self.installing.contains_key(&log) {

@@ -60,7 +60,7 @@ impl<D: Disk> LogDir<D> {
 pub(super) fn request_checkpoint_if_due<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, generation: u32) {
     if log != META_LOG
         && let Some(interval_bytes) = cx.options.checkpoint_interval_bytes
-        && cx.log_mut(log).is_some_and(|open| open.take_checkpoint_turn(interval_bytes))
+        && cx.log_mut(log).is_some_and(|open| open.checkpoints.request_if_due(&open.segments, interval_bytes))
     {
         cx.out.inputs.push(Input::CheckpointDue { log, generation });
     }
@@ -71,7 +71,7 @@ pub(super) fn choose_log_checkpoints<D: Disk>(cx: &mut Cx<'_, D>) {
     for (log, entry) in cx.logs.with_ids_mut() {
         let Entry { dir, log: Some(open), .. } = entry else { continue };
         let dir = &mut cx.dirs[*dir];
-        let was_queued = open.has_chosen_checkpoint();
+        let was_queued = open.checkpoints.has_chosen();
         if open.choose_checkpoint(dir.recorded_high_watermark(open.name())) && !was_queued {
             dir.log_checkpoints.logs.push_back(log);
         }
@@ -97,9 +97,9 @@ pub(super) fn store_log_checkpoint<D: Disk>(cx: &mut Cx<'_, D>, log: LogId) {
     // The log may have been deleted, closed or truncated since it was queued.
     let Some(generation) = cx.entry(log).map(|entry| entry.generation) else { return };
     let Ok((dir, open)) = cx.open_log(log, generation) else { return };
-    let Some(write) = open.defer_store_checkpoint() else { return };
+    let Some(write) = open.checkpoints.defer_store(&open.segments, &open.epochs, &open.txn_index) else { return };
 
-    if open.has_transactions() {
+    if open.txn_index.has_transactions() {
         // Recovery takes the aborts below the checkpoint from the transaction indexes.
         open.queue_txn_checkpoint();
         if let Err(error) = write_side_files(cx, log) {

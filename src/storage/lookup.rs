@@ -7,7 +7,7 @@ use super::job::Outcome;
 use super::logs::Logs;
 use super::reads::LocateQuery;
 use crate::event::{DirUse, Read, StorageError};
-use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, FoundRecord, Log, RecordSearch};
+use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, FoundRecord, LogSnapshot, RecordSearch};
 use crate::types::{LogId, Millis, Offset};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -18,7 +18,7 @@ pub(super) struct Snapshot<D: Disk> {
     generation: u32,
     promotions: u32,
     pub dir: usize,
-    pub log: Log<D>,
+    pub log: LogSnapshot<D>,
 }
 
 impl<D: Disk> Snapshot<D> {
@@ -26,14 +26,14 @@ impl<D: Disk> Snapshot<D> {
     pub fn take(cx: &mut Cx<'_, D>, id: LogId, from: Offset) -> Result<Snapshot<D>, StorageError> {
         let (generation, promotions) = cx.entry(id).map_or((0, 0), |entry| (entry.generation, entry.promotions));
         let (dir, open) = cx.open_log(id, generation)?;
-        Ok(Snapshot { id, generation, promotions, dir, log: open.read_snapshot(from) })
+        Ok(Snapshot { id, generation, promotions, dir, log: open.segments.snapshot(from) })
     }
 
     /// Whether the log has changed since, so that what a job has verified in the snapshot no longer counts.
     pub fn is_outdated(&self, logs: &Logs<D>) -> bool {
         logs.get(self.id).is_some_and(|entry| {
             (entry.generation, entry.promotions) != (self.generation, self.promotions)
-                || entry.log.as_ref().is_some_and(|open| open.was_rewritten_since(&self.log))
+                || entry.log.as_ref().is_some_and(|open| open.segments.was_rewritten_since(&self.log))
         })
     }
 
@@ -51,8 +51,8 @@ impl<D: Disk> Snapshot<D> {
         if was_promoted || dir != self.dir || open.name() != self.log.name() {
             return Err(StorageError::new(format!("{} was reopened", self.log.name().dir_name())));
         }
-        open.adopt_indexes(&self.log);
-        Ok(open.adopt_verdicts(&self.log))
+        open.segments.adopt_indexes(&mut open.side_writes, &self.log);
+        Ok(open.segments.adopt_verified(&self.log))
     }
 }
 
@@ -144,8 +144,8 @@ impl<D: Disk> Lookup<D> {
             }
             Lookup::Time { query, snapshot, found } => {
                 *found = guarded(&mut snapshot.log, |log| match query.timestamp {
-                    Some(timestamp) => log.find_time(timestamp, query.upto),
-                    None => log.max_timestamp(query.upto),
+                    Some(timestamp) => log.segments.find_time(timestamp, query.upto),
+                    None => log.segments.max_timestamp(query.upto),
                 })
             }
             Lookup::Record { search, snapshot, found, .. } => {
@@ -172,7 +172,10 @@ impl<D: Disk> Lookup<D> {
 }
 
 /// The request is answered even if a codec panics, because its connection and shutdown wait for it.
-fn guarded<D: Disk, T>(log: &mut Log<D>, search: impl FnOnce(&mut Log<D>) -> DiskResult<T>) -> DiskResult<T> {
+fn guarded<D: Disk, T>(
+    log: &mut LogSnapshot<D>,
+    search: impl FnOnce(&mut LogSnapshot<D>) -> DiskResult<T>,
+) -> DiskResult<T> {
     catch_unwind(AssertUnwindSafe(|| search(log))).unwrap_or_else(|_| {
         let message = format!("log {}: decompression failed in a lookup by time", log.name().dir_name());
         Err(DiskError { kind: DiskErrorKind::Damaged, what: message })

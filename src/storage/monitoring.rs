@@ -41,6 +41,6 @@ impl<D: Disk> StorageManager<D> {
 
 /// The size of the closed segments that end after the last compaction.
 fn dirty_bytes<D: Disk>(log: &Log<D>) -> u64 {
-    let closed = log.segments().zip(log.segments().skip(1));
-    closed.filter(|(_, (end, _))| *end > log.cleaned_to()).map(|((_, bytes), _)| u64::from(bytes)).sum()
+    let closed = log.segments.sizes().zip(log.segments.sizes().skip(1));
+    closed.filter(|(_, (end, _))| *end > log.compactor.cleaned_to()).map(|((_, bytes), _)| u64::from(bytes)).sum()
 }

@@ -312,7 +312,7 @@ fn install<D: Disk>(
     // Only a recorded start shows that segments are missing. The next periodic checkpoint adds it.
     state.failed.log_starts |= !state.log_starts.contains_key(&key);
     let cleaned_to = state.cleaner_offsets.get(&key).copied().unwrap_or(0);
-    open.set_cleaned_to(cleaned_to.min(open.end()));
+    open.compactor.set_cleaned_to(cleaned_to.min(open.end()));
     if cleaned_to > open.end() {
         // The records that replace the lost tail are not compacted.
         state.cleaner_offsets.insert(key, open.end());
@@ -339,8 +339,8 @@ fn install<D: Disk>(
     let findings = Findings {
         is_new: is_new && log != META_LOG,
         is_short: lacks_appends || (opened.damaged && opened.end < recovery_point),
-        lacks_batches: open.needs_replay(),
-        state_gap_end: open.state_gap_end(),
+        lacks_batches: open.gaps.needs_replay(),
+        state_gap_end: open.gaps.state_gap_end(),
     };
     if findings != Findings::default() {
         cx.out.inputs.push(Input::Recovered { log, generation, findings });

@@ -147,7 +147,7 @@ impl<D: Disk> Reads<D> {
     ) -> bool {
         let clock = cx.options.record_clock;
         let Ok((_, open)) = cx.open_log(id, request.generation) else { return false };
-        if open.unindexed_for_cleanup(clock).is_none() {
+        if open.segments.unindexed_for_cleanup(clock).is_none() {
             return false;
         }
         let snapshot = Snapshot::take(cx, id, 0).expect("the log was just found open");
@@ -273,7 +273,7 @@ impl<D: Disk> Reads<D> {
     ) {
         // Compaction may have replaced files while the job read them, and retention may have deleted some.
         let is_stale = cx.log_mut(snapshot.id).is_some_and(|open| {
-            open.was_rewritten_since(&snapshot.log) || (found.is_err() && open.start() != snapshot.log.start())
+            open.segments.was_rewritten_since(&snapshot.log) || (found.is_err() && open.start() != snapshot.log.start())
         });
         if is_stale {
             return self.look_up_time(cx, parts, snapshot.id, query);
@@ -281,7 +281,7 @@ impl<D: Disk> Reads<D> {
         let found = found.map_err(|error| {
             // Known damage is the likely cause, and has been reported.
             if error.kind == DiskErrorKind::Damaged {
-                if snapshot.log.has_damaged_regions() {
+                if snapshot.log.segments.damage().has_regions() {
                     return storage_error(&error);
                 }
                 cx.suspect_damage(snapshot.id, snapshot.log.start()..query.upto);
@@ -349,7 +349,10 @@ impl<D: Disk> Reads<D> {
             let Some((open, copies)) = cx.logs.with_copies(read.log) else { continue };
             let cached = match is_swapping {
                 true => None,
-                false => open.copied_bytes_from(copies, read.offset).or_else(|| open.probe(now, read, ahead_bytes)),
+                false => open
+                    .segments
+                    .copied_bytes_from(copies, read.offset)
+                    .or_else(|| open.segments.probe(now, read, ahead_bytes)),
             };
             match cached {
                 Some(cached) => bytes += cached,
@@ -393,13 +396,14 @@ impl<D: Disk> Reads<D> {
     }
 
     fn locate(&mut self, cx: &mut Cx<'_, D>, read: &Read) -> Result<Option<FileRange>, StorageError> {
-        let is_copied =
-            |(open, copies): (&mut Log<D>, &mut CopyRing)| open.copied_bytes_from(copies, read.offset).is_some();
+        let is_copied = |(open, copies): (&mut Log<D>, &mut CopyRing)| {
+            open.segments.copied_bytes_from(copies, read.offset).is_some()
+        };
         if self.loaded.len() < COPIED_MAX && cx.logs.with_copies(read.log).is_some_and(is_copied) {
-            let Some(range) = with_log(cx, read, |open| open.locate(read))? else { return Ok(None) };
+            let Some(range) = with_log(cx, read, |open| open.segments.locate(read))? else { return Ok(None) };
             let (open, copies) = cx.logs.with_copies(read.log).expect("the log is open");
             let position = range.position as u32;
-            let copy = open.read_copy(copies, range.segment, position..position + range.len);
+            let copy = open.segments.read_copy(copies, range.segment, position..position + range.len);
             self.loaded.extend(copy.map(|bytes| (range, bytes)));
             return Ok(Some(range));
         }
@@ -408,8 +412,8 @@ impl<D: Disk> Reads<D> {
         // A driver with writers has threads that copy the records, too.
         let has_threads = cx.options.uses_writers;
         let load = |open: &mut Log<D>| match has_threads {
-            true => open.load_up_to(SHORT_READ_BYTES, read, &mut bytes),
-            false => open.load(read, &mut bytes),
+            true => open.segments.load_up_to(SHORT_READ_BYTES, read, &mut bytes),
+            false => open.segments.load(read, &mut bytes),
         };
         if self.loaded.len() < LOADED_MAX
             && let Some(range) = with_log(cx, read, load)?
@@ -417,7 +421,7 @@ impl<D: Disk> Reads<D> {
             self.loaded.push((range, bytes));
             return Ok(Some(range));
         }
-        with_log(cx, read, |open| open.locate(read))
+        with_log(cx, read, |open| open.segments.locate(read))
     }
 }
 
@@ -448,13 +452,13 @@ pub(super) fn read_done<D: Disk>(
 /// The file of a located range, or the reason why the range can no longer be read.
 pub(super) fn file_of<D: Disk>(logs: &mut Logs<D>, range: &FileRange) -> Result<D::File, String> {
     let open = logs.log_mut(range.log).ok_or("the log is no longer open")?;
-    let file = open.file_of(range).map_err(|error| error.what)?;
+    let file = open.segments.file_of(range).map_err(|error| error.what)?;
     file.ok_or_else(|| format!("segment {} of {} was deleted", range.segment, open.name().dir_name()))
 }
 
 fn is_cold<D: Disk>(cx: &mut Cx<'_, D>, parts: &Parts<'_, D>, now: Millis, read: &Read, ahead_bytes: u64) -> bool {
     parts.cleaner.is_swapping(read.log, read.offset)
-        || cx.log_mut(read.log).is_some_and(|open| open.probe(now, read, ahead_bytes).is_none())
+        || cx.log_mut(read.log).is_some_and(|open| open.segments.probe(now, read, ahead_bytes).is_none())
 }
 
 /// The first log of `reads` that is being promoted.
@@ -472,7 +476,7 @@ fn read_content<D: Disk>(cx: &mut Cx<'_, D>, token: u64, read: &Read) {
 }
 
 fn read_job<D: Disk>(cx: &mut Cx<'_, D>, token: u64, read: &Read) -> Result<Option<ReadJob<D>>, StorageError> {
-    let Some(range) = with_log(cx, read, |open| open.next_run(read))? else { return Ok(None) };
+    let Some(range) = with_log(cx, read, |open| open.segments.next_run(read))? else { return Ok(None) };
     let file =
         file_of(cx.logs, &range).map_err(StorageError::new).inspect_err(|error| report_failed_read(cx, error))?;
     let dir_name = cx.entry(read.log).map(|entry| entry.name.dir_name()).unwrap_or_default();
@@ -495,7 +499,7 @@ fn with_log<D: Disk, T>(
     run(open).map_err(|error| {
         let first = read.offset..read.offset.saturating_add(1);
         // Damage is logged once, however often readers retry.
-        if cx.log_mut(read.log).is_none_or(|open| open.check_readable(first.clone()).is_ok()) {
+        if cx.log_mut(read.log).is_none_or(|open| open.segments.check_readable(first.clone()).is_ok()) {
             cx.disk_failed(dir, &error);
         }
         if matches!(error.kind, DiskErrorKind::Damaged | DiskErrorKind::NotFound) {

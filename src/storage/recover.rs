@@ -109,10 +109,10 @@ impl<D: Disk> OpenJob<D> {
                 if !request.replay
                     && let Some(found) = log.resume_after_failed_append(start)?
                 {
-                    log.configure(Arc::clone(&request.config));
+                    log.segments.configure(Arc::clone(&request.config));
                     return Ok(Some((*log, Opened { damaged: found.end < expected_end, ..describe(dir, found) })));
                 }
-                known_epochs = Some(log.epochs().clone());
+                known_epochs = Some(log.epochs.clone());
                 // The node knows a newer high watermark than the checkpoint.
                 (Opening { clean: true, recovery_point: log.recovery_point().max(expected_end), log_start: start }, 0)
             }
@@ -184,13 +184,13 @@ impl<D: Disk> OpenJob<D> {
         )?;
         if let Some(epochs) = known_epochs {
             // The flusher may be replacing the epoch file right now, so the old handle's epochs count.
-            found.epochs = log.inherit_epochs(epochs);
+            found.epochs = log.epochs.inherit(&log.segments, epochs);
         }
         if id != Some(name.topic_id) {
             log.write_topic_id()?;
         }
         warnings.append(&mut found.notes);
-        let content = if request.replay { log.read_all()? } else { Vec::new() };
+        let content = if request.replay { log.segments.read_all()? } else { Vec::new() };
         Ok(Some((log, Opened { high_watermark, unclean, damaged: found.damaged, content, ..describe(dir, found) })))
     }
 }

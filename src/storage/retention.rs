@@ -14,7 +14,7 @@ use crate::types::{LogId, Millis};
 pub(super) fn advance_log_start<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, generation: u32, trim: Trim) {
     match cx.open_log(log, generation) {
         Ok((dir, open)) => {
-            let start = open.trim(trim.start());
+            let start = open.segments.trim(trim.start());
             record_moved_start(cx, log, start.min(trim.start()), trim.reason());
             cx.dirs[dir].due.advanced_starts.push((log, generation, start));
             // A snapshot of the records must be on disk before the records go.

@@ -33,9 +33,9 @@ pub(super) fn roll_before_cleaning<D: Disk>(
     let Ok((dir, open)) = cx.open_log(log, generation) else { return true };
     // A roll for compaction alone frees nothing.
     let frees_space = open.config().delete || !open.config().compact;
-    let is_early = open.plan_early_roll(cleanup.early_roll());
+    let is_early = open.compactor.plan_early_roll(&open.segments, cleanup.early_roll());
     match open.must_roll_for_cleaning(now, clock, cleanup.upto()).map(|is_due| is_due || is_early) {
-        Ok(true) if open.is_roll_postponed() => return false,
+        Ok(true) if open.roller.is_postponed() => return false,
         // If the directory cannot be marked as in use, cleaning reports that.
         Ok(true) if cx.dirs[dir].mark_in_use().is_ok() => spawn_roll(cx, log, generation, frees_space),
         Ok(_) => {}
@@ -95,7 +95,7 @@ pub(super) fn finish_roll<D: Disk>(
 pub(super) fn reserve_metadata_space<D: Disk>(cx: &mut Cx<'_, D>) {
     let entry = cx.entry(META_LOG).expect("the metadata log was just opened or rolled");
     let open = entry.log.as_ref().expect("the metadata log was just opened or rolled");
-    let (base, _) = open.segments().last().expect("a log has an active segment");
+    let (base, _) = open.segments.sizes().last().expect("a log has an active segment");
     let dir = entry.dir;
     let path = format!("{}/{base:020}.log", open.name().dir_name());
     let bytes = u64::from(open.config().segment_bytes);

@@ -22,7 +22,7 @@ use super::wal::BackgroundResult;
 use super::write::write_side_files;
 use super::{Pass, StorageManager, checkpoint_key, loss, reserve, set_aside, storage_error, sync};
 use crate::event::StorageError;
-use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Truncation};
+use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Truncation};
 use crate::step::{Effect, SetAsideCommand};
 use crate::types::{LogId, Millis};
 use std::collections::VecDeque;
@@ -111,7 +111,7 @@ impl<D: Disk> StorageManager<D> {
             }
             Effect::SaveEpochs { log, generation, epochs } => {
                 if let Ok((_, open)) = self.logs.open_log(&self.dirs, log, generation) {
-                    open.save_epochs(epochs);
+                    open.epochs.save(epochs);
                 }
             }
             Effect::Truncate { log, generation, to, removal } => {
@@ -182,7 +182,7 @@ impl<D: Disk> StorageManager<D> {
             let due = since + self.options.tuning.slow_ms;
             if due > now {
                 self.holds.check_rolls_by(due);
-            } else if self.logs.log_mut(log).is_some_and(Log::postpone_roll) {
+            } else if self.logs.log_mut(log).is_some_and(|open| open.roller.postpone()) {
                 self.release_without_roll(now, log);
             }
         }

@@ -92,7 +92,12 @@ fn close_dir<D: Disk>(cx: &mut Cx<'_, D>, moves: &Moves<D>, dir: usize) -> DiskR
             points.extend(entry.recovery_point.map(|point| (checkpoint_key(&entry.name), point)));
             continue;
         };
-        checkpoints.extend(open.last_checkpoint(state.recorded_high_watermark(&entry.name)));
+        checkpoints.extend(open.checkpoints.defer_store_last(
+            &open.segments,
+            &open.epochs,
+            &open.txn_index,
+            state.recorded_high_watermark(&entry.name),
+        ));
         let end = if together {
             epochs.extend(open.finish()?.epochs);
             open.end()

@@ -31,8 +31,8 @@ impl Suspects {
     pub fn add<D: Disk>(&mut self, now: Millis, logs: &Logs<D>, log: LogId, offsets: &Range<Offset>) {
         let Some(entry) = logs.get(log) else { return };
         let first = offsets.start..offsets.start.saturating_add(1);
-        let Some(open) = entry.log.as_ref().filter(|open| open.check_readable(first).is_ok()) else { return };
-        let segments = open.whole_segments(offsets);
+        let Some(open) = entry.log.as_ref().filter(|open| open.segments.check_readable(first).is_ok()) else { return };
+        let segments = open.segments.whole_segments(offsets);
         let key = (log, segments.start);
         self.recent.retain(|_, at| now - *at < SUSPECT_AGAIN_MS);
         if self.recent.contains_key(&key) {

@@ -50,7 +50,7 @@ impl Sweeper {
             }
             let is_checkpointed = *start >= Some(open.start());
             let due = if state.health.is_full && is_checkpointed { Millis::MAX } else { due };
-            if open.sweep_due().is_some_and(|at| at <= due) {
+            if open.deleted.sweep_due(&open.segments).is_some_and(|at| at <= due) {
                 if budget == 0 {
                     self.due_at = Some(now + SWEEP_PAUSE_MS);
                     return;
@@ -64,7 +64,7 @@ impl Sweeper {
                 // There may then be space for a log start checkpoint that failed.
                 state.due.log_starts |= std::mem::take(&mut state.failed.log_starts);
             }
-            if let Some(next) = open.sweep_due().map(|next| next.max(now + 1)) {
+            if let Some(next) = open.deleted.sweep_due(&open.segments).map(|next| next.max(now + 1)) {
                 self.due_at = Some(self.due_at.map_or(next, |at| at.min(next)));
             }
         }

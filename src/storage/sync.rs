@@ -50,7 +50,7 @@ pub(super) fn sync<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, generation: u32) {
                 return sync_files(cx, log, generation);
             };
             let (open, copies) = cx.logs.with_copies(log).expect("the log is open");
-            append.copy = open.read_copy(copies, append.base, append.positions.clone());
+            append.copy = open.segments.read_copy(copies, append.base, append.positions.clone());
             cx.dirs[dir].wal.note_append(&append);
             return cx.dirs[dir].tasks.push(Task::Append { log, generation, append });
         }
@@ -68,9 +68,9 @@ pub(super) fn sync_if_dirty<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, generation:
 
 fn sync_files<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, generation: u32) {
     let (dir, open) = cx.expect_open(log, generation);
-    let bytes = open.untaken_bytes();
+    let bytes = open.unsynced.unqueued_bytes(&open.segments);
     let (dirty, staging) = open.take_dirty_deferred();
-    let tail = open.unsynced_tail();
+    let tail = open.unsynced.tail();
     cx.dirs[dir].tasks.extend(staging.map(Task::Deferred));
     cx.dirs[dir].tasks.push(Task::Sync { log, generation, dirty, tail, bytes });
 }

@@ -34,7 +34,7 @@ pub(super) struct TruncatedLog<D: Disk> {
 
 impl<D: Disk> TruncatedLog<D> {
     pub fn truncate(&mut self) -> DiskResult<()> {
-        self.open.sync_tail()?;
+        self.open.unsynced.sync_tail()?;
         let (Truncation::From(from) | Truncation::All(from)) = self.truncation;
         self.warning = match self.removal.cause() {
             Some(cause) if cause.covers_whole_log() => self.open.set_aside_all(from, cause, self.now)?,
@@ -81,9 +81,13 @@ pub(super) fn start_truncation<D: Disk>(
         return false;
     };
     let intact_end = match truncation {
-        Truncation::From(to) => {
-            open.segments().map(|(base, _)| base).chain(open.stored_checkpoint()).filter(|offset| *offset <= to).max()
-        }
+        Truncation::From(to) => open
+            .segments
+            .sizes()
+            .map(|(base, _)| base)
+            .chain(open.checkpoints.stored_offset())
+            .filter(|offset| *offset <= to)
+            .max(),
         Truncation::All(_) => None,
     };
     entry.recovery_point = intact_end.map(|offset| offset.min(open.recovery_point()));

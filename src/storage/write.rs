@@ -65,7 +65,7 @@ pub(super) fn spawn_write<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, appends: Opti
     // Held operations are also released for a log that is deleted or closed. Its appends have failed by now.
     let Some(generation) = cx.entry(log).map(|entry| entry.generation) else { return };
     let Ok((dir, open)) = cx.open_log(log, generation) else { return };
-    let side = open.take_side_writes();
+    let side = open.side_writes.take(&open.segments);
     if side.is_none() && appends.is_none() {
         return;
     }

@@ -29,7 +29,7 @@ fn locate_offset(bencher: Bencher<'_, '_>, batches: i64) {
         offset = (offset + 7_919) % batches;
         let read =
             Read { log: LogId(1), offset, upto: batches, max_bytes: 1 << 10, at_least_one: true, skip_empty: false };
-        let found = log.locate(black_box(&read)).expect("a read in memory");
+        let found = log.segments.locate(black_box(&read)).expect("a read in memory");
         assert!(found.is_some());
         found
     });

@@ -396,7 +396,7 @@ impl Driver {
     /// The values of an open log, by offset.
     fn read(&mut self, partition: usize) -> BTreeMap<usize, Vec<u8>> {
         let (log, _) = self.handle(partition);
-        let content = self.manager.log_mut(log).expect("an open log").read_all().expect("a working disk");
+        let content = self.manager.log_mut(log).expect("an open log").segments.read_all().expect("a working disk");
         let mut values = BTreeMap::new();
         for batch in batches(&content) {
             let decoded = decode(batch.expect("a whole batch").1, 1 << 20).expect("a valid batch");

@@ -3,25 +3,22 @@
 //! A swap that runs out of space or file descriptors stops, and the next attempt resumes at the same step. Meanwhile
 //! the new segments are read under their temporary names, and the directory is as a crash at that step would leave it.
 
-use super::{Compacted, Output};
-use crate::log::DeferredIo;
-use crate::log::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
+use super::{Compacted, Compactor};
+use crate::log::deferred::{DeferredIo, DeferredQueue};
+use crate::log::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
 use crate::log::names::{
-    CLEANED, INDEX, LOG, SNAPSHOT, SWAP, TIME_INDEX, TXN_CHECKPOINT_FILE, parse_file_name, remove_optional,
-    segment_path,
+    CLEANED, INDEX, LOG, SNAPSHOT, SWAP, TIME_INDEX, parse_file_name, remove_optional, segment_path,
 };
-use crate::log::partition::{Log, PendingDelete};
-use crate::log::segment::open_optional;
+use crate::log::segments::Segments;
+use crate::log::txn_index::invalidate_txn_checkpoint;
 use crate::types::Offset;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 /// An installation whose segments are switched in memory, while their files may still have temporary names.
-pub(in crate::log) struct UnfinishedSwap {
+pub(super) struct UnfinishedSwap {
     /// The remaining steps, or the error after which none may run.
     steps: Arc<Mutex<DiskResult<VecDeque<Step>>>>,
-    /// The ascending base offsets of the new segments.
-    bases: Vec<Offset>,
     /// The end offset of the last new segment.
     end: Offset,
     /// Takes effect only when the swap is finished, because reopening the log may undo it.
@@ -66,11 +63,7 @@ impl Step {
                 }
                 Ok(())
             }
-            Step::EmptyTxnCheckpoint => {
-                let Some(file) = open_optional(disk, &format!("{dir}/{TXN_CHECKPOINT_FILE}"))? else { return Ok(()) };
-                file.set_len(0)?;
-                file.sync().map_err(DiskError::unsynced)
-            }
+            Step::EmptyTxnCheckpoint => invalidate_txn_checkpoint(disk, dir),
             Step::Rename(from, to) => disk.rename(from, to),
             Step::Remove(path) => remove_optional(disk, path),
             Step::SyncDir => disk.sync_dir(dir).map_err(DiskError::unsynced),
@@ -128,54 +121,46 @@ fn segment_paths(dir: &str, base: Offset) -> [String; 3] {
     [INDEX, TIME_INDEX, LOG].map(|ext| segment_path(dir, base, ext))
 }
 
-impl<D: Disk> Log<D> {
-    /// Replaces the source segments with the compacted ones. Discards the result if any source segment has left the log
-    /// in the meantime. Returns the number of bytes freed. Blocks.
-    ///
-    /// # Errors
-    /// Any disk error. After [`DiskErrorKind::Full`] the log remains usable, and the next [`Log::compaction_plan`]
-    /// completes the installation. After any other, the log must be closed and reopened.
-    pub fn install(&mut self, compacted: Compacted) -> DiskResult<u64> {
-        let freed_bytes = self.start_swap(compacted);
-        self.complete_swap().map(|()| freed_bytes)
-    }
-
-    /// Applies a result in memory, and returns the number of bytes freed. [`Log::defer_swap`] changes the files.
-    pub(crate) fn start_swap(&mut self, compacted: Compacted) -> u64 {
-        let is_stale = self.is_stale(&compacted);
-        let steps: VecDeque<Step> = if is_stale {
-            output_paths(&self.dir, &compacted).iter().map(|path| Step::Remove(format!("{path}{CLEANED}"))).collect()
-        } else {
-            plan_steps(&self.dir, &compacted)
-        };
-        let mut swap =
-            UnfinishedSwap { steps: Arc::new(Mutex::new(Ok(steps))), bases: Vec::new(), end: 0, cleaned_to: 0 };
-        let before = self.sizes_bytes;
-        if !is_stale {
-            self.switch_segments(compacted, &mut swap);
-        }
-        self.swap = Some(Box::new(swap));
-        before.saturating_sub(self.sizes_bytes)
-    }
-
-    /// If a source has left the log, no output is used: if some old values remain, their tombstones must not count as
-    /// processed. Nor is any used if the round may have read damaged batches.
-    pub(crate) fn is_stale(&self, compacted: &Compacted) -> bool {
-        self.damage.is_new || compacted.outputs.iter().any(|output| self.position_of_run(&output.covers).is_none())
-    }
-
+impl Compactor {
     pub(crate) fn has_unfinished_swap(&self) -> bool {
         self.swap.is_some()
     }
 
-    /// Leaves the remaining steps of the unfinished swap, if there is one, to the flusher. Call [`Log::finish_swap`]
+    /// If a source has left the log, no output is used: if some old values remain, their tombstones must not count as
+    /// processed. Nor is any used if the round may have read damaged batches.
+    pub(crate) fn is_stale<D: Disk>(&self, segments: &Segments<D>, compacted: &Compacted) -> bool {
+        segments.damage().added_count() != self.damage_count
+            || compacted.outputs.iter().any(|output| segments.position_of_run(&output.covers).is_none())
+    }
+
+    /// Plans the file operations for a result. Returns false if it is stale, so that they only remove its files.
+    pub(in crate::log) fn begin_swap<D: Disk>(&mut self, segments: &Segments<D>, compacted: &Compacted) -> bool {
+        let is_stale = self.is_stale(segments, compacted);
+        let swap = if is_stale {
+            let paths = output_paths(segments.dir(), compacted);
+            let steps = paths.iter().map(|path| Step::Remove(format!("{path}{CLEANED}"))).collect();
+            UnfinishedSwap::new(steps, 0, 0)
+        } else {
+            let last_source = compacted.outputs.last().and_then(|output| output.covers.last());
+            let end = last_source.map_or(0, |base| segments.end_of(segments.floor(*base)));
+            UnfinishedSwap::new(plan_steps(segments.dir(), compacted), end, compacted.cleaned_to)
+        };
+        self.swap = Some(Box::new(swap));
+        !is_stale
+    }
+
+    /// Leaves the remaining steps of the unfinished swap, if there is one, to the flusher. Call `Log::finish_swap`
     /// once they have succeeded.
-    pub(crate) fn defer_swap(&mut self) -> Option<(PendingSwap, DeferredIo<D>)> {
+    pub(crate) fn defer_swap<D: Disk>(
+        &self,
+        segments: &Segments<D>,
+        queue: &mut DeferredQueue<D>,
+    ) -> Option<(PendingSwap, DeferredIo<D>)> {
         let swap = self.swap.as_ref()?;
         let steps = Arc::clone(&swap.steps);
         let outcome = Arc::new(OnceLock::new());
         let pending = PendingSwap { end: swap.end, outcome: Arc::clone(&outcome) };
-        let io = self.defer(move |disk: &D, dir: &str| {
+        let io = queue.push(segments, move |disk: &D, dir: &str| {
             match run_steps(&steps, disk, dir) {
                 Err(error) if error.kind != DiskErrorKind::Full => return Err(error),
                 result => _ = outcome.set(result),
@@ -185,71 +170,21 @@ impl<D: Disk> Log<D> {
         Some((pending, io))
     }
 
-    /// Runs the remaining steps of the unfinished swap, if there is one, and finishes it. Blocks.
-    pub(crate) fn complete_swap(&mut self) -> DiskResult<()> {
-        let Some(steps) = self.swap.as_ref().map(|swap| Arc::clone(&swap.steps)) else { return Ok(()) };
-        self.run_deferred()?;
-        run_steps(&steps, &self.disk, &self.dir)?;
-        self.rewrite_txn_indexes()?;
-        self.finish_swap();
-        Ok(())
+    /// Runs the remaining steps of the unfinished swap, if there is one. Blocks.
+    pub(in crate::log) fn run_swap<D: Disk>(&self, disk: &D, dir: &str) -> DiskResult<()> {
+        self.swap.as_ref().map_or(Ok(()), |swap| run_steps(&swap.steps, disk, dir))
     }
 
-    /// Ends a swap whose steps have all run. Call [`Log::queue_txn_indexes`] first.
-    pub(crate) fn finish_swap(&mut self) {
-        // `complete_swap` may have overtaken the flusher.
-        let Some(swap) = self.swap.take() else { return };
-        self.segments.iter_mut().for_each(|segment| segment.is_staged = false);
-        self.forget_files_below(swap.end);
+    /// Ends the swap, if there is one, once its steps have all run. Returns the end offset of its new segments.
+    pub(in crate::log) fn finish_swap(&mut self) -> Option<Offset> {
+        let swap = self.swap.take()?;
         self.cleaned_to = self.cleaned_to.max(swap.cleaned_to);
-        // The renames bring back any new segment that retention has deleted in the meantime.
-        let first = self.pending_deletes.first().map_or(self.segments[0].base, |pending| pending.base);
-        let deleted = swap.bases.iter().filter(|base| **base < first);
-        self.pending_deletes.splice(..0, deleted.map(|&base| PendingDelete { base, since: 0 }));
+        Some(swap.end)
     }
+}
 
-    /// Whether the files of a segment, which may await deletion, can have temporary names.
-    pub(in crate::log) fn is_staged(&self, base: Offset) -> bool {
-        match &self.swap {
-            Some(swap) => swap.bases.binary_search(&base).is_ok(),
-            // A snapshot of the log has only the segments.
-            None => self.segments[self.segment_floor(base)].is_staged,
-        }
-    }
-
-    fn switch_segments(&mut self, compacted: Compacted, swap: &mut UnfinishedSwap) {
-        if let Some(transactions) = &mut self.transactions {
-            transactions.forget_aborts(&compacted.removed_aborts);
-        }
-        swap.cleaned_to = compacted.cleaned_to;
-        for Output { covers, mut segment } in compacted.outputs {
-            let at = self.position_of_run(&covers).expect("a result that is not stale has all its sources");
-            segment.is_staged = true;
-            // Records without a timestamp age from their last write, which the new file's time would postpone.
-            let mut sources = self.segments[at..at + covers.len()].iter();
-            segment.last_write = sources.try_fold(0, |latest, source| Some(source.last_write?.max(latest)));
-            swap.bases.push(segment.base);
-            let replaced = self.segments.splice(at..at + covers.len(), [segment]);
-            let replaced_bytes: u64 = replaced.map(|s| u64::from(s.size)).sum();
-            self.sizes_bytes = self.sizes_bytes - replaced_bytes + u64::from(self.segments[at].size);
-            swap.end = self.segment_end(at);
-        }
-        self.forget_files_below(swap.end);
-    }
-
-    /// Drops what is cached about the files of the segments below `end`.
-    fn forget_files_below(&mut self, end: Offset) {
-        if end > 0 {
-            self.read_positions.clear();
-            self.open_files.retain(|(base, _)| *base >= end);
-        }
-    }
-
-    /// The index of this run of consecutive segments, or `None` if it has changed or includes the active segment.
-    fn position_of_run(&self, bases: &[Offset]) -> Option<usize> {
-        let closed = &self.segments[..self.segments.len() - 1];
-        let at = closed.binary_search_by_key(bases.first()?, |s| s.base).ok()?;
-        let current = closed.get(at..at + bases.len())?;
-        if current.iter().map(|s| s.base).eq(bases.iter().copied()) { Some(at) } else { None }
+impl UnfinishedSwap {
+    fn new(steps: VecDeque<Step>, end: Offset, cleaned_to: Offset) -> UnfinishedSwap {
+        UnfinishedSwap { steps: Arc::new(Mutex::new(Ok(steps))), end, cleaned_to }
     }
 }

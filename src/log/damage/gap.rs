@@ -1,85 +1,96 @@
-//! Gaps in producer and transaction state: damage that a replay had to pass.
+//! `ReplayGaps`: the damage that the last replay of producer and transaction state had to skip.
 //!
-//! Such state holds back the last stable offset and is never saved. The node reopens the log once the damage is gone.
+//! State with a gap holds back the last stable offset and is never saved. The node reopens the log once the damage is
+//! repaired.
 
-use crate::log::disk::{Disk, DiskErrorKind, DiskResult};
-use crate::log::partition::Log;
+use crate::log::disk::Disk;
+use crate::log::segments::Segments;
 use crate::types::Offset;
 use std::ops::Range;
 
-pub(in crate::log) struct StateGap {
-    /// From the first damage that was passed to the last.
-    pub offsets: Range<Offset>,
-    /// The outcome of every transaction below this offset is known.
-    pub stable: Offset,
+#[derive(Default)]
+pub(crate) struct ReplayGaps {
+    /// Damage after the producer snapshot.
+    state: Option<StateGap>,
+    /// Damage before the producer snapshot, whose batches a producer may still retry.
+    retries: Option<Range<Offset>>,
 }
 
-impl<D: Disk> Log<D> {
-    pub(crate) fn has_state_gap(&self) -> bool {
-        self.damage.gap.is_some()
+struct StateGap {
+    /// From the first damage that was skipped to the last.
+    offsets: Range<Offset>,
+    /// The outcome of every transaction below this offset is known.
+    stable: Offset,
+}
+
+impl ReplayGaps {
+    pub(in crate::log) fn has_state_gap(&self) -> bool {
+        self.state.is_some()
     }
 
     /// Whether the last replay has missed batches.
     pub(crate) fn needs_replay(&self) -> bool {
-        self.has_state_gap() || self.damage.missed.is_some()
+        self.has_state_gap() || self.retries.is_some()
+    }
+
+    /// The start of the damage after the producer snapshot.
+    pub(in crate::log) fn state_gap_start(&self) -> Option<Offset> {
+        self.state.as_ref().map(|gap| gap.offsets.start)
     }
 
     /// The end of the damage after the producer snapshot.
     pub(crate) fn state_gap_end(&self) -> Option<Offset> {
-        self.damage.gap.as_ref().map(|gap| gap.offsets.end)
+        self.state.as_ref().map(|gap| gap.offsets.end)
+    }
+
+    /// The offset from which the outcome of a transaction may be unknown.
+    pub(in crate::log) fn unknown_from(&self) -> Option<Offset> {
+        self.state.as_ref().map(|gap| gap.stable)
     }
 
     /// Whether another replay would still miss batches that the last one has missed.
-    pub(crate) fn is_state_gap_damaged(&self) -> bool {
-        let offsets = self.damage.gap.as_ref().map(|gap| &gap.offsets).or(self.damage.missed.as_ref());
+    pub(crate) fn is_still_damaged<D: Disk>(&self, segments: &Segments<D>) -> bool {
+        let offsets = self.state.as_ref().map(|gap| &gap.offsets).or(self.retries.as_ref());
         offsets.is_some_and(|offsets| {
-            self.damaged_ranges().any(|range| range.start < offsets.end && offsets.start < range.end)
+            segments.damaged_ranges().any(|range| range.start < offsets.end && offsets.start < range.end)
         })
     }
 
-    pub(in crate::log) fn note_missed_retries(&mut self, offsets: Range<Offset>) {
-        if self.first_barrier(offsets.start.max(self.start)..offsets.end).is_some() {
-            self.damage.missed =
-                Some(self.damage.missed.as_ref().map_or(offsets.start, |known| known.start)..offsets.end);
+    pub(in crate::log) fn begin_replay(&mut self) {
+        self.state = None;
+        self.retries = None;
+    }
+
+    /// Notes any damage in `offsets`, which precede the producer snapshot.
+    pub(in crate::log) fn note_missed_retries<D: Disk>(&mut self, segments: &Segments<D>, offsets: Range<Offset>) {
+        if segments.damage().first_overlap(offsets.start.max(segments.start())..offsets.end).is_some() {
+            self.retries = Some(self.retries.as_ref().map_or(offsets.start, |known| known.start)..offsets.end);
         }
     }
 
-    /// Notes the marks in `offsets`, given the replay's last stable offset so far. Returns whether one lies below
-    /// the log start offset, where it is never repaired.
-    pub(in crate::log) fn note_state_gap(
+    /// Notes the damaged regions in `offsets`, given the replay's last stable offset so far. Returns whether one lies
+    /// below the log start offset, where it is never repaired.
+    pub(in crate::log) fn note_state_gap<D: Disk>(
         &mut self,
+        segments: &Segments<D>,
         offsets: Range<Offset>,
         stable_at: impl Fn(Offset) -> Offset,
     ) -> bool {
         let mut is_trimmed = false;
-        for mark in &self.damage.marks {
-            let Range { start, end } = mark.offsets;
+        for region in segments.damage().regions() {
+            let Range { start, end } = region.offsets;
             if start.max(offsets.start) >= end.min(offsets.end) {
                 continue;
             }
-            if end <= self.start {
+            if end <= segments.start() {
                 is_trimmed = true;
                 continue;
             }
             let stable = stable_at(start);
-            let gap = self.damage.gap.get_or_insert(StateGap { offsets: start..end, stable });
+            let gap = self.state.get_or_insert(StateGap { offsets: start..end, stable });
             gap.offsets = gap.offsets.start.min(start)..gap.offsets.end.max(end);
             gap.stable = gap.stable.min(stable);
         }
         is_trimmed
-    }
-
-    /// Checks segment `i`, which a replay could not read. Returns whether there are new marks.
-    pub(in crate::log) fn mark_for_replay(&mut self, i: usize) -> DiskResult<bool> {
-        Ok(self.damage.is_kept && self.mark_segment(i, Some(self.end), &|_| true)?)
-    }
-
-    /// Like `ensure_indexed`, but marks the damage that prevents it.
-    pub(in crate::log) fn index_for_replay(&mut self, i: usize) -> DiskResult<()> {
-        let result = self.ensure_indexed(i);
-        if result.as_ref().is_err_and(|error| error.kind == DiskErrorKind::Damaged) && self.mark_for_replay(i)? {
-            return self.ensure_indexed(i);
-        }
-        result
     }
 }

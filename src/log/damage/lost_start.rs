@@ -3,17 +3,18 @@
 
 use super::{DAMAGE_FILE, DAMAGE_FILE_BYTES_MAX};
 use crate::log::disk::{Disk, DiskResult};
+use crate::log::epochs::read_epochs;
 use crate::log::names::{
     INDEX, LOG, START, TIME_INDEX, parse_file_name, read_optional, remove_optional, replace_file, segment_path,
 };
-use crate::log::recover::{Opening, read_epochs};
+use crate::log::recover::Opening;
 use crate::log::segment::open_optional;
 use crate::planted::Flaw;
 use crate::types::Offset;
 
-/// If records are missing before the first of `bases`, puts an empty segment with a mark in their place. Unless
+/// If records are missing before the first of `bases`, puts an empty, damaged segment in their place. Unless
 /// `is_recorded`, no checkpoint has the start: an operator may have removed it, or moved the log here.
-pub(in crate::log) fn mark_lost_start<D: Disk>(
+pub(in crate::log) fn record_lost_start<D: Disk>(
     disk: &D,
     dir: &str,
     bases: &mut Vec<Offset>,
@@ -37,10 +38,10 @@ pub(in crate::log) fn mark_lost_start<D: Disk>(
     if start >= first || (!is_recorded && open_optional(disk, &segment_path(dir, start, INDEX))?.is_none()) {
         return Ok(());
     }
-    // With the mark, the repair begins before a reader or the scrub finds the empty segment.
-    let mut marks = read_optional(disk, &format!("{dir}/{DAMAGE_FILE}"), DAMAGE_FILE_BYTES_MAX)?.unwrap_or_default();
-    marks.extend(format!("{start} {start} {first}\n").bytes());
-    replace_file(disk, dir, DAMAGE_FILE, &marks)?;
+    // With this line, the repair begins before a reader or the scrub finds the empty segment.
+    let mut lines = read_optional(disk, &format!("{dir}/{DAMAGE_FILE}"), DAMAGE_FILE_BYTES_MAX)?.unwrap_or_default();
+    lines.extend(format!("{start} {start} {first}\n").bytes());
+    replace_file(disk, dir, DAMAGE_FILE, &lines)?;
     for ext in [INDEX, TIME_INDEX] {
         remove_optional(disk, &segment_path(dir, start, ext))?;
     }

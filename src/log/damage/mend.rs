@@ -1,16 +1,14 @@
-//! Overwrites marked bytes in place: with another replica's batches, or with padding if an operator gives them up.
+//! Overwrites a damaged region in place: with another replica's batches, or with padding if an operator gives it up.
 //!
-//! The flusher does it, which orders it with truncation and deletion. The mark stays until the new bytes are synced.
+//! The flusher does it, which orders it with truncation and deletion. The region stays until the new bytes are synced.
 
 use super::DamagedRegion;
 use super::verifier::epoch_at;
-use crate::log::deferred::DeferredIo;
-use crate::log::disk::read_or_zeros;
-use crate::log::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
+use crate::log::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, read_or_zeros};
 use crate::log::names::{LOG, segment_path};
-use crate::log::partition::Log;
-use crate::log::segment::{LastBatches, open_or_create};
-use crate::log::segment::{SEGMENT_BYTES_MAX, open_optional};
+use crate::log::segment::{SEGMENT_BYTES_MAX, open_optional, open_or_create};
+use crate::log::segments::Segments;
+use crate::log::tail::UnsyncedTail;
 use crate::record::batch::{self, BatchHeader, HEADER_BYTES, LENGTH_OVERHEAD_BYTES};
 use crate::record::compact::filler;
 use crate::types::{Epoch, Offset};
@@ -28,7 +26,7 @@ const PADDING_BYTES_MIN: u64 = HEADER_BYTES as u64 + 11;
 const PADDING_KEY: [u8; 4] = [0, 0, 0x7f, 0xff];
 
 type Batch<'a> = (BatchHeader, &'a [u8]);
-/// The position and the offset up to which a mark was overwritten, or `None` if the batches do not fit.
+/// The position and the offset up to which a region was overwritten, or `None` if the batches do not fit.
 type Mended = DiskResult<Option<(u64, Offset)>>;
 
 pub(crate) enum Mend {
@@ -37,7 +35,7 @@ pub(crate) enum Mend {
 }
 
 pub(crate) struct PendingMend {
-    pub mark: DamagedRegion,
+    pub region: DamagedRegion,
     outcome: Arc<OnceLock<Mended>>,
 }
 
@@ -48,144 +46,137 @@ impl PendingMend {
     }
 }
 
-impl<D: Disk> Log<D> {
-    /// Returns `None` if no mark has these offsets.
-    pub(crate) fn defer_mend(&mut self, offsets: &Range<Offset>, mend: Mend) -> Option<(PendingMend, DeferredIo<D>)> {
-        let mark = self.damaged_region_of(offsets)?.clone();
+/// The flusher's part of a mend.
+pub(in crate::log) struct MendWrite {
+    region: DamagedRegion,
+    mend: Mend,
+    /// The leader epochs that the batches must have.
+    epochs: Vec<(Epoch, Offset)>,
+    is_compacted: bool,
+    /// Another copy may be compacted differently, and no bytes are left that could show it.
+    is_unknown: bool,
+    /// The region is at the end of a file that may have been cut short, so its size says nothing about its batches.
+    may_grow: bool,
+    outcome: Arc<OnceLock<Mended>>,
+}
+
+impl MendWrite {
+    /// Returns `None` if no damaged region has these offsets.
+    pub(in crate::log) fn plan<D: Disk>(
+        segments: &Segments<D>,
+        offsets: &Range<Offset>,
+        mend: Mend,
+        cleaned_to: Offset,
+        epochs: Vec<(Epoch, Offset)>,
+    ) -> Option<(PendingMend, MendWrite)> {
+        let region = segments.damage().region_of(offsets)?.clone();
         let outcome = Arc::new(OnceLock::new());
-        let pending = PendingMend { mark: mark.clone(), outcome: Arc::clone(&outcome) };
-        let is_compacted = self.config.compact || offsets.start < self.cleaned_to;
-        let i = self.segment_floor(mark.segment);
-        // The file may have been cut short, so the mark's size says nothing about its batches.
-        let is_cut = (self.must_reach_next_segment(i) && !is_compacted) || mark.bytes.is_empty();
-        // Another copy may be compacted differently, and no bytes are left that could show it.
-        let is_unknown = mark.bytes.is_empty() && self.config.compact && offsets.start < self.cleaned_to;
-        let may_grow = is_cut && mark.bytes.end == u64::from(self.segments[i].size);
-        let epochs = self.batch_epochs();
-        let tail = self.unsynced_tail();
-        let io = self.defer(move |disk: &D, dir: &str| {
-            let result = open_or_create(disk, &segment_path(dir, mark.segment, LOG)).and_then(|file| {
-                let mended = match &mend {
-                    Mend::Repair(_) if is_unknown => None,
-                    Mend::Repair(batches) => repair(&file, &mark, batches, &epochs, is_compacted, may_grow)?,
-                    Mend::GiveUp if may_grow => {
-                        let bytes = mark.bytes.start..mark.bytes.end.max(mark.bytes.start + PADDING_BYTES_MIN);
-                        give_up(disk, dir, &file, &DamagedRegion { bytes, ..mark.clone() }, &epochs)?
-                    }
-                    Mend::GiveUp => give_up(disk, dir, &file, &mark, &epochs)?,
-                };
-                if mended.is_some() {
-                    file.sync().map_err(DiskError::unsynced)?;
-                    disk.sync_dir(dir).map_err(DiskError::unsynced)?;
-                    tail.as_ref().map_or(Ok(()), |tail| tail.check())?;
-                }
-                Ok(mended)
-            });
-            let failure = result.clone().err().filter(|error| error.kind == DiskErrorKind::Io);
-            let _ = outcome.set(result);
-            failure.map_or(Ok(Vec::new()), Err)
-        });
-        Some((pending, io))
+        let pending = PendingMend { region: region.clone(), outcome: Arc::clone(&outcome) };
+        let is_compacted = segments.config().compact || offsets.start < cleaned_to;
+        let i = segments.floor(region.segment);
+        let is_cut = (segments.must_reach_next_segment(i) && !is_compacted) || region.bytes.is_empty();
+        let is_unknown = region.bytes.is_empty() && segments.config().compact && offsets.start < cleaned_to;
+        let may_grow = is_cut && region.bytes.end == u64::from(segments.all()[i].size);
+        Some((pending, MendWrite { region, mend, epochs, is_compacted, is_unknown, may_grow, outcome }))
     }
 
-    /// Removes the bytes that an operator has given up.
-    pub(crate) fn defer_erase_lost(&mut self) -> DeferredIo<D> {
-        self.defer(|disk: &D, dir: &str| {
-            for name in disk.list(dir)?.iter().filter(|name| name.starts_with(LOST_PREFIX)) {
-                disk.remove(&format!("{dir}/{name}"))?;
+    /// Writes and syncs the new bytes, and sets the outcome. Only an I/O error is also returned. Blocks.
+    pub(in crate::log) fn run<D: Disk>(
+        self,
+        disk: &D,
+        dir: &str,
+        tail: Option<&UnsyncedTail<D::File>>,
+    ) -> DiskResult<()> {
+        let result = self.overwrite(disk, dir, tail);
+        let failure = result.clone().err().filter(|error| error.kind == DiskErrorKind::Io);
+        let _ = self.outcome.set(result);
+        failure.map_or(Ok(()), Err)
+    }
+
+    fn overwrite<D: Disk>(&self, disk: &D, dir: &str, tail: Option<&UnsyncedTail<D::File>>) -> Mended {
+        let MendWrite { region, epochs, .. } = self;
+        let file = open_or_create(disk, &segment_path(dir, region.segment, LOG))?;
+        let mended = match &self.mend {
+            Mend::Repair(_) if self.is_unknown => None,
+            Mend::Repair(batches) => repair(&file, region, batches, epochs, self.is_compacted, self.may_grow)?,
+            Mend::GiveUp if self.may_grow => {
+                let bytes = region.bytes.start..region.bytes.end.max(region.bytes.start + PADDING_BYTES_MIN);
+                give_up(disk, dir, &file, &DamagedRegion { bytes, ..region.clone() }, epochs)?
             }
-            Ok(Vec::new())
-        })
+            Mend::GiveUp => give_up(disk, dir, &file, region, epochs)?,
+        };
+        if mended.is_some() {
+            file.sync().map_err(DiskError::unsynced)?;
+            disk.sync_dir(dir).map_err(DiskError::unsynced)?;
+            tail.map_or(Ok(()), |tail| tail.check())?;
+        }
+        Ok(mended)
     }
+}
 
-    /// Removes the overwritten part of a mark.
-    pub(crate) fn commit_mend(&mut self, mark: &DamagedRegion, (position, offset): (u64, Offset), is_moving: bool) {
-        let damage = &mut self.damage;
-        // The mark may have changed or gone while the flusher wrote the batches.
-        let Some(at) = damage.marks.iter().position(|other| other == mark) else { return };
-        if offset == mark.offsets.end {
-            damage.marks.remove(at);
-        } else {
-            let left = &mut damage.marks[at];
-            left.bytes = position..position.max(mark.bytes.end);
-            left.offsets.start = offset;
-        }
-        if is_moving {
-            damage.mended.insert(mark.segment);
-        }
-        damage.is_due = true;
-        if let Some(segment) = self.segments.iter_mut().find(|segment| segment.base == mark.segment) {
-            let grown = position.saturating_sub(u64::from(segment.size));
-            segment.size += grown as u32;
-            self.sizes_bytes += grown;
-            if grown > 0 {
-                segment.last_batches = LastBatches::Unindexed;
-            }
-        }
-        self.read_positions.clear();
+/// Removes the files with the bytes that an operator has given up.
+pub(in crate::log) fn erase_lost<D: Disk>(disk: &D, dir: &str) -> DiskResult<()> {
+    for name in disk.list(dir)?.iter().filter(|name| name.starts_with(LOST_PREFIX)) {
+        disk.remove(&format!("{dir}/{name}"))?;
     }
-
-    /// The leader epochs that the batches must have. The metadata log keeps none.
-    pub(crate) fn batch_epochs(&self) -> Vec<(Epoch, Offset)> {
-        if self.damage.is_kept { self.epochs.entries.clone() } else { Vec::new() }
-    }
+    Ok(())
 }
 
 fn repair<F: DiskFile>(
     file: &F,
-    mark: &DamagedRegion,
+    region: &DamagedRegion,
     bytes: &[u8],
     epochs: &[(Epoch, Offset)],
     is_compacted: bool,
     may_grow: bool,
 ) -> Mended {
     let mut offered = Vec::new();
-    let mut next = mark.offsets.start;
+    let mut next = region.offsets.start;
     for (header, bytes) in batch::batches(bytes).map_while(Result::ok) {
         // Another epoch at the same offset means other records.
         let has_epoch = epoch_at(epochs, header.base_offset).is_none_or(|epoch| epoch == header.leader_epoch);
         if has_epoch
             && header.base_offset >= next
-            && header.next_offset() <= mark.offsets.end
+            && header.next_offset() <= region.offsets.end
             && batch::check(bytes).is_ok()
         {
             next = header.next_offset();
             offered.push((header, bytes));
         }
     }
-    let mut chosen = contiguous(mark, &offered);
-    let position = mark.bytes.start + size_of_all(&chosen);
+    let mut chosen = contiguous(region, &offered);
+    let position = region.bytes.start + size_of_all(&chosen);
     if may_grow
         && position <= SEGMENT_BYTES_MAX
-        && (position >= mark.bytes.end || !reaches_end(mark, &chosen))
+        && (position >= region.bytes.end || !reaches_end(region, &chosen))
         && let Some((last, _)) = chosen.last()
     {
-        write_batches(file, mark, &chosen)?;
+        write_batches(file, region, &chosen)?;
         return Ok(Some((position, last.next_offset())));
     }
-    if end_of(mark, &chosen).is_none_or(|end| is_compacted && end != (mark.bytes.end, mark.offsets.end))
-        || (size_of_all(&chosen) == mark.bytes.end - mark.bytes.start && !reaches_end(mark, &chosen))
+    if end_of(region, &chosen).is_none_or(|end| is_compacted && end != (region.bytes.end, region.offsets.end))
+        || (size_of_all(&chosen) == region.bytes.end - region.bytes.start && !reaches_end(region, &chosen))
     {
-        let mut local = vec![0; bytes.len().min((mark.bytes.end - mark.bytes.start) as usize)];
-        read_or_zeros(file, &mut local, mark.bytes.start)?;
+        let mut local = vec![0; bytes.len().min((region.bytes.end - region.bytes.start) as usize)];
+        read_or_zeros(file, &mut local, region.bytes.start)?;
         chosen = recognized(&local, &offered);
     }
     if chosen.is_empty() && is_compacted {
         // A follower has empty batches where its leader has gaps.
         offered.retain(|(header, _)| header.count > 0 || header.has_producer());
-        if end_of(mark, &offered) == Some((mark.bytes.end, mark.offsets.end)) {
+        if end_of(region, &offered) == Some((region.bytes.end, region.offsets.end)) {
             chosen = offered;
         }
     }
-    let Some(end) = end_of(mark, &chosen) else { return Ok(None) };
-    write_batches(file, mark, &chosen)?;
+    let Some(end) = end_of(region, &chosen) else { return Ok(None) };
+    write_batches(file, region, &chosen)?;
     // Compaction has removed the offsets for which no bytes are left.
-    Ok(Some(if end.0 == mark.bytes.end { (end.0, mark.offsets.end) } else { end }))
+    Ok(Some(if end.0 == region.bytes.end { (end.0, region.offsets.end) } else { end }))
 }
 
-fn write_batches<F: DiskFile>(file: &F, mark: &DamagedRegion, batches: &[Batch<'_>]) -> DiskResult<()> {
+fn write_batches<F: DiskFile>(file: &F, region: &DamagedRegion, batches: &[Batch<'_>]) -> DiskResult<()> {
     let parts: Vec<&[u8]> = batches.iter().map(|(_, bytes)| *bytes).collect();
-    file.write_at(&parts, mark.bytes.start).map_err(confined)
+    file.write_at(&parts, region.bytes.start).map_err(confined)
 }
 
 /// A write to a part of an unreadable page fails, which says nothing about the rest of the disk.
@@ -197,21 +188,21 @@ fn size_of_all(batches: &[Batch<'_>]) -> u64 {
     batches.iter().map(|(_, bytes)| bytes.len() as u64).sum()
 }
 
-fn reaches_end(mark: &DamagedRegion, batches: &[Batch<'_>]) -> bool {
-    batches.last().is_some_and(|(header, _)| header.next_offset() == mark.offsets.end)
+fn reaches_end(region: &DamagedRegion, batches: &[Batch<'_>]) -> bool {
+    batches.last().is_some_and(|(header, _)| header.next_offset() == region.offsets.end)
 }
 
-/// The position and the offset after `batches`, if they fill the mark or leave space for another batch.
-fn end_of(mark: &DamagedRegion, batches: &[Batch<'_>]) -> Option<(u64, Offset)> {
-    let position = mark.bytes.start + size_of_all(batches);
+/// The position and the offset after `batches`, if they fill the region or leave space for another batch.
+fn end_of(region: &DamagedRegion, batches: &[Batch<'_>]) -> Option<(u64, Offset)> {
+    let position = region.bytes.start + size_of_all(batches);
     let offset = batches.last()?.0.next_offset();
-    let leaves_space = position + HEADER_BYTES as u64 <= mark.bytes.end && offset < mark.offsets.end;
-    if position == mark.bytes.end || leaves_space { Some((position, offset)) } else { None }
+    let leaves_space = position + HEADER_BYTES as u64 <= region.bytes.end && offset < region.offsets.end;
+    if position == region.bytes.end || leaves_space { Some((position, offset)) } else { None }
 }
 
-/// The batches that follow the mark's start without a gap.
-fn contiguous<'a>(mark: &DamagedRegion, offered: &[Batch<'a>]) -> Vec<Batch<'a>> {
-    let mut next = mark.offsets.start;
+/// The batches that follow the region's start without a gap.
+fn contiguous<'a>(region: &DamagedRegion, offered: &[Batch<'a>]) -> Vec<Batch<'a>> {
+    let mut next = region.offsets.start;
     let batches = offered.iter().copied();
     batches.take_while(|(header, _)| std::mem::replace(&mut next, header.next_offset()) == header.base_offset).collect()
 }
@@ -231,36 +222,36 @@ fn recognized<'a>(mut local: &[u8], offered: &[Batch<'a>]) -> Vec<Batch<'a>> {
     found
 }
 
-/// Saves the marked bytes, and replaces them with batches of the same size and offsets that consumers skip.
-fn give_up<D: Disk>(disk: &D, dir: &str, file: &D::File, mark: &DamagedRegion, epochs: &[(Epoch, Offset)]) -> Mended {
-    let size = mark.bytes.end - mark.bytes.start;
-    let Range { start, end } = mark.offsets.clone();
+/// Saves the damaged bytes, and replaces them with batches of the same size and offsets that consumers skip.
+fn give_up<D: Disk>(disk: &D, dir: &str, file: &D::File, region: &DamagedRegion, epochs: &[(Epoch, Offset)]) -> Mended {
+    let size = region.bytes.end - region.bytes.start;
+    let Range { start, end } = region.offsets.clone();
     if (size < PADDING_BYTES_MIN && size != HEADER_BYTES as u64) || end - start > i64::from(i32::MAX) {
         let what = format!("no batch fits into the {size} damaged bytes (hint: kq topic trim, up to offset {end})");
         return Err(DiskError { kind: DiskErrorKind::Damaged, what });
     }
-    save_bytes(disk, dir, file, mark)?;
+    save_bytes(disk, dir, file, region)?;
     let count = size.div_ceil(CHUNK_BYTES).min((end - start) as u64);
     for n in 0..count {
-        let position = mark.bytes.start + n * (size / count);
+        let position = region.bytes.start + n * (size / count);
         let base = start + n as i64;
-        let (bytes, last) = if n + 1 == count { (mark.bytes.end - position, end - 1) } else { (size / count, base) };
+        let (bytes, last) = if n + 1 == count { (region.bytes.end - position, end - 1) } else { (size / count, base) };
         let epoch = epoch_at(epochs, base).or(epochs.first().map(|(epoch, _)| *epoch)).unwrap_or(0);
         file.write_at(&[&padding(base, last, epoch, bytes as usize)], position).map_err(confined)?;
     }
-    Ok(Some((mark.bytes.end, end)))
+    Ok(Some((region.bytes.end, end)))
 }
 
-fn save_bytes<D: Disk>(disk: &D, dir: &str, file: &D::File, mark: &DamagedRegion) -> DiskResult<()> {
-    let path = format!("{dir}/{LOST_PREFIX}{}_{}", mark.offsets.start, mark.offsets.end - 1);
+fn save_bytes<D: Disk>(disk: &D, dir: &str, file: &D::File, region: &DamagedRegion) -> DiskResult<()> {
+    let path = format!("{dir}/{LOST_PREFIX}{}_{}", region.offsets.start, region.offsets.end - 1);
     // An interrupted attempt has saved the bytes before it overwrote any.
     if open_optional(disk, &path)?.is_none() {
         let staged = format!("{path}.tmp");
         let copy = disk.create(&staged)?;
-        for position in mark.bytes.clone().step_by(CHUNK_BYTES as usize) {
-            let mut chunk = vec![0; CHUNK_BYTES.min(mark.bytes.end - position) as usize];
+        for position in region.bytes.clone().step_by(CHUNK_BYTES as usize) {
+            let mut chunk = vec![0; CHUNK_BYTES.min(region.bytes.end - position) as usize];
             read_or_zeros(file, &mut chunk, position)?;
-            copy.write_at(&[&chunk], position - mark.bytes.start)?;
+            copy.write_at(&[&chunk], position - region.bytes.start)?;
         }
         copy.sync()?;
         disk.rename(&staged, &path)?;

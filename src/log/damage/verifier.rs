@@ -20,7 +20,7 @@ const MAGIC_AT: u64 = 16;
 
 /// The place between two batches.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Boundary {
+pub(in crate::log) struct Boundary {
     pub position: u64,
     /// The offset after the previous batch.
     pub offset: Offset,
@@ -34,13 +34,13 @@ impl Boundary {
     }
 }
 
-pub(super) enum Part {
+pub(in crate::log) enum Part {
     Batch(u64, BatchSummary),
     Damage(DamagedRegion),
 }
 
 /// A buffered part of a file. Bytes that are lost or unreadable read as zeros, as do those of a missing file.
-pub(super) struct FileBuffer<F> {
+pub(in crate::log) struct FileBuffer<F> {
     file: Option<F>,
     size: u64,
     chunk_bytes: u64,
@@ -86,15 +86,15 @@ impl<F: DiskFile> FileBuffer<F> {
     }
 }
 
-pub(super) struct Verifier<'a, F> {
+pub(in crate::log) struct Verifier<'a, F> {
     pub buffer: FileBuffer<F>,
     pub segment: Offset,
     pub at: Boundary,
     pub end: Boundary,
     /// Offsets between the last batch and `end` are damage.
     pub must_reach_end: bool,
-    /// The segment's marks, which are not read again.
-    pub marks: Vec<DamagedRegion>,
+    /// The segment's known damage, which is not read again.
+    pub regions: Vec<DamagedRegion>,
     /// Empty if the log has no leader epoch cache.
     pub epochs: &'a [(Epoch, Offset)],
 }
@@ -113,11 +113,12 @@ pub(in crate::log) fn visit_intact<F: DiskFile>(
     let buffer = FileBuffer::new(Some(file.clone()), bytes.end, SCAN_BYTES as u64, false);
     let at = Boundary::new(bytes.start, 0);
     let end = Boundary::new(bytes.end, Offset::MAX);
-    let mut verifier = Verifier { buffer, segment: 0, at, end, must_reach_end: false, marks: Vec::new(), epochs: &[] };
+    let mut verifier =
+        Verifier { buffer, segment: 0, at, end, must_reach_end: false, regions: Vec::new(), epochs: &[] };
     let mut damaged_bytes = 0;
     while let Some(part) = verifier.next_part()? {
         match part {
-            Part::Damage(mark) => damaged_bytes += mark.bytes.end - mark.bytes.start,
+            Part::Damage(region) => damaged_bytes += region.bytes.end - region.bytes.start,
             Part::Batch(at, head) if visit(at, &head, verifier.buffer.get(at, u64::from(head.size))?) => {}
             Part::Batch(..) => break,
         }
@@ -129,12 +130,12 @@ impl<F: DiskFile> Verifier<'_, F> {
     pub fn next_part(&mut self) -> DiskResult<Option<Part>> {
         while self.at.position < self.end.position {
             let from = self.at;
-            let limit = match self.marks.iter().find(|mark| mark.bytes.end > from.position) {
-                Some(mark) if mark.bytes.start <= from.position => {
-                    self.at = Boundary::new(mark.bytes.end, mark.offsets.end);
-                    return Ok(Some(Part::Damage(mark.clone())));
+            let limit = match self.regions.iter().find(|region| region.bytes.end > from.position) {
+                Some(region) if region.bytes.start <= from.position => {
+                    self.at = Boundary::new(region.bytes.end, region.offsets.end);
+                    return Ok(Some(Part::Damage(region.clone())));
                 }
-                Some(mark) => Boundary::new(mark.bytes.start, mark.offsets.start),
+                Some(region) => Boundary::new(region.bytes.start, region.offsets.start),
                 None => self.end,
             };
             if let Some(head) = self.intact(from, limit)? {

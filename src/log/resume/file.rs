@@ -3,15 +3,15 @@
 //! An earlier release, a faulty disk or an operator may have changed the log without this file. It therefore has a
 //! fingerprint of the bytes at which a recovery resumes, and counts only while they are the same.
 
-use super::LogCheckpoint;
+use super::{LogCheckpoint, epoch_before};
 use crate::log::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use crate::log::index::{OffsetIndex, TimeIndex};
 use crate::log::names::{INDEX, LOG, TIME_INDEX, read_optional, remove_optional};
-use crate::log::recover::SNAPSHOT_BYTES_MAX;
+use crate::log::producer_snapshot::SNAPSHOT_BYTES_MAX;
 use crate::log::scanner::{BatchScanner, HEADER_SCAN_BYTES};
 use crate::log::segment::Segment;
 use crate::record::crc::crc32c;
-use crate::types::{Epoch, Millis};
+use crate::types::{Epoch, Millis, Offset};
 use crate::wire::{Reader, Writer};
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ const VERSION: i16 = 0;
 const CRC_AT: usize = 2;
 const CRC_FROM: usize = 6;
 
-pub(super) struct StoredCheckpoint {
+pub(in crate::log) struct StoredCheckpoint {
     pub checkpoint: Arc<LogCheckpoint>,
     /// The leader epoch of the last record that it covers.
     pub epoch: Epoch,
@@ -70,6 +70,11 @@ impl StoredCheckpoint {
             }
         }
         remove_optional(disk, &path).map(|()| None)
+    }
+
+    /// Whether the records that it covers are synced, and still have the leader epoch that they had then.
+    pub fn is_usable(&self, recovery_point: Offset, epochs: &[(Epoch, Offset)]) -> bool {
+        self.checkpoint.offset <= recovery_point && self.epoch == epoch_before(epochs, self.checkpoint.offset)
     }
 
     fn stored_index_bytes(&self) -> [(&'static str, u64); 2] {

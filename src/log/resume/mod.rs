@@ -1,4 +1,4 @@
-//! Log checkpoints: the producer state at recent offsets, from which a truncation or a recovery reads.
+//! `Checkpoints`: the producer state at recent offsets, from which a truncation or a recovery reads.
 //!
 //! A log keeps a few in memory, because a truncation needs nothing on disk. From time to time, one that is committed and
 //! below the recovery point is [stored](file) together with the state of the indexes. Checkpoints are derived data.
@@ -6,15 +6,15 @@
 
 mod file;
 
-pub(super) use file::CHECKPOINT_FILE;
+pub(super) use file::{CHECKPOINT_FILE, StoredCheckpoint};
 
 use super::deferred::Deferred;
 use super::disk::{Disk, DiskResult};
-use super::names::remove_optional;
-use super::partition::Log;
+use super::epochs::SavedEpochs;
 use super::segment::Segment;
-use crate::types::{Epoch, Millis, Offset};
-use file::StoredCheckpoint;
+use super::segments::Segments;
+use super::txn_index::TxnIndex;
+use crate::types::{Epoch, Offset};
 use std::sync::{Arc, Weak};
 
 /// The most checkpoints that a log keeps while its followers lag.
@@ -34,7 +34,7 @@ pub struct LogCheckpoint {
 pub(crate) type CheckpointWrite = Arc<Deferred<DiskResult<()>>>;
 
 #[derive(Default)]
-pub(super) struct Checkpoints {
+pub(crate) struct Checkpoints {
     /// Oldest first. The last ones may be ahead of the log, while their batches are being written.
     recent: Vec<Arc<LogCheckpoint>>,
     high_watermark: Offset,
@@ -49,153 +49,134 @@ pub(super) struct Checkpoints {
 }
 
 impl Checkpoints {
-    pub fn newest_up_to(&self, offset: Offset) -> Option<&Arc<LogCheckpoint>> {
+    pub(super) fn newest_up_to(&self, offset: Offset) -> Option<&Arc<LogCheckpoint>> {
         self.stored.iter().chain(&self.recent).filter(|it| it.offset <= offset).max_by_key(|it| it.offset)
     }
 
     /// Does the write that is queued, or waits for it, before the log's files change. Its job reports any error.
-    pub fn finish_write(&self) {
+    pub(super) fn finish_write(&self) {
         if let Some(write) = self.write.upgrade() {
             let _ = write.run();
         }
     }
-}
 
-impl<D: Disk> Log<D> {
+    pub(crate) fn has_chosen(&self) -> bool {
+        self.chosen.is_some()
+    }
+
+    /// The offset of the stored checkpoint.
+    pub(crate) fn stored_offset(&self) -> Option<Offset> {
+        self.stored.as_ref().map(|it| it.offset)
+    }
+
     /// Whether the active segment has grown by `interval_bytes` since this last returned true.
-    pub(crate) fn take_checkpoint_turn(&mut self, interval_bytes: u64) -> bool {
-        let Segment { base, size, .. } = *self.active_segment();
-        let checkpoints = &mut self.checkpoints;
-        let (last_base, last_size) = checkpoints.requested_at;
+    pub(crate) fn request_if_due<D: Disk>(&mut self, segments: &Segments<D>, interval_bytes: u64) -> bool {
+        let Segment { base, size, .. } = *segments.active();
+        let (last_base, last_size) = self.requested_at;
         let grown = if base == last_base { size.saturating_sub(last_size) } else { size };
-        let intervals = 1 + checkpoints.recent.last().map_or(0, |it| it.producers.len() / STATE_BYTES_PER_INTERVAL);
+        let intervals = 1 + self.recent.last().map_or(0, |it| it.producers.len() / STATE_BYTES_PER_INTERVAL);
 
         let is_due = u64::from(grown) >= interval_bytes * intervals as u64;
         if is_due {
-            checkpoints.requested_at = (base, size);
+            self.requested_at = (base, size);
         }
         is_due
     }
 
     /// Adds a checkpoint, and drops those that neither a truncation nor the file can need.
-    pub(crate) fn add_checkpoint(&mut self, checkpoint: LogCheckpoint, high_watermark: Offset) {
-        if self.needs_replay() {
-            return;
-        }
-        let checkpoints = &mut self.checkpoints;
-        checkpoints.high_watermark = high_watermark;
-        checkpoints.recent.retain(|it| it.offset < checkpoint.offset);
-        checkpoints.recent.truncate(RECENT_MAX - 1);
-        checkpoints.recent.push(Arc::new(checkpoint));
+    pub(super) fn add(&mut self, checkpoint: LogCheckpoint, high_watermark: Offset, recovery_point: Offset) {
+        self.high_watermark = high_watermark;
+        self.recent.retain(|it| it.offset < checkpoint.offset);
+        self.recent.truncate(RECENT_MAX - 1);
+        self.recent.push(Arc::new(checkpoint));
 
-        let limits = [high_watermark, high_watermark.min(self.recovery_point)];
-        let needed = limits.map(|limit| checkpoints.newest_up_to(limit).map(|it| it.offset));
-        checkpoints.recent.retain(|it| it.offset > high_watermark || needed.contains(&Some(it.offset)));
+        let limits = [high_watermark, high_watermark.min(recovery_point)];
+        let needed = limits.map(|limit| self.newest_up_to(limit).map(|it| it.offset));
+        self.recent.retain(|it| it.offset > high_watermark || needed.contains(&Some(it.offset)));
     }
 
-    /// Chooses the checkpoint to store, and returns whether there is a new one. Recovery uses it only if the present
-    /// recovery point is recorded too.
-    pub(crate) fn choose_checkpoint(&mut self, high_watermark: Offset) -> bool {
-        self.choose_checkpoint_up_to(high_watermark, self.recordable_recovery_point())
-    }
-
-    pub(crate) fn has_chosen_checkpoint(&self) -> bool {
-        self.checkpoints.chosen.is_some()
-    }
-
-    fn choose_checkpoint_up_to(&mut self, high_watermark: Offset, synced: Offset) -> bool {
-        let checkpoints = &mut self.checkpoints;
-        let newest = checkpoints.newest_up_to(high_watermark.max(checkpoints.high_watermark).min(synced));
-        checkpoints.chosen =
-            newest.filter(|it| checkpoints.has_write_failed || checkpoints.stored.as_ref() != Some(it)).cloned();
-        checkpoints.chosen.is_some()
+    /// Chooses the newest checkpoint that is committed and at most `synced`. Returns whether it has yet to be stored.
+    pub(super) fn choose(&mut self, high_watermark: Offset, synced: Offset) -> bool {
+        let newest = self.newest_up_to(high_watermark.max(self.high_watermark).min(synced));
+        self.chosen = newest.filter(|it| self.has_write_failed || self.stored.as_ref() != Some(it)).cloned();
+        self.chosen.is_some()
     }
 
     /// The work that stores the chosen checkpoint. A log has one such write at a time.
-    pub(crate) fn defer_store_checkpoint(&mut self) -> Option<CheckpointWrite> {
-        if self.checkpoints.write.strong_count() > 0 {
-            self.checkpoints.chosen = None;
+    pub(crate) fn defer_store<D: Disk>(
+        &mut self,
+        segments: &Segments<D>,
+        epochs: &SavedEpochs,
+        txn_index: &TxnIndex,
+    ) -> Option<CheckpointWrite> {
+        if self.write.strong_count() > 0 {
+            self.chosen = None;
         }
-        let stored = self.take_chosen_checkpoint()?;
-        let disk = self.disk.clone();
-        let dir = self.dir.clone();
+        let stored = self.take_chosen(segments, epochs, txn_index)?;
+        let disk = segments.disk().clone();
+        let dir = segments.dir().to_owned();
         let write = Deferred::shared(move || stored.write_synced(&disk, &dir));
-        self.checkpoints.write = Arc::downgrade(&write);
+        self.write = Arc::downgrade(&write);
         Some(write)
     }
 
     /// The work that stores a checkpoint of a log that is about to be closed. It must run once all files of the log are
     /// synced, and syncs nothing itself.
-    pub(crate) fn last_checkpoint(&mut self, high_watermark: Offset) -> Option<CheckpointWrite> {
-        self.choose_checkpoint_up_to(high_watermark, self.end);
-        let stored = self.take_chosen_checkpoint()?;
-        let disk = self.disk.clone();
-        let dir = self.dir.clone();
+    pub(crate) fn defer_store_last<D: Disk>(
+        &mut self,
+        segments: &Segments<D>,
+        epochs: &SavedEpochs,
+        txn_index: &TxnIndex,
+        high_watermark: Offset,
+    ) -> Option<CheckpointWrite> {
+        self.choose(high_watermark, segments.end());
+        let stored = self.take_chosen(segments, epochs, txn_index)?;
+        let disk = segments.disk().clone();
+        let dir = segments.dir().to_owned();
         Some(Deferred::shared(move || stored.write(&disk, &dir)))
     }
 
-    fn take_chosen_checkpoint(&mut self) -> Option<StoredCheckpoint> {
-        let checkpoint = self.checkpoints.chosen.take()?;
-        let segment = &self.segments[self.segment_floor(checkpoint.offset)];
+    fn take_chosen<D: Disk>(
+        &mut self,
+        segments: &Segments<D>,
+        epochs: &SavedEpochs,
+        txn_index: &TxnIndex,
+    ) -> Option<StoredCheckpoint> {
+        let checkpoint = self.chosen.take()?;
+        let segment = &segments.all()[segments.floor(checkpoint.offset)];
         if checkpoint.offset < segment.base || !segment.indexed || segment.is_staged {
             return None;
         }
 
-        self.checkpoints.stored = Some(Arc::clone(&checkpoint));
-        self.checkpoints.has_write_failed = false;
+        self.stored = Some(Arc::clone(&checkpoint));
+        self.has_write_failed = false;
         Some(StoredCheckpoint {
-            epoch: epoch_before(&self.epochs.entries, checkpoint.offset),
-            has_transactions: self.has_transactions(),
+            epoch: epoch_before(epochs.entries(), checkpoint.offset),
+            has_transactions: txn_index.has_transactions(),
             segment: segment.clone(),
             checkpoint,
         })
     }
 
     /// Lets the last checkpoint be chosen again, because its write has failed.
-    pub(crate) fn store_checkpoint_again(&mut self) {
-        self.checkpoints.has_write_failed = true;
+    pub(crate) fn on_write_failed(&mut self) {
+        self.has_write_failed = true;
     }
 
-    /// The offset of the stored checkpoint.
-    pub(crate) fn stored_checkpoint(&self) -> Option<Offset> {
-        self.checkpoints.stored.as_ref().map(|it| it.offset)
+    /// Takes over the checkpoint that recovery has read from the file.
+    pub(super) fn restore(&mut self, stored: &StoredCheckpoint) {
+        self.requested_at = (stored.segment.base, stored.segment.size);
+        self.stored = Some(Arc::clone(&stored.checkpoint));
     }
 
-    /// Reads the stored checkpoint, and returns the part of its segment that needs no scan.
-    pub(super) fn load_checkpoint(&mut self, recovery_point: Offset, now: Millis) -> DiskResult<Option<Segment>> {
-        let Some(stored) = StoredCheckpoint::read(&self.disk, &self.dir, now)? else { return Ok(None) };
-        let offset = stored.checkpoint.offset;
-        let epochs = self.stored_epochs()?.unwrap_or_default();
-        if offset > recovery_point || stored.epoch != epoch_before(&epochs, offset) {
-            return self.remove_checkpoint_file().map(|()| None);
-        }
-
-        if stored.has_transactions {
-            self.transactions.get_or_insert_default();
-        }
-        self.checkpoints.requested_at = (stored.segment.base, stored.segment.size);
-        self.checkpoints.stored = Some(stored.checkpoint);
-        Ok(Some(stored.segment).filter(|segment| self.damaged_regions_of(segment.base).is_empty()))
-    }
-
-    /// Drops the checkpoints above `end`, because other batches will take those offsets.
-    pub(super) fn drop_checkpoints_above(&mut self, end: Offset) -> DiskResult<()> {
-        let size = self.active_segment().size;
-        let checkpoints = &mut self.checkpoints;
-        checkpoints.recent.retain(|it| it.offset <= end);
-        checkpoints.chosen = None;
-        checkpoints.high_watermark = checkpoints.high_watermark.min(end);
-        checkpoints.requested_at.1 = checkpoints.requested_at.1.min(size);
-
-        if checkpoints.stored.take_if(|it| it.offset > end).is_some() {
-            self.remove_checkpoint_file()?;
-        }
-        Ok(())
-    }
-
-    fn remove_checkpoint_file(&mut self) -> DiskResult<()> {
-        self.dir_dirty = true;
-        remove_optional(&self.disk, &format!("{}/{CHECKPOINT_FILE}", self.dir))
+    /// Drops the checkpoints above `end`, because other batches will take those offsets. Returns whether the stored one
+    /// is among them, so that its file must be removed.
+    pub(super) fn drop_above<D: Disk>(&mut self, segments: &Segments<D>, end: Offset) -> bool {
+        self.recent.retain(|it| it.offset <= end);
+        self.chosen = None;
+        self.high_watermark = self.high_watermark.min(end);
+        self.requested_at.1 = self.requested_at.1.min(segments.active().size);
+        self.stored.take_if(|it| it.offset > end).is_some()
     }
 }
 

@@ -37,7 +37,7 @@ fn latest<'a>(batches: impl Iterator<Item = &'a [u8]>) -> Latest {
 }
 
 fn latest_in_log(model: &mut Model) -> Latest {
-    let content = model.log.read_all().unwrap();
+    let content = model.log.segments.read_all().unwrap();
     let mut batches = crate::record::batches(&content);
     let all: Vec<&[u8]> = batches.by_ref().map(|batch| batch.unwrap().1).collect();
     assert_eq!(batches.rest(), b"");
@@ -121,8 +121,8 @@ fn skip_empty_reads_pass_empty_batches() {
     assert!(decode(&read(&mut model.log, 0, upto, 1).unwrap(), 1 << 20).unwrap().into_iter().next().is_none());
     while offset < upto {
         let read = Read { log: LogId(0), offset, upto, max_bytes: 1, at_least_one: true, skip_empty: true };
-        let range = model.log.locate(&read).unwrap().expect("a batch exists below the end offset");
-        let bytes = model.log.content(&read).unwrap();
+        let range = model.log.segments.locate(&read).unwrap().expect("a batch exists below the end offset");
+        let bytes = model.log.segments.content(&read).unwrap();
         assert_eq!(bytes.len(), range.len as usize);
         let records = decode(&bytes, 1 << 20).unwrap();
         let last = records.into_iter().last().expect("a record").unwrap().offset;
@@ -198,7 +198,7 @@ fn close_segment(model: &mut Model) {
 }
 
 fn values_of(model: &mut Model, key: &str) -> Vec<Option<String>> {
-    let content = model.log.read_all().unwrap();
+    let content = model.log.segments.read_all().unwrap();
     let mut values = Vec::new();
     for batch in crate::record::batches(&content) {
         for record in &decode(batch.unwrap().1, 1 << 20).unwrap() {
@@ -272,7 +272,7 @@ fn rule_25_retries_are_detected_as_duplicates_after_compaction_and_a_crash() {
     let known: Vec<(i32, Offset)> =
         producer.batches.iter().map(|sent| (sent.last_sequence, sent.last_offset)).collect();
     assert_eq!(known, [(2, 2), (3, 3), (4, 4), (5, 5), (6, 6)]);
-    let content = model.log.read_all().unwrap();
+    let content = model.log.segments.read_all().unwrap();
     let of_producer = crate::record::batches(&content).flatten().filter(|batch| batch.0.producer_id == 5).count();
     assert_eq!(of_producer, 5, "older batches are removed");
 }
@@ -292,7 +292,7 @@ fn unsynced_and_recent_records_are_not_compacted() {
     assert!(model.log.compaction_plan(150, 2).unwrap().is_some());
     assert!(model.log.compaction_plan(150, 1).unwrap().is_none(), "above the last stable offset");
     assert!(compact(&mut model).unwrap());
-    assert_eq!(model.log.cleaned_to(), 2);
+    assert_eq!(model.log.compactor.cleaned_to(), 2);
     assert!(!compact(&mut model).unwrap(), "nothing new");
 }
 
@@ -336,7 +336,7 @@ fn compaction_keeps_the_age_of_records_without_a_timestamp() {
     for value in ["old", "new"] {
         model.append(&[batch_of(&[(-1, Some("key"), Some(value))])]).unwrap();
     }
-    model.log.roll(0).unwrap();
+    model.log.roll(0, false).unwrap();
     model.sync().unwrap();
 
     model.now = 900;

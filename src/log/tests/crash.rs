@@ -47,7 +47,7 @@ impl Workload {
                 let bytes = self.producers.encode();
                 self.model.log.save_producers(end, &bytes)?;
             }
-            16 => self.model.log.save_epochs(vec![(7, 0)]),
+            16 => self.model.log.epochs.save(vec![(7, 0)]),
             17 => {
                 let point = self.model.log.recovery_point();
                 let offsets = Offsets::from([(("topic".into(), 0), point)]);
@@ -55,7 +55,7 @@ impl Workload {
                 // Change preallocation for future segments.
                 let preallocate = self.chance.below(4) == 0;
                 self.model.config = Arc::new(LogConfig { preallocate, ..LogConfig::clone(&self.model.config) });
-                self.model.log.configure(self.model.config.clone());
+                self.model.log.segments.configure(self.model.config.clone());
             }
             18 => {
                 let upto = self.acked;
@@ -67,7 +67,7 @@ impl Workload {
             _ => {
                 let start = self.model.log.start();
                 let to = start + self.chance.below(3) as i64;
-                self.model.log.trim(to.min(self.acked.max(start)));
+                self.model.log.segments.trim(to.min(self.acked.max(start)));
                 self.save_start()?;
             }
         }
@@ -94,8 +94,8 @@ impl Workload {
             self.producers.apply(&header, next, self.model.now);
             next += records as i64;
         }
-        if self.model.log.epochs().entries.is_empty() {
-            self.model.log.save_epochs(vec![(7, self.model.log.end())]);
+        if self.model.log.epochs.entries().is_empty() {
+            self.model.log.epochs.save(vec![(7, self.model.log.end())]);
         }
         self.model.append(&run).map(drop)
     }

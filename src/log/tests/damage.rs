@@ -7,7 +7,7 @@ use crate::log::recover::exists;
 fn four_segments() -> Model {
     let mut model = Model::new(small());
     let mut rolls = 0;
-    while rolls < 3 || model.log.segments().last().unwrap().1 < 900 {
+    while rolls < 3 || model.log.segments.sizes().last().unwrap().1 < 900 {
         model.now += 10;
         let value = "x".repeat(model.batches.len() % 90);
         rolls += usize::from(model.append(&[batch_of(&[(model.now, Some("k"), Some(&value))])]).unwrap());
@@ -17,11 +17,11 @@ fn four_segments() -> Model {
 }
 
 fn log_file(model: &Model, segment: usize) -> String {
-    format!("{DIR}/{:020}.log", model.log.segments().nth(segment).unwrap().0)
+    format!("{DIR}/{:020}.log", model.log.segments.sizes().nth(segment).unwrap().0)
 }
 
 fn index_files(model: &Model, segment: usize) -> [String; 2] {
-    let base = model.log.segments().nth(segment).unwrap().0;
+    let base = model.log.segments.sizes().nth(segment).unwrap().0;
     [format!("{DIR}/{base:020}.index"), format!("{DIR}/{base:020}.timeindex")]
 }
 
@@ -67,7 +67,7 @@ fn a_torn_last_batch_is_truncated() {
 #[test]
 fn a_flipped_bit_above_the_recovery_point_truncates_the_log() {
     let mut model = four_segments();
-    let second = model.log.segments().nth(1).unwrap().0;
+    let second = model.log.segments.sizes().nth(1).unwrap().0;
     assert!(model.disk.tamper(&log_file(&model, 1), |file| file[100] ^= 4));
     let found = model.reopen(model.disk.kill(), Opening { recovery_point: second + 1, ..scan() });
     assert_eq!(found.dropped_segments, 2);
@@ -82,7 +82,7 @@ fn a_flipped_bit_in_a_base_offset_is_detected() {
     for segment in 0..4 {
         for byte in 0..8 {
             let mut model = four_segments();
-            let base = model.log.segments().nth(segment).unwrap().0;
+            let base = model.log.segments.sizes().nth(segment).unwrap().0;
             let (second, _) = model.batches.iter().find(|(at, _)| *at > base).cloned().unwrap();
             let at = model.batches[second as usize - 1].1.len();
             assert!(model.disk.tamper(&log_file(&model, segment), |file| file[at + byte] ^= 1));
@@ -103,7 +103,7 @@ fn a_flipped_bit_in_a_base_offset_is_detected() {
 #[test]
 fn a_log_that_ends_below_its_recovery_point_is_reported() {
     let mut model = four_segments();
-    let base = model.log.segments().last().unwrap().0;
+    let base = model.log.segments.sizes().last().unwrap().0;
     let end = model.log.end();
     assert!(model.disk.tamper(&log_file(&model, 3), |file| file[100] ^= 4));
     let found = model.reopen(model.disk.kill(), Opening { recovery_point: end, ..scan() });
@@ -118,7 +118,7 @@ fn a_log_that_ends_below_its_recovery_point_is_reported() {
 fn below_the_recovery_point_nothing_is_scanned() {
     let mut model = four_segments();
     let end = model.log.end();
-    let last = model.log.segments().last().unwrap();
+    let last = model.log.segments.sizes().last().unwrap();
     assert!(model.disk.tamper(&log_file(&model, 1), |file| file[100] ^= 4));
     let found = model.reopen(model.disk.kill(), Opening { recovery_point: end, ..scan() });
     assert_eq!((found.end, found.dropped_segments), (end, 0));
@@ -128,7 +128,7 @@ fn below_the_recovery_point_nothing_is_scanned() {
 #[test]
 fn a_missing_segment_above_the_recovery_point_ends_the_log() {
     let mut model = four_segments();
-    let third = model.log.segments().nth(2).unwrap().0;
+    let third = model.log.segments.sizes().nth(2).unwrap().0;
     assert!(model.disk.take_away(&log_file(&model, 2)));
     let found = model.reopen(model.disk.kill(), scan());
     assert_eq!((found.end, found.dropped_segments), (third, 1));
@@ -158,7 +158,11 @@ fn rule_19_missing_short_or_corrupt_indexes_are_rebuilt() {
                     let opening = Opening { clean, recovery_point: end, log_start: 0 };
                     assert_eq!(model.reopen(model.disk.kill(), opening).end, end, "{case}");
                     model.check(&mut Rng(1));
-                    assert_eq!(model.log.max_timestamp(end).unwrap(), Some((end - 1, newest)), "{case} {segment}");
+                    assert_eq!(
+                        model.log.segments.max_timestamp(end).unwrap(),
+                        Some((end - 1, newest)),
+                        "{case} {segment}"
+                    );
                 }
                 let mut model = four_segments();
                 let end = model.log.end();
@@ -181,15 +185,15 @@ fn an_index_that_a_snapshot_rebuilds_is_written_only_if_the_segment_is_unchanged
         model.restart();
         let [index, _] = index_files(&model, 0);
         assert!(model.disk.take_away(&index));
-        model.log.segments[0].indexed = false;
-        let mut snapshot = model.log.read_snapshot(0);
+        model.log.segments.unload_indexes(0);
+        let mut snapshot = model.log.segments.snapshot(0);
         let changes = model.disk.changes();
-        assert_eq!(snapshot.max_timestamp(end).unwrap(), Some((end - 1, newest)));
+        assert_eq!(snapshot.segments.max_timestamp(end).unwrap(), Some((end - 1, newest)));
         assert_eq!(model.disk.changes(), changes, "a snapshot does not write");
         if is_rewritten {
-            model.log.read_positions.clear();
+            model.log.segments.clear_read_positions();
         }
-        model.log.adopt_indexes(&snapshot);
+        model.log.segments.adopt_indexes(&mut model.log.side_writes, &snapshot);
         model.log.write_side_files().unwrap();
         assert_eq!(model.disk.image().contains_key(&index), !is_rewritten);
         model.check(&mut Rng(1));
@@ -255,7 +259,7 @@ fn a_corrupt_producer_snapshot_is_skipped() {
 fn a_missing_leader_epoch_checkpoint_is_rebuilt_from_the_batches() {
     let mut model = four_segments();
     assert_eq!(model.reopen(model.disk.kill(), scan()).epochs, [(7, 0)]);
-    model.log.save_epochs(vec![(2, 0), (7, 3), (9, 1000)]);
+    model.log.epochs.save(vec![(2, 0), (7, 3), (9, 1000)]);
     model.sync().unwrap();
     assert_eq!(model.reopen(model.disk.kill(), scan()).epochs, [(2, 0), (7, 3)], "epochs past the end are dropped");
 }

@@ -21,11 +21,16 @@ fn compare(model: &mut Model, upto: Offset) -> Result<(), TestCaseError> {
     let all = records(model, upto);
     for timestamp in 0..60 {
         let expected = all.iter().find(|(_, t)| *t >= timestamp).copied();
-        prop_assert_eq!(model.log.find_time(timestamp, upto).unwrap(), expected, "first at or after {}", timestamp);
+        prop_assert_eq!(
+            model.log.segments.find_time(timestamp, upto).unwrap(),
+            expected,
+            "first at or after {}",
+            timestamp
+        );
     }
     let max = all.iter().map(|(_, t)| *t).max().filter(|t| *t >= 0);
     let expected = max.and_then(|max| all.iter().find(|(_, t)| *t == max).copied());
-    prop_assert_eq!(model.log.max_timestamp(upto).unwrap(), expected, "largest below {}", upto);
+    prop_assert_eq!(model.log.segments.max_timestamp(upto).unwrap(), expected, "largest below {}", upto);
     Ok(())
 }
 
@@ -46,7 +51,7 @@ proptest! {
             let records: Vec<_> = timestamps.iter().map(|t| (*t, None, Some("some value"))).collect();
             model.append(&[batch_of(&records)]).unwrap();
         }
-        model.log.trim(start);
+        model.log.segments.trim(start);
         match reopen {
             1 => drop(model.restart()),
             2 => {
@@ -83,7 +88,7 @@ proptest! {
             prop_assert!(header.base_offset <= offset && offset < header.next_offset());
             prop_assert_eq!(header.size(), bytes.len());
         }
-        prop_assert_eq!(model.log.read_all().unwrap(), model.batches.iter().flat_map(|(_, b)| b.clone()).collect::<Vec<_>>());
+        prop_assert_eq!(model.log.segments.read_all().unwrap(), model.batches.iter().flat_map(|(_, b)| b.clone()).collect::<Vec<_>>());
     }
 }
 
@@ -92,12 +97,12 @@ fn an_oversized_batch_is_returned_only_if_one_batch_is_required() {
     let mut model = Model::new(small());
     model.append(&[batch_of(&[(1, None, Some("value"))])]).unwrap();
     let read = Read { log: LogId(4), offset: 0, upto: 1, max_bytes: 10, at_least_one: false, skip_empty: false };
-    assert_eq!(model.log.locate(&read).unwrap(), None);
-    let range = model.log.locate(&Read { at_least_one: true, ..read }).unwrap().unwrap();
+    assert_eq!(model.log.segments.locate(&read).unwrap(), None);
+    let range = model.log.segments.locate(&Read { at_least_one: true, ..read }).unwrap().unwrap();
     assert_eq!((range.log, range.segment, range.position), (LogId(4), 0, 0));
     assert_eq!(range.len as usize, model.batches[0].1.len());
-    assert_eq!(model.log.locate(&Read { offset: 1, upto: 9, ..read }).unwrap(), None, "nothing at the end");
-    assert_eq!(model.log.locate(&Read { upto: 0, at_least_one: true, ..read }).unwrap(), None);
+    assert_eq!(model.log.segments.locate(&Read { offset: 1, upto: 9, ..read }).unwrap(), None, "nothing at the end");
+    assert_eq!(model.log.segments.locate(&Read { upto: 0, at_least_one: true, ..read }).unwrap(), None);
 }
 
 #[test]
@@ -118,7 +123,7 @@ fn segments_roll_by_size_time_and_index() {
     assert!(model.append(&[batch_of(&[(1000, None, Some(&long))])]).unwrap(), "by size");
     let run = vec![batch_of(&[(1000, None, Some(&long))]); 5];
     assert!(model.append(&run).unwrap());
-    assert_eq!(model.log.segments().count(), 9, "each of the five batches needs its own segment");
+    assert_eq!(model.log.segments.sizes().count(), 9, "each of the five batches needs its own segment");
     model.check(&mut Rng(1));
 
     let full_index = LogConfig { segment_index_bytes: 120, index_interval_bytes: 0, ..LogConfig::default() };
@@ -126,7 +131,7 @@ fn segments_roll_by_size_time_and_index() {
     for _ in 0..40 {
         model.append(&[at(5)]).unwrap();
     }
-    assert!(model.log.segments().count() >= 4, "by the index");
+    assert!(model.log.segments.sizes().count() >= 4, "by the index");
     model.check(&mut Rng(1));
 }
 
@@ -141,7 +146,7 @@ fn a_large_read_caches_the_next_read_position() {
     for offset in [0, 20] {
         let bytes = read(&mut model.log, offset, 60, 20 * size + 100).unwrap();
         assert_eq!(bytes.len() as u32, 20 * size);
-        assert_eq!(model.log.read_positions.peek(0, offset + 20), Some((offset as u32 + 20) * size));
+        assert_eq!(model.log.segments.cached_position(0, offset + 20), Some((offset as u32 + 20) * size));
     }
 }
 
@@ -152,15 +157,15 @@ fn recent_batches_give_the_same_ranges_as_the_file() {
         model.append(&[batch_of(&[(1, None, Some("a")), (1, None, Some("b"))])]).unwrap();
     }
     let size = model.batches[0].1.len() as u32;
-    let position = |offset| model.log.read_positions.recent.position(&model.log.segments[0], offset);
+    let position = |offset| model.log.segments.recent_position(0, offset);
     assert_eq!([7, 8, 39, 40].map(position), [None, Some(4 * size), Some(19 * size), None], "a small log keeps 16");
-    let mut scanned = model.log.read_snapshot(0);
-    scanned.read_positions.clear();
+    let mut scanned = model.log.segments.snapshot(0).segments;
+    scanned.clear_read_positions();
     for (offset, upto) in (0..41).flat_map(|offset| (offset..42).map(move |upto| (offset, upto))) {
         for max_bytes in [0, size - 1, size, 3 * size - 1, 3 * size, u32::MAX] {
             for at_least_one in [false, true] {
                 let read = Read { log: LogId(0), offset, upto, max_bytes, at_least_one, skip_empty: true };
-                assert_eq!(model.log.locate(&read).unwrap(), scanned.locate(&read).unwrap());
+                assert_eq!(model.log.segments.locate(&read).unwrap(), scanned.locate(&read).unwrap());
             }
         }
     }

@@ -147,8 +147,8 @@ impl Model {
 /// Reads as a fetch does.
 pub(super) fn read(log: &mut Log<MemoryDisk>, offset: Offset, upto: Offset, max_bytes: u32) -> Option<Vec<u8>> {
     let read = Read { log: LogId(0), offset, upto, max_bytes, at_least_one: true, skip_empty: false };
-    let range = log.locate(&read).unwrap()?;
-    let file = log.file_of(&range).unwrap().expect("the segment exists");
+    let range = log.segments.locate(&read).unwrap()?;
+    let file = log.segments.file_of(&range).unwrap().expect("the segment exists");
     let mut bytes = vec![0; range.len as usize];
     assert_eq!(file.read_at(&mut bytes, range.position).unwrap(), bytes.len(), "the range is within the file");
     Some(bytes)

@@ -2,6 +2,7 @@
 
 use super::transactions::{abort, commit, data};
 use super::*;
+use crate::log::producer_snapshot::list_snapshots;
 use crate::log::{CheckStep, Mend};
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -23,7 +24,7 @@ fn plain() -> Vec<u8> {
     batch_of(&[(1, None, Some(&"v".repeat(400)))])
 }
 
-/// Opens the log as storage does, which keeps no marks for the metadata log.
+/// Opens the log as storage does, which keeps no damaged regions for the metadata log.
 fn open(model: &mut Model, name: &LogName, opening: Opening) -> Recovered {
     open_with_start(model, name, opening, true)
 }
@@ -50,7 +51,7 @@ fn repair_first(model: &mut Model, range: Range<Offset>) {
     let batch = model.batches[range.start as usize].1.clone();
     let (pending, _io) = model.log.defer_mend(&range, Mend::Repair(batch)).unwrap();
     model.log.run_deferred().unwrap();
-    model.log.commit_mend(&pending.mark, pending.outcome().unwrap().unwrap().unwrap(), false);
+    model.log.segments.commit_mend(&pending.region, pending.outcome().unwrap().unwrap().unwrap(), false);
 }
 
 #[test]
@@ -62,7 +63,7 @@ fn a_zeroed_abort_marker_holds_the_last_stable_offset_until_it_is_repaired() {
         let found = open(&mut model, &name(), Opening { clean, recovery_point: 4, log_start: 0 });
         assert_eq!((found.end, found.producers.last_stable_offset(4)), (4, 0));
         model.log.save_producers(4, &found.producers.encode()).unwrap();
-        assert!(model.log.snapshots().unwrap().is_empty());
+        assert!(list_snapshots(&model.log.segments).unwrap().is_empty());
         repair_first(&mut model, 1..2);
         let producers = model.log.reload_state().unwrap().producers;
         assert_eq!((producers.last_stable_offset(4), producers.aborted(0, 4)), (4, vec![(1, 0)]));
@@ -77,11 +78,11 @@ fn a_closed_segment_that_was_cut_short_is_found_and_repaired() {
         assert!(model.disk.tamper(FIRST, |file| file.truncate(length)));
         open(&mut model, &name(), Opening { clean: true, recovery_point: 100, log_start: 0 });
         let lost = Read { log: LogId(0), offset: 3, upto: 100, max_bytes: 1, at_least_one: true, skip_empty: false };
-        assert!(model.log.locate(&lost).is_err(), "{length}");
+        assert!(model.log.segments.locate(&lost).is_err(), "{length}");
         let step =
             CheckStep { offsets: 0..4, cursor: None, bytes: 1 << 20, bypasses_cache: true, rebuilds_indexes: false };
-        for mark in model.log.read_snapshot(0).check_step(&step, &[]).unwrap().marks {
-            assert!(model.log.add_damaged_region(mark));
+        for region in model.log.segments.snapshot(0).check_step(&step, &[]).unwrap().regions {
+            assert!(model.log.segments.add_damaged_region(region));
         }
         for offset in (length / size) as Offset..4 {
             repair_first(&mut model, offset..4);
@@ -104,9 +105,9 @@ fn a_first_read_finds_damage_in_any_batch_of_a_segment() {
             assert!(model.disk.tamper(FIRST, |file| file[batch.len() * damaged as usize + 100] ^= 1));
             let all =
                 Read { log: LogId(0), offset: 0, upto: 4, max_bytes: 1 << 30, at_least_one: true, skip_empty: false };
-            let mut snapshot = model.log.read_snapshot(0);
+            let mut snapshot = model.log.segments.snapshot(0);
             snapshot.prefetch(&all, 0).unwrap();
-            let found: Vec<Offset> = model.log.adopt_verdicts(&snapshot).into_iter().flatten().collect();
+            let found: Vec<Offset> = model.log.segments.adopt_verified(&snapshot).into_iter().flatten().collect();
             assert_eq!(found, [damaged], "{value_bytes}");
         }
     }
@@ -118,7 +119,7 @@ fn a_lost_first_segment_is_damage_and_does_not_move_the_start() {
         [(false, true, 100), (true, true, 100), (false, false, 0), (true, false, 50)]
     {
         let mut model = closed(&vec![plain(); 100], true);
-        model.log.save_epochs(vec![(7, 0)]);
+        model.log.epochs.save(vec![(7, 0)]);
         model.sync().unwrap();
         model.config = Arc::new(LogConfig { compact, delete: true, retention_ms: 1_000, ..small() });
         assert!(model.disk.take_away(FIRST));
@@ -126,11 +127,11 @@ fn a_lost_first_segment_is_damage_and_does_not_move_the_start() {
             // Every start finds what is still missing.
             let found = open(&mut model, &name(), Opening { clean, recovery_point, log_start: 0 });
             assert_eq!((found.start, found.end), (0, 100));
-            assert_eq!(model.log.damaged_ranges().next(), Some(offset..4));
+            assert_eq!(model.log.segments.damaged_ranges().next(), Some(offset..4));
             assert_eq!(model.log.retain(1_000, 1_000, 100).unwrap(), None);
             repair_first(&mut model, offset..4);
         }
-        assert_eq!(model.log.damaged_ranges().count(), 0);
+        assert_eq!(model.log.segments.damaged_ranges().count(), 0);
         model.check(&mut Rng(1));
     }
 }
@@ -138,44 +139,44 @@ fn a_lost_first_segment_is_damage_and_does_not_move_the_start() {
 #[test]
 fn segments_that_were_deleted_before_their_checkpoint_are_no_damage() {
     let mut model = closed(&vec![plain(); 100], true);
-    model.log.save_epochs(vec![(7, 0)]);
+    model.log.epochs.save(vec![(7, 0)]);
     model.sync().unwrap();
     let opening = Opening { clean: false, recovery_point: 100, log_start: 0 };
     open(&mut model, &name(), opening);
     for start in [8, 16] {
-        model.log.trim(start);
+        model.log.segments.trim(start);
         model.log.retain(0, 0, 100).unwrap();
         let _io = model.log.defer_sweep(0, Some(0)).unwrap();
         model.log.run_deferred().unwrap();
         assert_eq!(open(&mut model, &name(), opening).start, start);
-        assert_eq!(model.log.damaged_ranges().count(), 0);
+        assert_eq!(model.log.segments.damaged_ranges().count(), 0);
     }
     assert!(!model.disk.take_away("topic-0/00000000000000000008.start"));
     assert!(model.disk.take_away("topic-0/00000000000000000016.log"));
     open(&mut model, &name(), opening);
-    assert_eq!(model.log.damaged_ranges().next(), Some(16..20));
+    assert_eq!(model.log.segments.damaged_ranges().next(), Some(16..20));
 }
 
 #[test]
 fn a_start_that_only_the_leader_epochs_record_is_no_damage() {
     let mut model = closed(&vec![plain(); 100], true);
-    model.log.save_epochs(vec![(7, 4)]);
+    model.log.epochs.save(vec![(7, 4)]);
     model.sync().unwrap();
     assert!(model.disk.take_away(FIRST));
     let found = open(&mut model, &name(), Opening { clean: true, recovery_point: 100, log_start: 0 });
-    assert_eq!((found.start, model.log.damaged_ranges().count()), (4, 0));
+    assert_eq!((found.start, model.log.segments.damaged_ranges().count()), (4, 0));
 }
 
 #[test]
 fn without_a_checkpointed_start_only_an_index_shows_a_lost_segment() {
     for (keeps_index, expected) in [(false, (4, 0)), (true, (0, 1))] {
         let mut model = closed(&vec![plain(); 100], true);
-        model.log.save_epochs(vec![(7, 0)]);
+        model.log.epochs.save(vec![(7, 0)]);
         model.sync().unwrap();
         assert!(model.disk.take_away(FIRST) && (keeps_index || model.disk.take_away(&FIRST.replace(".log", ".index"))));
         let opening = Opening { clean: true, recovery_point: 100, log_start: 0 };
         let found = open_with_start(&mut model, &name(), opening, false);
-        assert_eq!((found.start, model.log.damaged_ranges().count()), expected);
+        assert_eq!((found.start, model.log.segments.damaged_ranges().count()), expected);
     }
 }
 
@@ -187,8 +188,8 @@ fn damage_below_the_log_start_offset_is_harmless() {
             let mut model = closed(&vec![plain(); 4], false);
             assert!(model.disk.tamper(FIRST, |file| file[size..2 * size].fill(0)));
             let found = open(&mut model, &name, Opening { clean, recovery_point, log_start: 2 });
-            assert_eq!((found.end, found.damaged, model.log.damaged_ranges().count()), (4, false, 0));
-            assert_eq!(model.log.read_all().unwrap(), model.disk.image()[FIRST][2 * size..]);
+            assert_eq!((found.end, found.damaged, model.log.segments.damaged_ranges().count()), (4, false, 0));
+            assert_eq!(model.log.segments.read_all().unwrap(), model.disk.image()[FIRST][2 * size..]);
         }
     }
 }

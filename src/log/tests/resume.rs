@@ -60,7 +60,7 @@ fn extend(model: &mut Model, end: Offset, timestamps: Timestamps) {
 /// A synced log of one segment, with an index entry for every second batch.
 fn log_up_to(end: Offset, timestamps: Timestamps) -> Model {
     let mut model = Model::new(LogConfig { index_interval_bytes: 100, ..LogConfig::default() });
-    model.log.save_epochs(vec![(7, 0)]);
+    model.log.epochs.save(vec![(7, 0)]);
     extend(&mut model, end, timestamps);
     model.sync().unwrap();
     model
@@ -79,9 +79,15 @@ fn store(model: &mut Model, high_watermark: Offset) -> Option<Offset> {
     if model.log.choose_checkpoint(high_watermark) {
         model.log.queue_txn_checkpoint();
         model.log.write_side_files().unwrap();
-        model.log.defer_store_checkpoint().unwrap().run().unwrap();
+        model
+            .log
+            .checkpoints
+            .defer_store(&model.log.segments, &model.log.epochs, &model.log.txn_index)
+            .unwrap()
+            .run()
+            .unwrap();
     }
-    model.log.stored_checkpoint()
+    model.log.checkpoints.stored_offset()
 }
 
 fn checkpointed_log(timestamps: Timestamps) -> Model {
@@ -145,8 +151,8 @@ fn state_of(model: &mut Model, found: &Recovered) -> State {
         end: found.end,
         producers: found.producers.iter().cloned().collect(),
         aborted: found.producers.aborted(0, Offset::MAX),
-        time_lookups: (0..END + 120).step_by(23).map(|time| log.find_time(time, found.end).unwrap()).collect(),
-        max_timestamp: log.max_timestamp(found.end).unwrap(),
+        time_lookups: (0..END + 120).step_by(23).map(|time| log.segments.find_time(time, found.end).unwrap()).collect(),
+        max_timestamp: log.segments.max_timestamp(found.end).unwrap(),
     }
 }
 
@@ -216,7 +222,7 @@ fn a_truncation_replays_from_the_newest_checkpoint_that_remains() {
             extend(model, END, timestamps);
             model.sync().unwrap();
             let found = recover(model, END);
-            assert_eq!(model.log.stored_checkpoint(), (to >= STORED).then_some(STORED));
+            assert_eq!(model.log.checkpoints.stored_offset(), (to >= STORED).then_some(STORED));
             assert_eq!(state_of(model, &found), whole, "rewritten from {to}");
         }
     }
@@ -225,11 +231,11 @@ fn a_truncation_replays_from_the_newest_checkpoint_that_remains() {
 #[test]
 fn a_truncation_does_not_read_the_earlier_batches_of_its_segment() {
     let model = &mut checkpointed_log(ascending);
-    // A scan would end here, or mark the damage.
+    // A scan would end here, or record the damage.
     assert!(model.disk.tamper(&segment_path(DIR, 0, LOG), |bytes| bytes[1_000..80_000].fill(0)));
 
     assert_eq!(truncate(model, END - 1).end, END - 1);
-    assert_eq!(model.log.damaged_ranges().count(), 0);
+    assert_eq!(model.log.segments.damaged_ranges().count(), 0);
 }
 
 #[test]

@@ -7,7 +7,7 @@ fn at(timestamp: Millis) -> Vec<u8> {
 }
 
 fn bases(model: &Model) -> Vec<Offset> {
-    model.log.segments().map(|(base, _)| base).collect()
+    model.log.segments.sizes().map(|(base, _)| base).collect()
 }
 
 /// Ten single-record batches, two per segment.
@@ -65,10 +65,10 @@ fn segments_beyond_the_retention_size_are_deleted() {
 #[test]
 fn rule_22_deleted_records_stay_deleted() {
     let mut model = five_segments(LogConfig { retention_ms: -1, ..LogConfig::default() });
-    assert_eq!(model.log.trim(5), 5);
-    assert_eq!(model.log.trim(3), 5, "the start only moves up");
+    assert_eq!(model.log.segments.trim(5), 5);
+    assert_eq!(model.log.segments.trim(3), 5, "the start only moves up");
     assert_eq!((model.log.start(), bases(&model).len()), (5, 5));
-    assert_eq!(model.log.find_time(0, 10).unwrap(), Some((5, 1500)));
+    assert_eq!(model.log.segments.find_time(0, 10).unwrap(), Some((5, 1500)));
     model.check(&mut Rng(1));
     assert_eq!(model.log.retain(0, 0, 10).unwrap(), Some(5), "segments below the start are removed");
     assert_eq!(bases(&model), [4, 6, 8]);
@@ -77,13 +77,13 @@ fn rule_22_deleted_records_stay_deleted() {
     assert_eq!(names.len(), 3);
     let found = model.reopen(model.disk.kill(), Opening { log_start: 5, ..Opening::default() });
     assert_eq!(found.start, 5);
-    assert_eq!(model.log.trim(99), 10, "capped at the log end offset");
+    assert_eq!(model.log.segments.trim(99), 10, "capped at the log end offset");
 }
 
 #[test]
 fn resume_requires_a_durable_log_start() {
     let mut model = five_segments(LogConfig { retention_ms: -1, ..LogConfig::default() });
-    model.log.trim(6);
+    model.log.segments.trim(6);
     assert_eq!(model.log.retain(0, 0, 10).unwrap(), Some(6));
     assert!(
         model.log.resume_after_failed_append(0).unwrap().is_none(),
@@ -97,17 +97,17 @@ fn resume_requires_a_durable_log_start() {
 #[test]
 fn removed_segments_stay_readable_until_the_delete_delay_ends() {
     let mut model = five_segments(LogConfig { retention_ms: 1000, ..LogConfig::default() });
-    model.log.configure(Arc::new(LogConfig { file_delete_delay_ms: 60_000, ..(*model.config).clone() }));
+    model.log.segments.configure(Arc::new(LogConfig { file_delete_delay_ms: 60_000, ..(*model.config).clone() }));
     let read = Read { log: LogId(0), offset: 0, upto: 10, max_bytes: 1 << 20, at_least_one: true, skip_empty: false };
-    let range = model.log.locate(&read).unwrap().unwrap();
-    model.log.configure(Arc::new(LogConfig { retention_ms: 1000, ..(**model.log.config()).clone() }));
+    let range = model.log.segments.locate(&read).unwrap().unwrap();
+    model.log.segments.configure(Arc::new(LogConfig { retention_ms: 1000, ..(**model.log.config()).clone() }));
     assert_eq!(model.log.retain(2101, 2101, 10).unwrap(), Some(2));
-    assert_eq!(model.log.locate(&read).unwrap(), None, "a read of a deleted offset must not skip ahead");
-    assert_eq!(model.log.sweep_due(), Some(62_101));
+    assert_eq!(model.log.segments.locate(&read).unwrap(), None, "a read of a deleted offset must not skip ahead");
+    assert_eq!(model.log.deleted.sweep_due(&model.log.segments), Some(62_101));
     assert_eq!(model.log.sweep(62_100).unwrap(), 0);
-    assert!(model.log.file_of(&range).unwrap().is_some());
+    assert!(model.log.segments.file_of(&range).unwrap().is_some());
     assert_eq!(model.log.sweep(62_101).unwrap(), 1);
-    assert!(model.log.file_of(&range).unwrap().is_none());
+    assert!(model.log.segments.file_of(&range).unwrap().is_none());
 }
 
 #[test]

@@ -19,7 +19,7 @@ fn a_crash_at_any_step_leaves_the_new_start_only_with_its_producers_and_epochs()
         let mut chance = Rng::new(attempt);
         let mut model = Model::new(small());
         model.append(&vec![batch_of(&[(5, None, Some("v"))]); 40]).unwrap();
-        model.log.save_epochs(vec![(7, 0)]);
+        model.log.epochs.save(vec![(7, 0)]);
         model.sync().unwrap();
         model.disk.freeze_at_change(changes);
         let is_complete = model.log.restart_with(&seed, 0).is_ok();

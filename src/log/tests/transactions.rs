@@ -113,7 +113,7 @@ impl Replica {
         let mut aborted = self.producers.aborted(self.model.log.start(), stable).into_iter().peekable();
         let mut skipped = BTreeSet::new();
         let mut offsets = Vec::new();
-        let content = self.model.log.read_all().unwrap();
+        let content = self.model.log.segments.read_all().unwrap();
         for (header, batch) in batches(&content).flatten().take_while(|(header, _)| header.base_offset < stable) {
             while let Some((id, _)) = aborted.next_if(|(_, first)| *first <= header.last_offset()) {
                 skipped.insert(id);
@@ -131,7 +131,7 @@ impl Replica {
 
     /// The offset and record count of each transactional batch.
     fn stored(&mut self) -> Vec<(Offset, i32)> {
-        let content = self.model.log.read_all().unwrap();
+        let content = self.model.log.segments.read_all().unwrap();
         let headers = batches(&content).flatten().map(|(header, _)| header);
         headers.filter(BatchHeader::is_transactional).map(|header| (header.base_offset, header.count)).collect()
     }
@@ -231,7 +231,7 @@ fn a_follower_that_restarts_inside_a_transaction_indexes_the_rest_of_it() {
 #[test]
 fn a_transaction_outlives_its_deleted_batches_and_an_index_goes_with_its_segment() {
     let mut replica = Replica::with(&[data(1, 0, "a"), data(2, 0, "b"), abort(2, 0), filler(), data(1, 0, "a")]);
-    replica.model.log.trim(4);
+    replica.model.log.segments.trim(4);
     assert_eq!(replica.model.log.retain(0, 0, 5).unwrap(), Some(4));
     replica.model.log.sweep(0).unwrap();
     assert!(!replica.index_files().contains_key(&index_path(0)));
@@ -248,7 +248,7 @@ fn a_snapshot_does_not_reopen_a_transaction_whose_marker_was_deleted() {
     let mut replica = Replica::with(&[data(1, 0, "a")]);
     replica.snapshot().unwrap();
     replica.model.append(&[commit(1, 0), filler()]).unwrap();
-    replica.model.log.trim(2);
+    replica.model.log.segments.trim(2);
     replica.restart();
     assert_eq!(replica.producers.last_stable_offset(3), 3);
 }

@@ -23,7 +23,7 @@ fn a_log_is_copied_while_it_grows() {
         more(&mut model, &mut chance);
         let target = MemoryDisk::new();
         let copy = Transfer::begin(model.disk.clone(), target.clone(), &name()).unwrap();
-        let mut copy = copy.with_preallocation(model.log.segments().last().filter(|_| preallocate));
+        let mut copy = copy.with_preallocation(model.log.segments.sizes().last().filter(|_| preallocate));
         for round in 0..chance.below(4) {
             assert!(copy.catch_up().unwrap() > 0 || (preallocate && round > 0), "new data is copied");
             assert_eq!(copy.catch_up().unwrap(), 0, "nothing is left to copy");

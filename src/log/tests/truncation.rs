@@ -72,10 +72,10 @@ impl FollowerWorkload {
         builder.set_producer(self.chance.below(3) as i64, 0, self.model.now as i32);
         builder.set_position(base, self.epoch);
         let bytes = builder.finish();
-        let mut epochs = self.model.log.epochs().entries.clone();
+        let mut epochs = self.model.log.epochs.entries().to_vec();
         if epochs.last().is_none_or(|(epoch, _)| *epoch < self.epoch) {
             epochs.push((self.epoch, base));
-            self.model.log.save_epochs(epochs);
+            self.model.log.epochs.save(epochs);
         }
         self.model.batches.push((base, bytes.clone()));
         let batch = AppendBatch { base_offset: base, epoch: self.epoch, bytes: &bytes };
@@ -197,5 +197,5 @@ fn truncation_inside_a_batch_removes_the_whole_batch() {
     model.forget_above(3);
     model.check(&mut Rng(1));
     model.log.apply_truncation(Truncation::All(77), 0).unwrap();
-    assert_eq!((model.log.start(), model.log.end(), model.log.segments().count()), (77, 77, 1));
+    assert_eq!((model.log.start(), model.log.end(), model.log.segments.sizes().count()), (77, 77, 1));
 }

@@ -157,7 +157,7 @@ fn a_leader_that_has_used_another_store_deletes_nothing_until_it_is_told_to() {
     leader.claim = None;
     leader.produce(8);
     leader.run();
-    leader.log.trim(8);
+    leader.log.segments.trim(8);
     leader.bucket = Rc::clone(&bucket);
     leader.claim = None;
     assert_eq!(leader.try_run(&leader.task()).unwrap_err().kind, StoreErrorKind::Local);
@@ -172,7 +172,7 @@ fn a_lost_manifest_is_not_replaced_while_its_segments_exist() {
     let mut leader = Replica::new(&bucket, 4);
     leader.produce(9);
     leader.run();
-    leader.log.trim(4);
+    leader.log.segments.trim(4);
     block_on(leader.store().delete(&[manifest_key(TOPIC, 0)])).unwrap();
     assert!(is_fenced(leader.take_over(false)));
     assert!(is_fenced(Replica::new(&bucket, 4).take_over(true)));

@@ -71,7 +71,7 @@ fn local_retention_waits_for_the_upload_and_ignores_future_timestamps() {
         8
     );
     assert_eq!(leader.run().local_trim.unwrap().start(), 10, "the active segment has expired too");
-    leader.log.trim(10);
+    leader.log.segments.trim(10);
     assert_eq!((leader.log.retain(101, 101, 10).unwrap(), leader.log.size_bytes()), (Some(10), 0));
     leader.run();
     assert_holds(&bucket, 0..10);
@@ -155,7 +155,7 @@ fn a_backup_keeps_what_only_its_leader_lacks_under_the_longest_retention() {
     leader.set(&[("remote.storage.enable", "false")]);
     leader.produce(13);
     leader.run();
-    leader.log.trim(8);
+    leader.log.segments.trim(8);
 
     for (bytes, kept) in [(-1, 0..12), (9 * BATCH_BYTES as i64, 4..12), (0, 8..12)] {
         let mut task = leader.task();
@@ -172,7 +172,7 @@ fn turning_tiering_off_deletes_what_only_the_bucket_has() {
     let mut leader = Replica::new(&bucket, 4);
     leader.produce(13);
     leader.run();
-    leader.log.trim(8);
+    leader.log.segments.trim(8);
     leader.run();
     assert_holds(&bucket, 0..12);
     leader.set(&[("remote.storage.enable", "false"), ("remote.log.delete.on.disable", "true")]);
@@ -271,7 +271,7 @@ fn turning_tiering_on_replaces_a_backup_only_if_its_log_was_compacted() {
         leader.produce(9);
         leader.try_run(&LeaderTask { is_overdue: true, ..leader.task() }).unwrap();
         let first = manifest(&bucket).segments.remove(0);
-        leader.log.set_cleaned_to(cleaned_to);
+        leader.log.compactor.set_cleaned_to(cleaned_to);
         leader.set(&[("cleanup.policy", "delete")]);
         leader.run();
         leader.take_over(false).unwrap();

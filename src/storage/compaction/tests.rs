@@ -120,7 +120,7 @@ impl Harness {
     }
 
     fn is_compacted(&mut self, log: LogId) -> bool {
-        let content = self.manager.log_mut(log).unwrap().read_all().unwrap();
+        let content = self.manager.log_mut(log).unwrap().segments.read_all().unwrap();
         offsets(&content).into_iter().eq(KEYS..=CLOSED_END)
     }
 
@@ -139,7 +139,7 @@ impl Harness {
         self.manager.out.jobs = self.run_until_swap();
         self.disk.fail_change(step, DiskErrorKind::Full);
         assert!(self.run_job());
-        self.manager.log_mut(A).unwrap().has_unfinished_swap()
+        self.manager.log_mut(A).unwrap().compactor.has_unfinished_swap()
     }
 
     fn has_logged(&self, text: &str) -> bool {
@@ -310,11 +310,11 @@ fn a_swap_survives_a_lack_of_space_at_any_step() {
         assert!(!harness.manager.all_dirs_offline() && harness.has_logged("continues at the next check"));
         assert!(harness.is_compacted(A) && harness.manager.cleaner.running.is_empty(), "step {step}");
         let open = harness.manager.log_mut(A).unwrap();
-        assert_eq!(open.cleaned_to(), 0);
-        let mut snapshot = open.read_snapshot(0);
+        assert_eq!(open.compactor.cleaned_to(), 0);
+        let mut snapshot = open.segments.snapshot(0);
         for offset in KEYS..CLOSED_END {
             let read = Read { log: A, offset, upto: CLOSED_END, max_bytes: 1, at_least_one: true, skip_empty: true };
-            assert_eq!(offsets(&snapshot.content(&read).unwrap()), [offset], "step {step}");
+            assert_eq!(offsets(&snapshot.segments.content(&read).unwrap()), [offset], "step {step}");
         }
         // One check completes the swap, and the next one the parts that were left.
         for _ in 0..2 {
@@ -322,7 +322,7 @@ fn a_swap_survives_a_lack_of_space_at_any_step() {
             harness.run_jobs();
         }
         assert!(harness.is_compacted(A) && !harness.has_temporary_files(), "step {step}");
-        assert_eq!(harness.manager.log_mut(A).unwrap().cleaned_to(), CLOSED_END);
+        assert_eq!(harness.manager.log_mut(A).unwrap().compactor.cleaned_to(), CLOSED_END);
     }
 }
 
@@ -356,7 +356,7 @@ fn a_round_needs_space_for_two_segments_however_large_the_log_is() {
     });
     while harness.run_job() {}
     let open = harness.manager.log_mut(A).unwrap();
-    assert_eq!(open.cleaned_to(), open.closed_end());
+    assert_eq!(open.compactor.cleaned_to(), open.segments.closed_end());
     assert!(harness.rounds() == "a" && !harness.has_logged("space"), "{:?}", harness.manager.out.log_events);
 }
 
@@ -371,7 +371,7 @@ fn a_power_failure_after_a_stopped_swap_loses_nothing() {
         let disk = harness.disk.power_cut_all_lost();
         let opening = Opening { recovery_point: 1, ..Opening::default() };
         let (mut log, _) = Log::open(disk, &name, Arc::new(config()), opening, harness.now).unwrap();
-        let kept = offsets(&log.read_all().unwrap());
+        let kept = offsets(&log.segments.read_all().unwrap());
         assert!(kept.into_iter().filter(|offset| *offset >= KEYS).eq(KEYS..=CLOSED_END), "step {step}");
     }
 }
@@ -383,7 +383,7 @@ fn truncation_first_completes_a_stopped_swap() {
     harness.submit(Effect::Truncate { log: A, generation: 1, to: KEYS + 5, removal: Removal::unchecked() });
     harness.run_jobs();
     assert!(!harness.has_temporary_files());
-    let content = harness.manager.log_mut(A).unwrap().read_all().unwrap();
+    let content = harness.manager.log_mut(A).unwrap().segments.read_all().unwrap();
     assert!(offsets(&content).into_iter().eq(KEYS..KEYS + 5));
 }
 
@@ -403,7 +403,7 @@ fn records_that_are_deleted_during_a_stopped_swap_do_not_come_back() {
             harness.submit(Effect::Trim { log: A, generation: 0, trim: Trim::unchecked(start) });
             for _ in 0..3 {
                 harness.run_jobs();
-                let content = harness.manager.log_mut(A).unwrap().read_all().unwrap();
+                let content = harness.manager.log_mut(A).unwrap().segments.read_all().unwrap();
                 assert!(offsets(&content).into_iter().eq(start..=CLOSED_END), "step {step}");
                 harness.now += config().file_delete_delay_ms + 1;
                 harness.manager.tick(harness.now);

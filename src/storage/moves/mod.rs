@@ -14,7 +14,7 @@ pub(super) use relief::relief_target;
 
 use crate::config::BrokerSettings;
 use crate::event::{Level, LogName};
-use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Transfer};
+use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Transfer};
 use crate::step::Input;
 use crate::storage::checkpoint_key;
 use crate::storage::context::Cx;
@@ -197,13 +197,13 @@ impl<D: Disk> Moves<D> {
             let message = format!("cannot move {}: the target log directory is offline", name.dir_name());
             return cx.report(Level::Warn, message);
         }
-        if is_busy || entry.log.as_ref().is_none_or(Log::has_unfinished_swap) {
+        if is_busy || entry.log.as_ref().is_none_or(|open| open.compactor.has_unfinished_swap()) {
             entry.deferred_move = Some(dir);
             return;
         }
         let Ok((from, open)) = cx.open_log(log, generation) else { return };
-        let is_preallocated = open.has_spare_room() || open.config().preallocate;
-        let preallocated = if is_preallocated { open.segments().last() } else { None };
+        let is_preallocated = open.roller.is_preallocated() || open.config().preallocate;
+        let preallocated = if is_preallocated { open.segments.sizes().last() } else { None };
         let log_bytes = open.size_bytes();
         if from == dir {
             return;

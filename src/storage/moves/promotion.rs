@@ -85,7 +85,7 @@ impl<D: Disk> Blocking for PromoteJob<D> {
 }
 
 fn sync_source<D: Disk>(old: &mut Log<D>, source: &D) -> DiskResult<()> {
-    old.sync_tail()?;
+    old.unsynced.sync_tail()?;
     match old.finish() {
         Ok(dirty) => dirty.sync(source)?,
         // Indexes and leader epochs are rebuilt when the log is opened.
@@ -103,16 +103,16 @@ fn reopen<D: Disk>(disk: D, dir: usize, old: &Log<D>, now: Millis) -> DiskResult
         old.config().clone(),
         opening,
         now,
-        Some(old.suspect_segments()),
+        Some(old.segments.damage().suspect_segments()),
         Checks::default(),
     )?;
     let dirty = log.take_dirty();
     dirty.sync(&disk)?;
     log.synced(dirty.end);
-    let epochs = log.inherit_epochs(old.epochs().clone());
+    let epochs = log.epochs.inherit(&log.segments, old.epochs.clone());
     // The node keeps its epochs, and will not save one again whose first batch is yet to be appended.
-    if log.end() == old.end() && epochs.len() < old.epochs().entries().len() {
-        log.save_epochs(old.epochs().entries().to_vec());
+    if log.end() == old.end() && epochs.len() < old.epochs.entries().len() {
+        log.epochs.save(old.epochs.entries().to_vec());
     }
     Ok((log, Opened { epochs, damaged: found.damaged, ..describe(dir, found) }))
 }
@@ -144,7 +144,7 @@ impl<D: Disk> Moves<D> {
         if let Some(promotion) = self.promotions.get_mut(&log) {
             promotion.config = Some(config);
         } else if let Some(open) = cx.log_mut(log) {
-            open.configure(config);
+            open.segments.configure(config);
         }
     }
 
@@ -165,7 +165,7 @@ impl<D: Disk> Moves<D> {
         let Promotion { job, config, .. } = self.promotions.remove(&log)?;
         let mut done = job.into_result();
         if let (Ok((open, _)), Some(config)) = (&mut done.result, config) {
-            open.configure(config);
+            open.segments.configure(config);
         }
         Some(done)
     }

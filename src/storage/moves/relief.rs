@@ -53,7 +53,7 @@ impl<D: Disk> Moves<D> {
             .logs
             .open_logs()
             .filter(|(log, dir, _)| *dir == from && *log != META_LOG && !self.is_busy(cx.logs, *log))
-            .filter(|(_, _, open)| is_worthwhile(open.size_bytes()) && !open.has_unfinished_swap())
+            .filter(|(_, _, open)| is_worthwhile(open.size_bytes()) && !open.compactor.has_unfinished_swap())
             .map(|(log, _, open)| (log, open.size_bytes()));
         let Some((log, bytes)) = choose_log(sizes, excess) else { return };
         let entry = cx.entry(log).expect("an open log has an entry");

@@ -79,7 +79,8 @@ impl Scrubber {
         }
         let Some(open) = cx.log_mut(log) else { return };
         let name = open.name().dir_name();
-        let places: Vec<_> = found.iter().filter_map(|offsets| open.damaged_region_of(offsets).cloned()).collect();
+        let places: Vec<_> =
+            found.iter().filter_map(|offsets| open.segments.damage().region_of(offsets).cloned()).collect();
         for mark in places {
             let first = mark.offsets.start;
             let last = mark.offsets.end - 1;
@@ -98,7 +99,8 @@ impl Scrubber {
         offsets: &Range<Offset>,
         purpose: Purpose,
     ) {
-        let found = cx.entry(log).and_then(|entry| Some((entry.dir, entry.log.as_ref()?.whole_segments(offsets))));
+        let found =
+            cx.entry(log).and_then(|entry| Some((entry.dir, entry.log.as_ref()?.segments.whole_segments(offsets))));
         let Some((dir, left)) = found else { return end_check(cx, log, purpose, false) };
         self.push_check(dir, log, left, purpose);
     }
@@ -133,7 +135,7 @@ impl Scrubber {
             return end_check(cx, check.log, check.purpose, false);
         };
         // Retention and truncation may have removed a part.
-        let first = view.log.whole_segments(&check.left).start;
+        let first = view.log.segments.whole_segments(&check.left).start;
         let cursor = check.cursor.take().filter(|(layout, _)| *layout == view.layout && first < check.left.start);
         check.left = check.left.start.max(first)..check.left.end.min(view.log.end());
         if check.left.is_empty() {
@@ -162,9 +164,9 @@ impl Scrubber {
     ) -> Option<FollowUp> {
         let mut bytes = 0;
         let mut follow_up = None;
-        let segment = view.log.whole_segments(&(check.left.start..check.left.start));
+        let segment = view.log.segments.whole_segments(&(check.left.start..check.left.start));
         let is_retained =
-            cx.log_mut(check.log).is_some_and(|open| open.whole_segments(&segment).start <= segment.start);
+            cx.log_mut(check.log).is_some_and(|open| open.segments.whole_segments(&segment).start <= segment.start);
         match result {
             _ if !is_retained || layout_of(cx, check.log).as_ref() != Some(&view.layout) => {}
             Ok(checked) => {
@@ -199,15 +201,15 @@ impl Scrubber {
         let name = view.layout.name.dir_name();
         let is_writing = cx.holds.contains(check.log);
         let open = cx.log_mut(check.log).expect("a log with a layout is open");
-        let rebuilt = open.adopt_rebuilt(&mut checked, is_writing);
-        open.adopt_indexes(&view.log);
-        checked.marks.retain(|mark| open.add_damaged_region(mark.clone()));
+        let rebuilt = open.segments.adopt_rebuilt(&mut open.side_writes, &mut checked, is_writing);
+        open.segments.adopt_indexes(&mut open.side_writes, &view.log);
+        checked.regions.retain(|mark| open.segments.add_damaged_region(mark.clone()));
         if let Some(base) = rebuilt
             && check.purpose != Purpose::Mended
         {
             cx.report(Level::Warn, format!("{name}: rebuilt the indexes of segment {base}, which did not match it"));
         }
-        self.report_damage(cx, check.log, &checked.marks.into_iter().map(|mark| mark.offsets).collect::<Vec<_>>());
+        self.report_damage(cx, check.log, &checked.regions.into_iter().map(|mark| mark.offsets).collect::<Vec<_>>());
     }
 }
 

@@ -6,7 +6,7 @@ use super::check::Check;
 use super::pass::SavedState;
 use super::send_event;
 use crate::event::{LogName, StorageError};
-use crate::log::{CheckStep, Checked, Disk, DiskErrorKind, DiskResult, Log};
+use crate::log::{CheckStep, Checked, Disk, DiskErrorKind, DiskResult, LogSnapshot};
 use crate::step::ScrubEvent;
 use crate::storage::context::Cx;
 use crate::storage::job::{Outcome, Work, Worker};
@@ -26,7 +26,7 @@ pub(super) struct Layout {
 
 pub(super) struct View<D: Disk> {
     pub layout: Layout,
-    pub log: Log<D>,
+    pub log: LogSnapshot<D>,
     epochs: Vec<(Epoch, Offset)>,
 }
 
@@ -118,7 +118,7 @@ impl Scrubber {
         bytes_max: u32,
     ) {
         match view_of(cx, log, offsets.start) {
-            Some(view) if view.log.whole_segments(&offsets).contains(&offsets.start) => {
+            Some(view) if view.log.segments.whole_segments(&offsets).contains(&offsets.start) => {
                 let dir = view.layout.dir;
                 self.spawn_job(cx, dir, Action::Read { token, log, view, offsets, bytes_max, result: Ok(Vec::new()) });
             }
@@ -134,11 +134,11 @@ impl Scrubber {
 pub(super) fn layout_of<D: Disk>(cx: &mut Cx<'_, D>, log: LogId) -> Option<Layout> {
     let (generation, promotions) = cx.entry(log).map(|entry| (entry.generation, entry.promotions))?;
     let (dir, open) = cx.open_log(log, generation).ok()?;
-    Some(Layout { name: open.name().clone(), dir, generation, promotions, version: open.layout_version() })
+    Some(Layout { name: open.name().clone(), dir, generation, promotions, version: open.segments.layout_version() })
 }
 
 pub(super) fn view_of<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, from: Offset) -> Option<Box<View<D>>> {
     let layout = layout_of(cx, log)?;
     let open = cx.log_mut(log)?;
-    Some(Box::new(View { layout, log: open.read_snapshot(from), epochs: open.batch_epochs() }))
+    Some(Box::new(View { layout, log: open.segments.snapshot(from), epochs: open.batch_epochs() }))
 }

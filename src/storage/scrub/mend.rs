@@ -48,12 +48,12 @@ impl Scrubber {
         if log == META_LOG && matches!(mend, Mend::GiveUp) {
             return Err(failed("metadata records cannot be given up"));
         }
-        if self.mends.iter().any(|other| other.log == log && other.pending.mark.offsets == *range) {
+        if self.mends.iter().any(|other| other.log == log && other.pending.region.offsets == *range) {
             return Err(failed("the range is being repaired"));
         }
         let layout = layout_of(cx, log).ok_or_else(|| failed("the log is not open"))?;
         let (dir, open) = cx.open_log(log, generation).map_err(|error| RepairError::Failed(error.message))?;
-        if open.has_unfinished_swap() {
+        if open.compactor.has_unfinished_swap() {
             return Err(failed("compaction is replacing segments"));
         }
         let (pending, io) = open.defer_mend(range, mend).ok_or_else(|| failed("the damaged range has changed"))?;
@@ -65,7 +65,7 @@ impl Scrubber {
     pub(super) fn finish_mends<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, moves: &Moves<D>) {
         for mend in std::mem::take(&mut self.mends) {
             let log = mend.log;
-            let mark = mend.pending.mark.clone();
+            let mark = mend.pending.region.clone();
             // Compaction leaves a marked segment alone, so the version does not matter.
             let layout = layout_of(cx, log).map(|layout| Layout { version: mend.layout.version, ..layout });
             let result = match mend.pending.outcome() {
@@ -78,7 +78,7 @@ impl Scrubber {
                 Some(Ok(None)) => Err(RepairError::Mismatch),
                 Some(Ok(Some(end))) => {
                     let is_moving = moves.is_moving(log);
-                    cx.log_mut(log).expect("a log with a layout is open").commit_mend(&mark, end, is_moving);
+                    cx.log_mut(log).expect("a log with a layout is open").segments.commit_mend(&mark, end, is_moving);
                     self.publish_damage(cx, log);
                     if end.1 == mark.offsets.end {
                         self.queue_check(cx, log, &mark.offsets, Purpose::Mended);

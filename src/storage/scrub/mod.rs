@@ -133,10 +133,10 @@ impl Scrubber {
     pub fn watch_damage<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
         let open = cx.log_mut(log).expect("the log was just opened");
         if log != META_LOG {
-            open.keep_damage();
+            open.segments.keep_damage();
         }
-        let has_gap = open.needs_replay();
-        if open.has_damaged_regions() || self.reported.contains_key(&log) {
+        let has_gap = open.gaps.needs_replay();
+        if open.segments.damage().has_regions() || self.reported.contains_key(&log) {
             self.reported.insert(log, None);
         }
         if has_gap && let Some(generation) = cx.entry(log).map(|entry| entry.generation) {
@@ -149,7 +149,7 @@ impl Scrubber {
         for (log, generation) in std::mem::take(&mut self.incomplete) {
             let Some(entry) = cx.entry(log).filter(|entry| entry.generation == generation) else { continue };
             let is_ready = entry.unsynced_recovery.is_none()
-                && entry.log.as_ref().is_some_and(|open| !open.is_state_gap_damaged());
+                && entry.log.as_ref().is_some_and(|open| !open.gaps.is_still_damaged(&open.segments));
             let dir = entry.dir;
             // Reopening would end the check that indexes the repaired batches.
             let DirScrubber { has_job, checks, .. } = &self.dirs[dir];
@@ -171,8 +171,8 @@ impl Scrubber {
             cx.dirs[entry.dir].tasks.extend(open.defer_save_damaged_regions().map(Task::Deferred));
             // A restart needs the damaged metadata until the new log start offset is checkpointed.
             let start = if log == META_LOG { entry.start.unwrap_or(open.start()) } else { open.start() };
-            ranges.extend(open.damaged_ranges_from(start));
-            has_damaged_regions = open.has_damaged_regions();
+            ranges.extend(open.segments.damage().ranges_from(start));
+            has_damaged_regions = open.segments.damage().has_regions();
         }
         if self.reported.remove(&log).flatten().as_ref() != Some(&ranges) {
             send_event(cx, ScrubEvent::Damage { log, ranges: ranges.clone() });

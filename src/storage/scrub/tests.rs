@@ -100,7 +100,7 @@ impl Harness {
     }
 
     fn read(&mut self, offset: Offset) -> Option<Vec<u8>> {
-        self.manager.log_mut(LOG).unwrap().content(&read_from(offset)).ok()
+        self.manager.log_mut(LOG).unwrap().segments.content(&read_from(offset)).ok()
     }
 }
 

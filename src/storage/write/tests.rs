@@ -187,7 +187,7 @@ fn shared_batches_are_kept_without_a_copy_until_they_are_written() {
     harness.manager.complete(NOW, result);
     harness.run_jobs();
     assert_eq!(references(), [0; 3]);
-    let content = harness.manager.log_mut(LOG).unwrap().read_all().unwrap();
+    let content = harness.manager.log_mut(LOG).unwrap().segments.read_all().unwrap();
     let bodies: Vec<&[u8]> = content.chunks(plain.len()).map(|stored| &stored[16..]).collect();
     assert_eq!(bodies, [&plain[16..]; 4]);
 }

@@ -50,10 +50,10 @@ pub fn check(input: &[u8]) -> bool {
     if options & CLEAN != 0 {
         // Checksums are not verified after a clean shutdown, so corruption may remain or cause an error.
         let opening = Opening { clean: true, recovery_point: Offset::from(options & 0x3f), log_start: 0 };
-        return Log::open(disk, &name, config, opening, 0).is_ok_and(|(mut log, _)| log.read_all().is_ok());
+        return Log::open(disk, &name, config, opening, 0).is_ok_and(|(mut log, _)| log.segments.read_all().is_ok());
     }
     let (mut log, _) = Log::open(disk, &name, config, Opening::default(), 0).expect("corruption is not an error");
-    let content = log.read_all().expect("a recovered log is readable");
+    let content = log.segments.read_all().expect("a recovered log is readable");
     assert!(segments.concat().starts_with(&content), "the log is not a prefix of its files");
     assert!(content.len() >= intact_bytes(&segments[0]), "an intact batch was dropped");
     let mut rest = batches(&content);
@@ -104,5 +104,5 @@ fn check_append(log: &mut Log<MemoryDisk>, content: &[u8]) {
     let mut bytes = builder.finish();
     batch::patch(&mut bytes, base_offset, epoch);
     log.append(0, &[AppendBatch { base_offset, epoch, bytes: &bytes }]).expect("a recovered log accepts appends");
-    assert_eq!(log.read_all().expect("a readable log"), [content, &bytes[..]].concat());
+    assert_eq!(log.segments.read_all().expect("a readable log"), [content, &bytes[..]].concat());
 }

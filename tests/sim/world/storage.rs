@@ -319,7 +319,7 @@ impl Storage {
     pub fn content(&mut self, id: LogId) -> Option<Content> {
         let log = self.manager.log_mut(id)?;
         let is_intact = |bytes: &Vec<u8>| batches(bytes).all(|batch| batch.and_then(|(_, batch)| check(batch)).is_ok());
-        let bytes = log.read_all().ok().filter(is_intact);
+        let bytes = log.segments.read_all().ok().filter(is_intact);
         let name = log.name().clone();
         let start = log.start();
         let end = log.end();

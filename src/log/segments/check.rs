@@ -1,20 +1,21 @@
-//! Checks a segment's batches and indexes in steps, and reads verified batches. Both block, and use a snapshot.
+//! Verifies the batches and indexes of a segment. All of this blocks.
+//!
+//! The scrub checks a snapshot in steps, and a repair reads verified batches from one. Recovery and truncation check a
+//! whole segment of the log itself.
 
-use super::DamagedRegion;
-use super::verifier::{Boundary, FileBuffer, Part, Verifier};
-use crate::log::disk::DiskErrorKind;
-use crate::log::disk::{Disk, DiskResult};
+use super::{LogSnapshot, Segments};
+use crate::log::damage::{Boundary, DamagedRegion, FileBuffer, Part, Verifier};
+use crate::log::disk::{Disk, DiskErrorKind, DiskResult};
+use crate::log::epochs::read_epochs;
 use crate::log::index::{read_offset_entry, read_time_entry};
-use crate::log::names::LOG;
-use crate::log::names::{INDEX, TIME_INDEX};
-use crate::log::partition::Log;
+use crate::log::names::{INDEX, LOG, TIME_INDEX};
 use crate::log::scanner::{BatchSummary, SCAN_BYTES};
 use crate::log::segment::Segment;
-use crate::log::side_writes::IndexFile;
+use crate::log::side_writes::{IndexFile, SideWriteQueue};
 use crate::types::{Epoch, Offset};
 use std::ops::Range;
 
-/// Where a check continues. It is valid while the [layout](Log::layout_version) is the same.
+/// Where a check continues. It is valid while the [layout](Segments::layout_version) is the same.
 #[derive(Clone, Copy)]
 pub(crate) struct SegmentCursor {
     at: Boundary,
@@ -42,36 +43,25 @@ pub(crate) struct Checked {
     pub next: Offset,
     pub cursor: Option<SegmentCursor>,
     pub bytes: u64,
-    pub marks: Vec<DamagedRegion>,
+    pub regions: Vec<DamagedRegion>,
     rebuilt: Option<Segment>,
 }
 
-impl<D: Disk> Log<D> {
-    /// Changes whenever positions in the segments may become invalid.
-    pub(crate) fn layout_version(&self) -> u32 {
-        self.read_positions.version()
-    }
-
-    /// The offsets of the segments that hold `offsets`.
-    pub(crate) fn whole_segments(&self, offsets: &Range<Offset>) -> Range<Offset> {
-        let last = self.segment_floor(offsets.end.saturating_sub(1).max(offsets.start));
-        self.segments[self.segment_floor(offsets.start)].base..self.segment_end(last)
-    }
-
+impl<D: Disk> LogSnapshot<D> {
     /// Checks the next part of a segment. Damage counts only if a second read finds it too.
     pub(crate) fn check_step(&mut self, step: &CheckStep, epochs: &[(Epoch, Offset)]) -> DiskResult<Checked> {
         let first = match self.check_once(step, epochs) {
-            Ok(checked) if checked.marks.is_empty() => return Ok(checked),
+            Ok(checked) if checked.regions.is_empty() => return Ok(checked),
             Ok(checked) => checked,
             Err(_) => self.check_once(step, epochs)?,
         };
         let mut second = self.check_once(step, epochs)?;
-        second.marks.retain(|mark| first.marks.contains(mark));
+        second.regions.retain(|region| first.regions.contains(region));
         Ok(second)
     }
 
     fn check_once(&mut self, step: &CheckStep, epochs: &[(Epoch, Offset)]) -> DiskResult<Checked> {
-        let i = self.segment_floor(step.offsets.start);
+        let i = self.segments.floor(step.offsets.start);
         let mut verifier = self.verifier(i, epochs, step.bytes, step.bypasses_cache)?;
         let mut indexes = Indexes::Unchecked;
         if let Some(cursor) = step.cursor {
@@ -85,7 +75,7 @@ impl<D: Disk> Log<D> {
         }
         let from = verifier.at.position;
         let mut heads = Vec::new();
-        let mut marks = Vec::new();
+        let mut regions = Vec::new();
         while let Some(part) = verifier.next_part()? {
             let mut size = 0;
             match part {
@@ -93,7 +83,7 @@ impl<D: Disk> Log<D> {
                     size = u64::from(head.size);
                     heads.push((position, head));
                 }
-                Part::Damage(mark) => marks.push(mark),
+                Part::Damage(region) => regions.push(region),
             }
             // Stopping early saves a second read for the last batch, if the batches are of similar size.
             let is_spent = verifier.at.position - from + 2 * size >= step.bytes;
@@ -105,19 +95,19 @@ impl<D: Disk> Log<D> {
         let end = verifier.end;
         let is_at_end = (at.position >= end.position && !verifier.must_reach_end) || at.offset >= end.offset;
         if let Indexes::Matched(offsets, times) = indexes {
-            indexes = match marks.is_empty() && self.segments[i].indexed {
+            indexes = match regions.is_empty() && self.segments.list[i].indexed {
                 true => self.match_indexes(i, (offsets, times), &heads, is_at_end).unwrap_or(Indexes::Bad),
                 false => Indexes::Unchecked,
             };
         }
-        marks.retain(|mark| !verifier.marks.contains(mark));
+        regions.retain(|region| !verifier.regions.contains(region));
         let mut rebuilt = None;
-        if is_at_end && marks.is_empty() && (indexes == Indexes::Bad || step.rebuilds_indexes) {
-            rebuilt = Some(self.index_batches(i, Offset::MAX)?.0);
+        if is_at_end && regions.is_empty() && (indexes == Indexes::Bad || step.rebuilds_indexes) {
+            rebuilt = Some(self.segments.index_batches(i, Offset::MAX)?.0);
         }
         let (next, cursor) =
             if is_at_end { (end.offset, None) } else { (at.offset, Some(SegmentCursor { at, indexes })) };
-        Ok(Checked { next, cursor, bytes: at.position - from, marks, rebuilt })
+        Ok(Checked { next, cursor, bytes: at.position - from, regions, rebuilt })
     }
 
     /// Matches the next index entries with `heads`. A wrong entry matches no batch, so it is left over at the end.
@@ -128,8 +118,8 @@ impl<D: Disk> Log<D> {
         heads: &[(u64, BatchSummary)],
         is_at_end: bool,
     ) -> DiskResult<Indexes> {
-        let segment = &self.segments[i];
-        let open = |ext: &str| segment.open_file(&self.disk, &self.dir, ext);
+        let segment = &self.segments.list[i];
+        let open = |ext: &str| segment.open_file(&self.segments.disk, &self.segments.dir, ext);
         let offset_entries = segment.offsets.entries(|| open(INDEX), offsets, heads.len())?;
         let time_entries = segment.times.entries(|| open(TIME_INDEX), times, heads.len())?;
         let mut by_offset = 0;
@@ -147,25 +137,6 @@ impl<D: Disk> Log<D> {
         Ok(if is_bad { Indexes::Bad } else { Indexes::Matched(offsets, times) })
     }
 
-    /// Takes over the indexes that a check has rebuilt, queues their writes, and returns their base offset. While the
-    /// log `is_writing`, the indexes of its last two segments are left for a later check.
-    pub(crate) fn adopt_rebuilt(&mut self, checked: &mut Checked, is_writing: bool) -> Option<Offset> {
-        let mut segment = checked.rebuilt.take()?;
-        let i = self.segments.binary_search_by_key(&segment.base, |other| other.base).ok()?;
-        let is_in_use = (is_writing || self.has_side_writes()) && i + 2 >= self.segments.len();
-        if is_in_use || self.swap.is_some() || segment.size != self.segments[i].size {
-            return None;
-        }
-        if i + 1 < self.segments.len() {
-            segment.seal();
-        }
-        segment.last_write = self.segments[i].last_write;
-        self.segments[i] = segment;
-        self.queue_indexes(i, [IndexFile::Rebuilt, IndexFile::Rebuilt]);
-        self.read_positions.clear();
-        Some(self.segments[i].base)
-    }
-
     /// The intact batches that overlap `offsets`, up to the first damage. Fails if that comes first.
     pub(crate) fn read_verified(
         &mut self,
@@ -174,7 +145,7 @@ impl<D: Disk> Log<D> {
         epochs: &[(Epoch, Offset)],
     ) -> DiskResult<Vec<u8>> {
         let mut batches = Vec::new();
-        for i in self.segment_floor(offsets.start)..=self.segment_floor(offsets.end.saturating_sub(1)) {
+        for i in self.segments.floor(offsets.start)..=self.segments.floor(offsets.end.saturating_sub(1)) {
             let mut verifier = self.verifier(i, epochs, SCAN_BYTES as u64, false)?;
             self.seek(i, &mut verifier, offsets.start)?;
             while verifier.at.offset < offsets.end
@@ -182,8 +153,9 @@ impl<D: Disk> Log<D> {
             {
                 match part {
                     _ if verifier.at.offset <= offsets.start => {}
-                    Part::Damage(mark) if batches.is_empty() => {
-                        return Err(self.corruption_error(&format!("offset {} is damaged", mark.offsets.start)));
+                    Part::Damage(region) if batches.is_empty() => {
+                        let message = format!("offset {} is damaged", region.offsets.start);
+                        return Err(self.segments.corruption_error(&message));
                     }
                     Part::Damage(_) => return Ok(batches),
                     Part::Batch(position, head) => {
@@ -199,34 +171,6 @@ impl<D: Disk> Log<D> {
         Ok(batches)
     }
 
-    /// Checks all of segment `i`, and marks what `is_damage` accepts. If the log's `end` is unknown, damage that nothing
-    /// follows gets no mark. Returns whether there are new marks.
-    pub(in crate::log) fn mark_segment(
-        &mut self,
-        i: usize,
-        end: Option<Offset>,
-        is_damage: &dyn Fn(&Range<Offset>) -> bool,
-    ) -> DiskResult<bool> {
-        let epochs = self.stored_epochs()?.unwrap_or_default();
-        let mut verifier = self.verifier(i, &epochs, SCAN_BYTES as u64, true)?;
-        if i + 1 == self.segments.len() {
-            verifier.end.offset = end.unwrap_or(verifier.segment.saturating_add(1 << 31));
-        }
-        let has_open_end = end.is_none() && self.segments[i + 1..].iter().all(|later| later.size == 0);
-        let mut has_marked = false;
-        while let Some(part) = verifier.next_part()? {
-            if let Part::Damage(mark) = part
-                && is_damage(&mark.offsets)
-                && (!has_open_end || mark.bytes.end < verifier.end.position)
-            {
-                has_marked |= self.add_damaged_region(mark);
-            }
-        }
-        // Recovery may delete these segments.
-        self.open_files.clear();
-        Ok(has_marked)
-    }
-
     fn verifier<'a>(
         &mut self,
         i: usize,
@@ -234,32 +178,30 @@ impl<D: Disk> Log<D> {
         chunk_bytes: u64,
         bypasses_cache: bool,
     ) -> DiskResult<Verifier<'a, D::File>> {
-        let segment = self.segments[i].base;
-        let size = u64::from(self.segments[i].size);
-        // An open file may have lost its name. Only a snapshot looks, and its result is dropped if the segment has left the log.
-        let may_be_lost = self.is_snapshot && self.damage.is_kept && i + 1 < self.segments.len();
+        let segments = &mut self.segments;
+        let Segment { base, size, .. } = segments.list[i];
+        // An open file may have lost its name, so a closed segment is opened again. The result is dropped if the
+        // segment has left the log.
+        let may_be_lost = segments.must_reach_next_segment(i);
         let file = match may_be_lost {
-            true => self.segments[i].open_file(&self.disk, &self.dir, LOG),
-            false => self.segment_file(segment),
+            true => segments.list[i].open_file(&segments.disk, &segments.dir, LOG),
+            false => segments.file(base),
         };
         let file = match file {
             Err(error) if may_be_lost && error.kind == DiskErrorKind::NotFound => None,
             file => Some(file?),
         };
-        let buffer = FileBuffer::new(file, size, chunk_bytes, bypasses_cache);
-        let at = Boundary::new(0, segment);
-        let end = Boundary::new(size, self.segment_end(i));
-        let must_reach_end = self.must_reach_next_segment(i);
-        Ok(Verifier { buffer, segment, at, end, must_reach_end, marks: self.damaged_regions_of(segment), epochs })
+        let buffer = FileBuffer::new(file, u64::from(size), chunk_bytes, bypasses_cache);
+        Ok(verifier_of(segments, i, buffer, epochs))
     }
 
     /// Moves a new verifier to an indexed batch below `offset`, if the entry and the batch confirm each other.
     fn seek(&mut self, i: usize, verifier: &mut Verifier<'_, D::File>, offset: Offset) -> DiskResult<()> {
-        if self.ensure_indexed(i).is_err() || offset <= verifier.segment {
+        if self.segments.ensure_indexed(i).is_err() || offset <= verifier.segment {
             return Ok(());
         }
-        let segment = &self.segments[i];
-        let open = || segment.open_file(&self.disk, &self.dir, INDEX);
+        let segment = &self.segments.list[i];
+        let open = || segment.open_file(&self.segments.disk, &self.segments.dir, INDEX);
         let entry =
             segment.offsets.last_where(open, |entry| segment.base + i64::from(read_offset_entry(entry).0) < offset);
         let Ok(Some(entry)) = entry else { return Ok(()) };
@@ -275,4 +217,74 @@ impl<D: Disk> Log<D> {
         }
         Ok(())
     }
+}
+
+impl<D: Disk> Segments<D> {
+    /// Takes over the indexes that a check has rebuilt, queues their writes, and returns their base offset. While the
+    /// log `is_writing`, the indexes of its last two segments are left for a later check.
+    pub(crate) fn adopt_rebuilt(
+        &mut self,
+        queue: &mut SideWriteQueue<D::File>,
+        checked: &mut Checked,
+        is_writing: bool,
+    ) -> Option<Offset> {
+        let mut segment = checked.rebuilt.take()?;
+        let i = self.list.binary_search_by_key(&segment.base, |other| other.base).ok()?;
+        let is_in_use = (is_writing || !queue.is_empty()) && i + 2 >= self.list.len();
+        if is_in_use || self.staged.is_some() || segment.size != self.list[i].size {
+            return None;
+        }
+        if i + 1 < self.list.len() {
+            segment.seal();
+        }
+        segment.last_write = self.list[i].last_write;
+        self.list[i] = segment;
+        queue.push_indexes(&self.list[i], [IndexFile::Rebuilt, IndexFile::Rebuilt]);
+        self.read_positions.clear();
+        Some(self.list[i].base)
+    }
+
+    /// Checks all of segment `i`, and records the damage that `is_damage` accepts. If the log's `end` is unknown,
+    /// damage that nothing follows is not recorded. Returns whether there are new damaged regions.
+    pub(in crate::log) fn check_segment(
+        &mut self,
+        i: usize,
+        end: Option<Offset>,
+        is_damage: &dyn Fn(&Range<Offset>) -> bool,
+    ) -> DiskResult<bool> {
+        let epochs = read_epochs(&self.disk, &self.dir)?.unwrap_or_default();
+        let Segment { base, size, .. } = self.list[i];
+        let buffer = FileBuffer::new(Some(self.file(base)?), u64::from(size), SCAN_BYTES as u64, true);
+        let mut verifier = verifier_of(self, i, buffer, &epochs);
+        if i + 1 == self.list.len() {
+            verifier.end.offset = end.unwrap_or(verifier.segment.saturating_add(1 << 31));
+        }
+        let has_open_end = end.is_none() && self.list[i + 1..].iter().all(|later| later.size == 0);
+        let mut has_added = false;
+        while let Some(part) = verifier.next_part()? {
+            if let Part::Damage(region) = part
+                && is_damage(&region.offsets)
+                && (!has_open_end || region.bytes.end < verifier.end.position)
+            {
+                has_added |= self.add_damaged_region(region);
+            }
+        }
+        // Recovery may delete these segments.
+        self.open_files.clear();
+        Ok(has_added)
+    }
+}
+
+/// A verifier at the start of segment `i`, whose file is in `buffer`.
+fn verifier_of<'a, D: Disk>(
+    segments: &Segments<D>,
+    i: usize,
+    buffer: FileBuffer<D::File>,
+    epochs: &'a [(Epoch, Offset)],
+) -> Verifier<'a, D::File> {
+    let segment = segments.list[i].base;
+    let at = Boundary::new(0, segment);
+    let end = Boundary::new(u64::from(segments.list[i].size), segments.end_of(i));
+    let must_reach_end = segments.must_reach_next_segment(i);
+    Verifier { buffer, segment, at, end, must_reach_end, regions: segments.damage.regions_in(segment), epochs }
 }

@@ -1,7 +1,7 @@
 //! The positions of a log's most recently appended batches, so that reads near its end are located without I/O.
 
-use super::scanner::BatchSummary;
-use super::segment::Segment;
+use crate::log::scanner::BatchSummary;
+use crate::log::segment::Segment;
 use crate::types::Offset;
 use std::collections::VecDeque;
 

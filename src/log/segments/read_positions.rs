@@ -3,6 +3,7 @@
 use super::cached_ranges::CachedRanges;
 use super::copies::CopiedWrites;
 use super::recent_batches::RecentBatches;
+use super::snapshot::VerifiedRanges;
 use crate::types::Offset;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -39,11 +40,11 @@ pub(super) struct ReadPositionCache {
     pub(super) cached: CachedRanges,
     pub(super) recent: RecentBatches,
     pub(super) copies: CopiedWrites,
-    pub(super) verified: super::damage::VerifiedRanges,
+    pub(super) verified: VerifiedRanges,
 }
 
 impl ReadPositionCache {
-    /// Returns the cached position of `offset` in the segment `base`, and marks its slot for the reader's next
+    /// Returns the cached position of `offset` in the segment `base`, and reserves its slot for the reader's next
     /// position.
     pub(super) fn take(&mut self, base: Offset, offset: Offset) -> Option<u32> {
         let at = self.entries.iter().position(|entry| entry.offset == offset && entry.base == base);

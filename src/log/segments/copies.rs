@@ -3,10 +3,10 @@
 //! One ring holds the bytes of all logs. Each log knows where its own are, and forgets that with its other
 //! [read positions](super::read_positions). A miss reads the file.
 
-use super::append::AppendBatch;
-use super::disk::Disk;
-use super::partition::Log;
+use super::Segments;
 use crate::collections::resize_with_zeros;
+use crate::log::append::AppendBatch;
+use crate::log::disk::Disk;
 use crate::types::Offset;
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -86,7 +86,7 @@ impl CopiedWrites {
     }
 }
 
-impl<D: Disk> Log<D> {
+impl<D: Disk> Segments<D> {
     /// Copies the batches of the write at `position` in the active segment, if it is a small one.
     pub(crate) fn copy_write<'a>(
         &mut self,
@@ -105,7 +105,7 @@ impl<D: Disk> Log<D> {
             rest = after;
         }
 
-        let base = self.active_segment().base;
+        let base = self.active().base;
         let copies = &mut self.read_positions.copies;
         copies.begin_write(base, position);
         if copies.writes.len() == WRITES_MAX {
@@ -114,14 +114,9 @@ impl<D: Disk> Log<D> {
         copies.writes.push_back(CopiedWrite { positions: position..position + len as u32, start });
     }
 
-    /// Where the next write goes in the active segment.
-    pub(crate) fn write_position(&self) -> u32 {
-        self.active_segment().size
-    }
-
     /// The bytes from the batch with `offset` to the log's end, if the ring has them all.
     pub(crate) fn copied_bytes_from(&self, ring: &CopyRing, offset: Offset) -> Option<u64> {
-        let segment = self.active_segment();
+        let segment = self.active();
         let positions = self.read_positions.recent.position(segment, offset)?..segment.size;
         self.read_positions.copies.covering(ring, segment.base, &positions)?;
         Some(positions.len() as u64)

@@ -1,0 +1,36 @@
+//! Hands the flusher the writes that follow from [damage](crate::log::damage).
+
+use super::Log;
+use crate::log::damage::{Mend, MendWrite, PendingMend, erase_lost, write_damage_file};
+use crate::log::deferred::DeferredIo;
+use crate::log::disk::Disk;
+use crate::types::{Epoch, Offset};
+use std::ops::Range;
+
+impl<D: Disk> Log<D> {
+    /// The leader epochs that the batches must have. The metadata log keeps none.
+    pub(crate) fn batch_epochs(&self) -> Vec<(Epoch, Offset)> {
+        if self.segments.damage().is_kept() { self.epochs.entries().to_vec() } else { Vec::new() }
+    }
+
+    /// The write of the damaged regions, if they have changed.
+    pub(crate) fn defer_save_damaged_regions(&mut self) -> Option<DeferredIo<D>> {
+        let text = self.segments.take_damage_text()?;
+        let write = move |disk: &D, dir: &str| write_damage_file(disk, dir, &text).map(|()| Vec::new());
+        Some(self.deferred.push(&self.segments, write))
+    }
+
+    /// Overwrites the damaged region with these offsets, if there is one. Pass the outcome to `Segments::commit_mend`.
+    pub(crate) fn defer_mend(&mut self, offsets: &Range<Offset>, mend: Mend) -> Option<(PendingMend, DeferredIo<D>)> {
+        let cleaned_to = self.compactor.cleaned_to();
+        let (pending, write) = MendWrite::plan(&self.segments, offsets, mend, cleaned_to, self.batch_epochs())?;
+        let tail = self.unsynced.tail();
+        let write = move |disk: &D, dir: &str| write.run(disk, dir, tail.as_deref()).map(|()| Vec::new());
+        Some((pending, self.deferred.push(&self.segments, write)))
+    }
+
+    /// Removes the bytes that an operator has given up.
+    pub(crate) fn defer_erase_lost(&mut self) -> DeferredIo<D> {
+        self.deferred.push(&self.segments, |disk: &D, dir: &str| erase_lost(disk, dir).map(|()| Vec::new()))
+    }
+}

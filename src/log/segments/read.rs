@@ -1,0 +1,280 @@
+//! Locates the batches for a fetch. A read returns whole batches from one segment, and decodes no records.
+
+use super::Segments;
+use crate::collections::resize_with_zeros;
+use crate::event::Read;
+use crate::log::disk::{Disk, DiskFile, DiskResult};
+use crate::log::scanner::{BatchScanner, BatchSummary, HEADER_BYTES, HEADER_SCAN_BYTES};
+use crate::types::{FileRange, Offset};
+
+/// Maximum size of a read by [`Segments::load`].
+const LOADED_BYTES_MAX: u32 = 64 << 10;
+/// Maximum number of empty batches that one read skips, which bounds how long it blocks other requests.
+const SKIPPED_MAX: usize = 1_000;
+/// Up to this length, the end of a read is found by scanning batch headers instead of using the index.
+pub(super) const WALKED_BYTES_MAX: u64 = 128 << 10;
+
+impl<D: Disk> Segments<D> {
+    /// Locates a run of whole batches in one segment. The first batch contains `offset`, or follows it if compaction
+    /// removed that offset.
+    ///
+    /// Returns `None` if there is no batch below `upto`, or if the first batch exceeds `max_bytes` and `at_least_one`
+    /// is not set. Also returns `None` if `offset` is below the log start offset: the caller may not know the new start
+    /// yet, and must not silently skip records.
+    ///
+    /// # Errors
+    /// Any disk error.
+    pub fn locate(&mut self, read: &Read) -> DiskResult<Option<FileRange>> {
+        if read.offset < self.start { Ok(None) } else { self.next_run(read) }
+    }
+
+    /// Like [`Segments::locate`], but also accepts an `offset` below the log start offset.
+    ///
+    /// # Errors
+    /// Any disk error.
+    pub fn next_run(&mut self, read: &Read) -> DiskResult<Option<FileRange>> {
+        let Some(upto) = self.damage.first_overlap(read.offset..read.upto).map(|region| region.offsets.start) else {
+            return self.next_intact_run(read);
+        };
+        match self.next_intact_run(&Read { upto, at_least_one: true, ..*read })? {
+            Some(run) => Ok(if read.at_least_one || run.len <= read.max_bytes {
+                Some(FileRange { more: true, ..run })
+            } else {
+                None
+            }),
+            None => self.check_readable(read.offset..read.upto).map(|()| None),
+        }
+    }
+
+    /// No offset of `read` may be in a damaged region.
+    fn next_intact_run(&mut self, read: &Read) -> DiskResult<Option<FileRange>> {
+        let upto = read.upto.min(self.end);
+        if read.offset >= upto {
+            return Ok(None);
+        }
+        let mut i = self.floor(read.offset);
+        let mut offset = read.offset;
+        let mut skipped = 0;
+        if let Some(run) = self.read_positions.recent.run(&self.list[i], offset, upto, read.max_bytes) {
+            if run.len > read.max_bytes && !read.at_least_one {
+                return Ok(None);
+            }
+            let segment = self.list[i].base;
+            let position = u64::from(run.position);
+            // The reader needs its position if it falls behind the recent batches.
+            self.read_positions.take(segment, offset);
+            self.read_positions.insert(segment, run.next, run.position + run.len);
+            return Ok(Some(FileRange { log: read.log, segment, position, len: run.len, more: run.next < upto }));
+        }
+        while i < self.list.len() && self.list[i].base < upto {
+            let (found, stopped) = self.look_for_batch(i, offset)?;
+            if let Some((position, head)) = found {
+                if read.skip_empty && head.is_empty() && head.last_offset + 1 < upto && skipped < SKIPPED_MAX {
+                    offset = head.last_offset + 1;
+                    skipped += 1;
+                    self.read_positions.insert(self.list[i].base, offset, position as u32 + head.size);
+                    continue;
+                }
+                if head.base_offset >= upto || (head.size > read.max_bytes && !read.at_least_one) {
+                    return Ok(None);
+                }
+                let (len, next) = self.run_bytes(i, position, &head, upto, read.max_bytes)?;
+                let base = self.list[i].base;
+                if let Some(next) = next {
+                    self.read_positions.insert(base, next, position as u32 + len);
+                }
+                let more = next.is_none_or(|next| next < upto);
+                return Ok(Some(FileRange { log: read.log, segment: base, position, len, more }));
+            }
+            let segment = &self.list[i];
+            if stopped < u64::from(segment.size) {
+                // Continuing in the next segment would silently skip records.
+                let message = format!("the batch at byte {stopped} of segment {} cannot be read", segment.base);
+                return Err(self.corruption_error(&message));
+            }
+            self.check_segment_end(i, offset)?;
+            i += 1;
+        }
+        Ok(None)
+    }
+
+    /// Fails if segment `i`, which has no batch at or after `offset`, was cut short.
+    fn check_segment_end(&self, i: usize, offset: Offset) -> DiskResult<()> {
+        let base = self.list[i].base;
+        if offset.max(self.start) < self.end_of(i) && self.must_reach_next_segment(i) {
+            return Err(self.corruption_error(&format!("segment {base} ends before offset {offset}")));
+        }
+        Ok(())
+    }
+
+    /// Reads the batches of `read` into memory. The result is empty if none is in range.
+    ///
+    /// # Errors
+    /// Any disk error, or a file that was unexpectedly truncated.
+    pub fn content(&mut self, read: &Read) -> DiskResult<Vec<u8>> {
+        let Some(range) = self.next_run(read)? else { return Ok(Vec::new()) };
+        let file = self.file(range.segment)?;
+        let mut bytes = vec![0; range.len as usize];
+        let n = file.read_at(&mut bytes, range.position)?;
+        if n < bytes.len() {
+            return Err(self.corruption_error("a segment file was unexpectedly truncated within a batch"));
+        }
+        Ok(bytes)
+    }
+
+    /// Fast path of [`Segments::locate`] for a small sequential read from the page cache. Reads the batches into `buffer`
+    /// and parses their headers there. On `None`, fall back to [`Segments::locate`].
+    ///
+    /// # Errors
+    /// Any disk error.
+    pub fn load(&mut self, read: &Read, buffer: &mut Vec<u8>) -> DiskResult<Option<FileRange>> {
+        self.load_up_to(LOADED_BYTES_MAX, read, buffer)
+    }
+
+    /// Like [`Segments::load`], for a read of at most `bytes_max`.
+    pub(crate) fn load_up_to(
+        &mut self,
+        bytes_max: u32,
+        read: &Read,
+        buffer: &mut Vec<u8>,
+    ) -> DiskResult<Option<FileRange>> {
+        let upto = read.upto.min(self.end);
+        let segment = &self.list[self.floor(read.offset)];
+        let base = segment.base;
+        let size = segment.size;
+        if read.offset >= upto || self.damage.first_overlap(read.offset..Offset::MAX).is_some() {
+            return Ok(None);
+        }
+        let Some(position) = self.read_positions.take(base, read.offset) else { return Ok(None) };
+        let len = read.max_bytes.min(size - position);
+        if len > bytes_max {
+            return Ok(None);
+        }
+        resize_with_zeros(buffer, len as usize);
+        let cached = self.file(base)?.read_cached(buffer, u64::from(position));
+        buffer.truncate(cached);
+        let mut end = 0;
+        let mut next = read.offset;
+        while let Some(head) = BatchSummary::parse(&buffer[end..]) {
+            if head.base_offset >= upto || head.size as usize > buffer.len() - end {
+                break;
+            }
+            if end == 0 && read.skip_empty && head.is_empty() {
+                return Ok(None);
+            }
+            end += head.size as usize;
+            next = head.last_offset + 1;
+        }
+        if end == 0 || cached < len as usize {
+            return Ok(None);
+        }
+        buffer.truncate(end);
+        self.read_positions.insert(base, next, position + end as u32);
+        let position = u64::from(position);
+        let len = end as u32;
+        let more = next < upto;
+        Ok(Some(FileRange { log: read.log, segment: base, position, len, more }))
+    }
+
+    /// Reads the raw batches from the log start offset to the end. Only for small logs.
+    ///
+    /// # Errors
+    /// Any disk error.
+    pub fn read_all(&mut self) -> DiskResult<Vec<u8>> {
+        let mut content = Vec::with_capacity(self.size_bytes as usize);
+        for i in self.floor(self.start)..self.list.len() {
+            let base = self.list[i].base;
+            let size = self.list[i].size as usize;
+            let from = match self.first_batch(i, self.start)? {
+                Some((position, _)) => position as usize,
+                None => continue,
+            };
+            let file = self.file(base)?;
+            let at = content.len();
+            content.resize(at + size - from, 0);
+            let read = file.read_at(&mut content[at..], from as u64)?;
+            if read < size - from {
+                return Err(self.corruption_error(&format!("segment {base} was unexpectedly truncated")));
+            }
+        }
+        Ok(content)
+    }
+
+    /// Position and header of the first batch of a segment that ends at or after `offset`.
+    pub(in crate::log) fn first_batch(&mut self, i: usize, offset: Offset) -> DiskResult<Option<(u64, BatchSummary)>> {
+        self.look_for_batch(i, offset).map(|(found, _)| found)
+    }
+
+    /// Like `first_batch`, but also returns where the scan stopped. Stopping early without a batch indicates
+    /// corruption.
+    pub(in crate::log) fn look_for_batch(
+        &mut self,
+        i: usize,
+        offset: Offset,
+    ) -> DiskResult<(Option<(u64, BatchSummary)>, u64)> {
+        let (position, chunk) = match self.read_positions.take(self.list[i].base, offset) {
+            Some(position) => (position, HEADER_BYTES),
+            None => {
+                self.ensure_indexed(i)?;
+                (self.list[i].position_of(&self.disk, &self.dir, offset)?, HEADER_SCAN_BYTES)
+            }
+        };
+        let size = self.list[i].size;
+        let file = self.file(self.list[i].base)?;
+        let regions = self.damage.regions_in(self.list[i].base);
+        let mut walk = BatchScanner::new(&file, u64::from(position), u64::from(size), chunk).skipping(regions);
+        while let Some((at, head)) = walk.next()? {
+            if head.last_offset >= offset {
+                return Ok((Some((at, head)), at));
+            }
+        }
+        Ok((None, walk.position()))
+    }
+
+    /// The length of the run of whole batches that starts with `first` at `position`, fits `max_bytes` and has base
+    /// offsets below `upto`. Also returns the next offset, if known.
+    fn run_bytes(
+        &mut self,
+        i: usize,
+        position: u64,
+        first: &BatchSummary,
+        upto: Offset,
+        max_bytes: u32,
+    ) -> DiskResult<(u32, Option<Offset>)> {
+        let segment = &self.list[i];
+        let size = u64::from(segment.size);
+        let limit = (position + u64::from(max_bytes.max(first.size))).min(size);
+        // A damaged header may claim any offset, so `upto` alone does not exclude it.
+        let region =
+            self.damage.regions().iter().find(|region| region.segment == segment.base && region.bytes.start > position);
+        let limit = region.map_or(limit, |region| limit.min(region.bytes.start));
+        if limit == size && upto >= self.end_of(i) {
+            return Ok(((size - position) as u32, Some(self.end_of(i))));
+        }
+        let mut end = position + u64::from(first.size);
+        let mut next = Some(first.last_offset + 1);
+        // For a short range, scanning headers is faster than an index lookup.
+        if limit - position > WALKED_BYTES_MAX {
+            self.ensure_indexed(i)?;
+            let near = u64::from(self.list[i].indexed_before(&self.disk, &self.dir, limit as u32, upto)?);
+            if near > end {
+                end = near;
+                next = None;
+            }
+        }
+        let file = self.file(self.list[i].base)?;
+        let mut walk = BatchScanner::new(&file, end, limit, HEADER_SCAN_BYTES).with_expected_size(first.size);
+        while let Some((_, head)) = walk.next()? {
+            if head.base_offset >= upto {
+                break;
+            }
+            end = walk.position();
+            next = Some(head.last_offset + 1);
+        }
+        if next.is_none() {
+            // The run ends at the indexed batch. Knowing its offset saves the reader's next index lookups.
+            next = BatchScanner::new(&file, end, size, HEADER_BYTES).next()?.map(|(_, head)| head.base_offset);
+        }
+        Ok(((end - position) as u32, next))
+    }
+}

@@ -1,0 +1,213 @@
+//! `LogSnapshot`: a copy of a log's [`Segments`], on which another thread does the reads that may wait for the disk.
+//!
+//! A snapshot writes no file, and the log stays open for appends meanwhile. The log then adopts the indexes that the
+//! snapshot has loaded and the damage that it has found, unless its segments were rewritten in between.
+//!
+//! A snapshot verifies batches on their way from the disk into the page cache, and before those of an earlier process
+//! are first served. Fetch responses are sent from the file, so nothing else would notice damage before the scrub does.
+
+use super::{CheckStep, Segments};
+use crate::event::{LogName, Read};
+use crate::log::damage::DamagedRegion;
+use crate::log::disk::{Disk, DiskFile, DiskResult};
+use crate::log::names::INDEX;
+use crate::log::scanner::{BatchScanner, SCAN_BYTES};
+use crate::log::side_writes::{IndexFile, SideWriteQueue};
+use crate::record::batch::check;
+use crate::types::{Millis, Offset};
+use std::ops::Range;
+
+/// The number of readers of one log whose progress is remembered.
+const RANGES_MAX: usize = 16;
+/// The part of a damaged segment that is in memory at a time.
+const STEP_BYTES: u64 = 1 << 20;
+
+/// A read-only copy of a log.
+pub(crate) struct LogSnapshot<D: Disk> {
+    pub segments: Segments<D>,
+    /// The damage that prefetching has found.
+    found: Vec<DamagedRegion>,
+}
+
+/// Positions that were verified, by segment, oldest first.
+#[derive(Clone, Debug, Default)]
+pub(super) struct VerifiedRanges(Vec<(Offset, Range<u64>)>);
+
+impl VerifiedRanges {
+    /// Where the verified bytes from `position` on end.
+    pub fn end(&self, segment: Offset, position: u64) -> u64 {
+        let found = self.0.iter().filter(|(base, range)| *base == segment && range.contains(&position));
+        found.map(|(_, range)| range.end).max().unwrap_or(position)
+    }
+
+    fn insert(&mut self, segment: Offset, mut new: Range<u64>) {
+        self.0.retain(|(base, old)| {
+            let touches = *base == segment && old.start <= new.end && new.start <= old.end;
+            if touches {
+                new = old.start.min(new.start)..old.end.max(new.end);
+            }
+            !touches
+        });
+        self.0.drain(..(self.0.len() + 1).saturating_sub(RANGES_MAX));
+        self.0.push((segment, new));
+    }
+}
+
+impl<D: Disk> LogSnapshot<D> {
+    pub(crate) fn name(&self) -> &LogName {
+        &self.segments.name
+    }
+
+    /// The log start offset when the snapshot was taken.
+    pub(crate) fn start(&self) -> Offset {
+        self.segments.start
+    }
+
+    /// The log end offset when the snapshot was taken.
+    pub(crate) fn end(&self) -> Offset {
+        self.segments.end
+    }
+
+    /// Loads the indexes that retention and compaction need at `clock`. Blocks.
+    pub(crate) fn index_for_cleanup(&mut self, clock: Millis) -> DiskResult<()> {
+        while let Some(i) = self.segments.unindexed_for_cleanup(clock) {
+            self.segments.ensure_indexed(i)?;
+        }
+        Ok(())
+    }
+
+    /// Loads the indexes and batches of `read`, and `ahead_bytes` after them, into the page cache. Blocks.
+    pub(crate) fn prefetch(&mut self, read: &Read, ahead_bytes: u64) -> DiskResult<()> {
+        if read.offset >= self.segments.end {
+            return Ok(());
+        }
+        let i = self.segments.floor(read.offset);
+        let left = self.prefetch_segment(i, read, ahead_bytes)?;
+        if self.segments.may_skip_segment(i, left, read) {
+            self.prefetch_segment(i + 1, read, ahead_bytes)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the bytes from the start of `read` to the end of segment `i`.
+    fn prefetch_segment(&mut self, i: usize, read: &Read, ahead_bytes: u64) -> DiskResult<u64> {
+        self.segments.ensure_indexed(i)?;
+        let segment = &self.segments.list[i];
+        let size = u64::from(segment.size);
+        let index_bytes = segment.offsets.stored_bytes();
+        if index_bytes > 0 {
+            segment.open_file(&self.segments.disk, &self.segments.dir, INDEX)?.prefetch(0, index_bytes);
+        }
+        let position = self.segments.start_position(i, read.offset)?;
+        let left = size - position;
+        self.verify_ahead(i, read, position..position + left.min(u64::from(read.max_bytes) + ahead_bytes))?;
+        Ok(left)
+    }
+
+    /// Verifies `bytes` of segment `i`, which begin at or before the batch of `read`. Blocks.
+    fn verify_ahead(&mut self, i: usize, read: &Read, bytes: Range<u64>) -> DiskResult<()> {
+        let base = self.segments.list[i].base;
+        let size = u64::from(self.segments.list[i].size);
+        let file = self.segments.file(base)?;
+        let known = self.segments.read_positions.verified.end(base, bytes.start);
+        let from =
+            if known > bytes.start && file.is_cached(bytes.start, known - bytes.start) { known } else { bytes.start };
+        file.prefetch(bytes.start, bytes.end - bytes.start);
+        if !self.segments.damage.is_kept() {
+            return Ok(());
+        }
+        let mut walk = BatchScanner::new(&file, from, size, SCAN_BYTES).skipping(self.segments.damage.regions_in(base));
+        let mut is_intact = true;
+        while is_intact && walk.position() < bytes.end {
+            is_intact = match walk.next()? {
+                Some((at, head)) => walk.batch(at, &head)?.is_some_and(|batch| check(batch).is_ok()),
+                None => walk.position() == size,
+            };
+        }
+        let mut end = walk.position();
+        if !is_intact {
+            self.find_damage(read.offset.max(base)..self.segments.end_of(i))?;
+            end = size;
+        }
+        self.segments.read_positions.verified.insert(base, bytes.start..end);
+        Ok(())
+    }
+
+    /// Records all damage in `offsets`, which reach to the end of one segment.
+    fn find_damage(&mut self, offsets: Range<Offset>) -> DiskResult<()> {
+        let mut step =
+            CheckStep { offsets, cursor: None, bytes: STEP_BYTES, bypasses_cache: false, rebuilds_indexes: false };
+        loop {
+            let checked = self.check_step(&step, &[])?;
+            self.found.extend(checked.regions);
+            if checked.cursor.is_none() || checked.next <= step.offsets.start {
+                return Ok(());
+            }
+            step.offsets.start = checked.next;
+            step.cursor = checked.cursor;
+        }
+    }
+}
+
+impl<D: Disk> Segments<D> {
+    /// A copy of the log from the segment of offset `from` on.
+    pub(crate) fn snapshot(&self, from: Offset) -> LogSnapshot<D> {
+        let list = self.list[self.floor(from)..].to_vec();
+        let segments = Segments {
+            open_files: self.open_files.clone(),
+            start: self.start,
+            end: self.end,
+            read_positions: self.read_positions.clone(),
+            damage: self.damage.snapshot(),
+            writes_rebuilt_indexes: false,
+            ..Segments::new(self.disk.clone(), &self.name, self.config.clone(), list, self.active_file.clone())
+        };
+        LogSnapshot { segments, found: Vec::new() }
+    }
+
+    /// Whether segments were replaced or truncated since `snapshot` was taken, which invalidates its results.
+    pub(crate) fn was_rewritten_since(&self, snapshot: &LogSnapshot<D>) -> bool {
+        self.read_positions.version() != snapshot.segments.read_positions.version()
+    }
+
+    /// Whether these are the segments of a snapshot whose log has been rewritten since. Any thread may ask.
+    pub(in crate::log) fn is_outdated(&self) -> bool {
+        self.read_positions.is_outdated()
+    }
+
+    /// Takes over the indexes that `snapshot` has loaded, and queues the writes of those that it has rebuilt.
+    pub(crate) fn adopt_indexes(&mut self, queue: &mut SideWriteQueue<D::File>, snapshot: &LogSnapshot<D>) {
+        if self.was_rewritten_since(snapshot) {
+            return;
+        }
+        for loaded in snapshot.segments.list.iter().filter(|segment| segment.indexed) {
+            let i = self.floor(loaded.base);
+            let current = &self.list[i];
+            if current.indexed || (current.base, current.size) != (loaded.base, loaded.size) {
+                continue;
+            }
+            let mut segment = loaded.clone();
+            segment.last_write = current.last_write;
+            let is_rebuilt = segment.offsets.stored_bytes() == 0 && segment.times.stored_bytes() == 0;
+            self.list[i] = segment;
+            if is_rebuilt {
+                self.list[i].seal();
+                queue.push_indexes(&self.list[i], [IndexFile::Rebuilt, IndexFile::Rebuilt]);
+            }
+        }
+    }
+
+    /// Takes over what `snapshot` has verified. Returns the offsets of the damage that is new.
+    pub(crate) fn adopt_verified(&mut self, snapshot: &LogSnapshot<D>) -> Vec<Range<Offset>> {
+        if self.was_rewritten_since(snapshot) {
+            return Vec::new();
+        }
+        let regions = snapshot.found.iter().filter(|region| self.add_damaged_region((*region).clone()));
+        let found = regions.map(|region| region.offsets.clone()).collect();
+        // A read touches two segments at most.
+        for (segment, range) in snapshot.segments.read_positions.verified.0.iter().rev().take(2).cloned() {
+            self.read_positions.verified.insert(segment, range);
+        }
+        found
+    }
+}
