@@ -272,7 +272,7 @@ impl Delayed<WakeReason> for LagTimesDue {
         }
         let ids = &mut broker.correlation_ids;
         if let Some((_, _, positions)) = broker.lag_times.next_request(now, ids, |node| node == own_id) {
-            let sources = (&broker.replicas, &broker.share_partitions);
+            let sources = (&*broker.replicas, &broker.share_partitions);
             broker.lag_searches.submit(cx!(broker, out), sources, positions, self);
         }
     }

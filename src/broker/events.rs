@@ -58,7 +58,7 @@ impl Broker {
             Event::LeaderReady(log) => {
                 self.mirror_inbox.mark_changed();
                 self.groups.on_leader_ready(cx!(self, out), &mut self.replicas, log);
-                self.txns.on_leader_ready(cx!(self, out), &mut self.replicas, log);
+                self.txns.on_leader_ready(cx!(self, out), &self.replicas, log);
                 self.share_coordinator.on_leader_ready(cx!(self, out), &self.replicas, log);
                 self.backups.on_leader_ready(cx!(self, out), &self.replicas, log);
             }

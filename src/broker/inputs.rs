@@ -65,7 +65,8 @@ impl Broker {
                 }
             }
             Input::FoundRecord { token, result } => {
-                self.lag_searches.on_found(cx, (replicas, &self.share_partitions), token, result);
+                let sources = (&**replicas, &self.share_partitions);
+                self.lag_searches.on_found(cx, sources, token, result);
             }
             Input::ZooKeeper(event) => metadata.on_zookeeper_event(cx, event),
             Input::Drain => replicas.drain(cx.now),

@@ -1,6 +1,6 @@
 //! [`LogSizes`]: the latest measurement of the open logs.
 
-use super::ReplicaManager;
+use super::Replicas;
 use crate::types::{LogId, Offset};
 use std::ops::Range;
 
@@ -18,7 +18,7 @@ pub(crate) struct LogSizes(Vec<LogSize>);
 
 impl LogSizes {
     /// Takes the content of [`Input::LogSizes`](crate::step::Input::LogSizes).
-    pub(super) fn new(sizes: &[(LogId, u64)], replicas: &ReplicaManager) -> LogSizes {
+    pub(super) fn new(sizes: &[(LogId, u64)], replicas: &Replicas) -> LogSizes {
         let with_offsets = |&(log, bytes): &(LogId, u64)| {
             let open = replicas.hosted(log).and_then(|hosted| hosted.open_replica());
             LogSize { log, bytes, offsets: open.map_or(0..0, |(replica, _)| replica.start()..replica.appended()) }

@@ -71,8 +71,8 @@ pub(crate) use purgatory::{Callback, Delayed, Waiting, fan_out, map, respond, th
 pub(crate) use reader_turns::ReaderTask;
 pub(crate) use remote::{ReadFailure, ReadResult, RemoteLogManager};
 pub(crate) use replica_manager::{
-    AppendInfo, AppendWait, BatchRejection, HostedReplica, PassedGates, ReplicaManager, TxnProducer, VerificationGuard,
-    WaitFor, validation_rules,
+    AppendInfo, AppendWait, BatchRejection, HostedReplica, PassedGates, ReplicaManager, Replicas, TxnProducer,
+    VerificationGuard, WaitFor, validation_rules,
 };
 pub(crate) use security::{Access, Caller};
 pub(crate) use share::dead_letter::{DEAD_LETTER_TIMEOUT_MS, DeadLetterBatch};

@@ -3,7 +3,7 @@
 
 use super::Callback;
 use super::context::{Cx, NodeState};
-use super::replica_manager::{HostedReplica, ReplicaManager};
+use super::replica_manager::{HostedReplica, ReplicaManager, Replicas};
 use crate::collections::{SharedSort, SmallMap};
 use crate::event::{Level, StorageError};
 use crate::health::Problem;
@@ -47,7 +47,7 @@ impl SetAside {
         Some(at.saturating_add(state.settings.healing.set_aside_grace_ms))
     }
 
-    pub fn on_event(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, event: SetAsideEvent) {
+    pub fn on_event(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, event: SetAsideEvent) {
         match event {
             SetAsideEvent::Listed { dir, strays } => self.on_listed(cx, replicas, dir, strays),
             SetAsideEvent::Read { token, result } => {
@@ -105,7 +105,7 @@ impl SetAside {
         Some(Problem { node: state.node, kind: "records_set_aside", is_warning: true, cause, hint })
     }
 
-    fn on_listed(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, dir: usize, strays: Vec<Stray>) {
+    fn on_listed(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, dir: usize, strays: Vec<Stray>) {
         let is_in = |all: &[Stray], folder: &String| all.binary_search_by(|stray| stray.folder.cmp(folder)).is_ok();
         self.discarded_at.retain(|(other, folder), _| *other != dir || is_in(&strays, folder));
         let former = self.strays.remove(&dir).unwrap_or_default();
@@ -157,7 +157,7 @@ fn awaits_replacement(state: &NodeState, stray: &Stray) -> bool {
 }
 
 /// The permission to remove a stray, if there is evidence for one.
-fn release_of(cx: &Cx<'_, '_>, replicas: &ReplicaManager, stray: &Stray) -> Option<Removal> {
+fn release_of(cx: &Cx<'_, '_>, replicas: &Replicas, stray: &Stray) -> Option<Removal> {
     if stray.is_put_back {
         return None;
     }

@@ -10,7 +10,7 @@ use super::response::decode;
 use super::source::{Fetched, Purpose, Source};
 use super::task::Plan;
 use crate::api::fetch::{Fetch, FetchResponse};
-use crate::broker::{MirrorInput, ReplicaManager, to_mirrors};
+use crate::broker::{MirrorInput, Replicas, to_mirrors};
 use crate::collections::SmallMap;
 use crate::error::ErrorCode;
 use crate::event::{QueryResult, Read, StorageQuery};
@@ -310,7 +310,7 @@ impl Copier {
         }
     }
 
-    pub fn check_invariants(&self, replicas: &ReplicaManager) {
+    pub fn check_invariants(&self, replicas: &Replicas) {
         assert_eq!(self.unwritten_bytes, self.unwritten.iter().map(|(.., bytes)| bytes).sum::<usize>());
         assert!(self.reads.len() <= READS_MAX, "reads of last batches are limited");
         for (log, copy) in &self.copies {

@@ -4,7 +4,7 @@ use super::Cx;
 use super::partition::Copy;
 use super::task::Plan;
 use crate::api::fetch::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic};
-use crate::broker::{ReplicaManager, next_epoch};
+use crate::broker::{Replicas, next_epoch};
 use crate::types::{Epoch, LogId, Millis, NodeId, Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -208,7 +208,7 @@ fn is_blocked(cx: &Cx<'_, '_>, log: LogId, copy: Option<&Copy>) -> bool {
     })
 }
 
-fn position(replicas: &ReplicaManager, plan: &Plan, log: LogId, copy: &Copy) -> Option<Position> {
+fn position(replicas: &Replicas, plan: &Plan, log: LogId, copy: &Copy) -> Option<Position> {
     Some(Position {
         topic: Arc::clone(&copy.topic),
         topic_id: plan.topics.get(&*copy.topic)?.source_id,

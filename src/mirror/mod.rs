@@ -32,7 +32,7 @@ pub use settings::{CopiedSettings, copied_settings, is_internal_topic};
 
 use crate::api::describe_mirrors::DescribeMirrorsResponse;
 use crate::api::report_mirrors::{ReportMirrorsRequest, ReportMirrorsResponse};
-use crate::broker::{MirrorInput, NodeState, ReplicaManager, RequestBody, to_mirrors};
+use crate::broker::{MirrorInput, NodeState, Replicas, RequestBody, to_mirrors};
 use crate::error::ErrorCode;
 use crate::metrics::Sink;
 use crate::types::Millis;
@@ -195,7 +195,7 @@ impl Mirrors {
         }
     }
 
-    pub fn collect_metrics(&self, state: &NodeState, replicas: &ReplicaManager, sink: &mut dyn Sink) {
+    pub fn collect_metrics(&self, state: &NodeState, replicas: &Replicas, sink: &mut dyn Sink) {
         self.tasks.values().for_each(|task| task.collect_metrics(state, replicas, sink));
     }
 
@@ -205,7 +205,7 @@ impl Mirrors {
         counts.filter(|(_, count)| *count > 0).map(|(name, count)| (name.clone(), count)).collect()
     }
 
-    pub fn check_invariants(&self, replicas: &ReplicaManager) {
+    pub fn check_invariants(&self, replicas: &Replicas) {
         self.tasks.values().for_each(|task| task.check_invariants(replicas));
     }
 }

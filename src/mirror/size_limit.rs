@@ -2,7 +2,7 @@
 
 use super::partition::Copy;
 use crate::broker::log_sizes::LogSize;
-use crate::broker::{NodeState, ReplicaManager};
+use crate::broker::{NodeState, Replicas};
 use crate::types::{LogId, Offset};
 use std::ops::Range;
 
@@ -11,7 +11,7 @@ const MIB: u64 = 1 << 20;
 const BYTES_MAX: u64 = 1 << 62;
 
 /// The `retention.bytes` with which a partition that is led here keeps all that its source has, if it has less.
-pub(super) fn needed_bytes(state: &NodeState, replicas: &ReplicaManager, log: LogId, copy: &Copy) -> Option<i64> {
+pub(super) fn needed_bytes(state: &NodeState, replicas: &Replicas, log: LogId, copy: &Copy) -> Option<i64> {
     let hosted = replicas.hosted(log).filter(|hosted| hosted.settings.delete)?;
     let limit = u64::try_from(hosted.settings.retention_bytes).ok()?;
     let leader = hosted.leader().ok().filter(|_| hosted.has_copied_size_limit(&state.image))?;

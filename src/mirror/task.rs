@@ -8,7 +8,7 @@ use super::{Cx, SourceEvent, SourceId, SourceSecurity};
 use crate::api::describe_mirrors::DescribedMirror;
 use crate::api::report_mirrors::NeededLimit;
 use crate::api::report_mirrors::{MirrorProgress, MirrorReport};
-use crate::broker::{NodeState, ReplicaManager};
+use crate::broker::{NodeState, Replicas};
 use crate::collections::CollectMap;
 use crate::config::mirror::{MirrorSettings, source_security};
 use crate::meta::Overrides;
@@ -207,7 +207,7 @@ impl Task {
         described
     }
 
-    pub fn check_invariants(&self, replicas: &ReplicaManager) {
+    pub fn check_invariants(&self, replicas: &Replicas) {
         for (name, topic) in &self.plan.topics {
             assert!(
                 !topic.state.clamps_groups() || !topic.ends.is_empty(),
@@ -220,7 +220,7 @@ impl Task {
         self.groups.check_invariants();
     }
 
-    pub fn collect_metrics(&self, state: &NodeState, replicas: &ReplicaManager, sink: &mut dyn Sink) {
+    pub fn collect_metrics(&self, state: &NodeState, replicas: &Replicas, sink: &mut dyn Sink) {
         let labels = [("mirror", self.plan.name.as_str())];
         self.copier
             .collect_metrics(state, replicas, &self.plan, &mut |metric, value| sink.sample(metric, &labels, value));

@@ -6,7 +6,7 @@
 use super::verify::{has_dropped_segments, record_gap};
 use super::{BackupResult, Parts, Task, is_due, refusal_of, warn};
 use crate::broker::continuation::to_backups;
-use crate::broker::{Callback, Cx, HostedReplica, PartitionStatus, Pool, ReplicaManager, WaitFor};
+use crate::broker::{Callback, Cx, HostedReplica, PartitionStatus, Pool, ReplicaManager, Replicas, WaitFor};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::log_message::LogMessage;
@@ -59,7 +59,7 @@ pub(super) struct Source {
 }
 
 /// The source of a partition that this broker leads, unless its copy is known to be complete.
-pub(super) fn source_of(image: &Image, replicas: &ReplicaManager, log: LogId) -> Option<Source> {
+pub(super) fn source_of(image: &Image, replicas: &Replicas, log: LogId) -> Option<Source> {
     let name = &replicas.hosted(log).filter(|hosted| hosted.leader().is_ok())?.name;
     let (topic, offsets) = RestoredTopic::copying(image, name.topic_id, name.partition)?;
     let target = (name.topic_id, image.backup_id()?);
@@ -282,7 +282,7 @@ fn abort_open_transactions(cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, l
     }
 }
 
-fn open_transactions(replicas: &ReplicaManager, log: LogId) -> Vec<Marker> {
+fn open_transactions(replicas: &Replicas, log: LogId) -> Vec<Marker> {
     let leader = replicas.leader_at(log, -1).expect("this node leads the log");
     let open = leader.producers().iter().filter(|one| one.id >= COPIED_PRODUCER && one.txn_first_offset.is_some());
     open.map(|one| Marker {

@@ -40,7 +40,7 @@ pub(crate) use verify::{Findings, Subject};
 
 use super::metadata_log::MetadataLog;
 use super::remote::RemoteLogManager;
-use super::{Callback, Cx, GroupCoordinator, ReplicaManager, ShareCoordinator, TxnCoordinator, map};
+use super::{Callback, Cx, GroupCoordinator, ReplicaManager, Replicas, ShareCoordinator, TxnCoordinator, map};
 use crate::change_log::Change;
 use crate::config::RemoteSettings;
 use crate::error::ErrorCode;
@@ -225,7 +225,7 @@ impl Backups {
     }
 
     /// Continues the restore of a partition that this broker has begun to lead.
-    pub fn on_leader_ready(&mut self, cx: &Cx<'_, '_>, replicas: &ReplicaManager, log: LogId) {
+    pub fn on_leader_ready(&mut self, cx: &Cx<'_, '_>, replicas: &Replicas, log: LogId) {
         if copy::source_of(cx.image, replicas, log).is_some() && RemoteSettings::of(cx.settings).is_some() {
             self.copies.add(log);
         }

@@ -2,7 +2,7 @@
 
 use crate::broker::fetch::Fetch;
 use crate::broker::repair::Repairs;
-use crate::broker::{Cx, NodeState, ReplicaManager};
+use crate::broker::{Cx, NodeState, ReplicaManager, Replicas};
 use crate::collections::CollectMap;
 use crate::flow::Backlog;
 use crate::meta::healing::{DirReport, HealthReport, MovedBytes, REPORTED_REPLICAS_MAX};
@@ -100,7 +100,7 @@ impl HealthReporter {
     }
 }
 
-fn add_largest_sizes(state: &NodeState, replicas: &ReplicaManager, report: &mut HealthReport) {
+fn add_largest_sizes(state: &NodeState, replicas: &Replicas, report: &mut HealthReport) {
     let mut sizes: Vec<_> = state.log_sizes.all().iter().map(|size| (size.log, size.bytes)).collect();
     if sizes.len() > REPORTED_REPLICAS_MAX {
         sizes.select_nth_unstable_by_key(REPORTED_REPLICAS_MAX, |&(log, bytes)| (Reverse(bytes), log));
@@ -132,6 +132,6 @@ fn dir_reports(state: &NodeState, replicas: &ReplicaManager) -> Vec<DirReport> {
     reports.collect()
 }
 
-fn reported_partition(replicas: &ReplicaManager, log: LogId) -> Option<(TopicId, Partition)> {
+fn reported_partition(replicas: &Replicas, log: LogId) -> Option<(TopicId, Partition)> {
     replicas.hosted(log).map(|hosted| (hosted.name.topic_id, hosted.name.partition))
 }

@@ -5,7 +5,7 @@
 use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
 use crate::broker::purgatory::{Callback, Token, Waiting};
-use crate::broker::{Connections, DeferredRequest, MetadataLog, ReplicaManager};
+use crate::broker::{Connections, DeferredRequest, MetadataLog, Replicas};
 use crate::meta::isr_intent::{IsrOutcome, UNCHECKED_BROKER_EPOCH};
 use crate::meta::{Command, IsrChange, Reply};
 use crate::step::Effect;
@@ -49,7 +49,7 @@ impl LeadershipChecks {
     /// leadership was confirmed at some point after this call.
     pub fn confirm_partitions(
         cx: &mut Cx<'_, '_>,
-        replicas: &ReplicaManager,
+        replicas: &Replicas,
         logs: &[LogId],
         operation: Callback<Vec<LogId>>,
     ) {

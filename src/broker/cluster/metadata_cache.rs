@@ -2,7 +2,7 @@
 //! (this node's bound ports and whether its logs are online).
 
 use crate::broker::context::NodeState;
-use crate::broker::{Endpoint, MetadataLog, ReplicaManager};
+use crate::broker::{Endpoint, MetadataLog, Replicas};
 use crate::error::ErrorCode;
 use crate::meta::Image;
 use crate::meta::{NO_LEADER, PartitionImage, TopicImage, directory};
@@ -17,7 +17,7 @@ const RECENT_FAILURE_MS: Millis = 2_000;
 #[derive(Clone, Copy, Debug)]
 pub struct MetadataCache<'a> {
     pub(in crate::broker) state: &'a NodeState,
-    pub(in crate::broker) replicas: &'a ReplicaManager,
+    pub(in crate::broker) replicas: &'a Replicas,
     pub(in crate::broker) metadata: &'a MetadataLog,
 }
 

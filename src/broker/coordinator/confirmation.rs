@@ -5,7 +5,7 @@
 
 use crate::broker::continuation::to_confirmations;
 use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, fan_out, map};
-use crate::broker::{Cx, EpochEnd, EpochQuery, LeadershipChecks, PeerQueue, ReplicaManager};
+use crate::broker::{Cx, EpochEnd, EpochQuery, LeadershipChecks, PeerQueue, Replicas};
 use crate::planted::Flaw;
 use crate::types::{Epoch, LogId, Millis, NodeId};
 use std::collections::BTreeMap;
@@ -57,7 +57,7 @@ enum RoundEvent {
 
 /// What a round needs of the rest of the broker.
 pub struct Witnesses<'a> {
-    pub replicas: &'a ReplicaManager,
+    pub replicas: &'a Replicas,
     pub queries: &'a mut PeerQueue<EpochQuery>,
 }
 
@@ -181,7 +181,7 @@ fn ask_followers(witnesses: Witnesses<'_>, tenure: Tenure, id: u64, followers: &
     }
 }
 
-fn ask_controller(cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, tenure: Tenure, id: u64) {
+fn ask_controller(cx: &mut Cx<'_, '_>, replicas: &Replicas, tenure: Tenure, id: u64) {
     let answered = to_round(tenure, id, |confirmed: Vec<LogId>| match confirmed.is_empty() {
         true => RoundEvent::ControllerFailed,
         false => RoundEvent::Confirmed,

@@ -2,7 +2,7 @@
 //! gives its high watermark. Other leaders are asked for their log end offset, in the same way as for metrics.
 
 use crate::broker::metrics::EndOffsets;
-use crate::broker::{Callback, Cx, ReplicaManager};
+use crate::broker::{Callback, Cx, Replicas};
 use crate::group::share::TopicPartition;
 use crate::types::{Millis, NodeId, Offset};
 use std::collections::BTreeMap;
@@ -39,7 +39,7 @@ impl EndOffsetWaiters {
     pub fn request(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        replicas: &ReplicaManager,
+        replicas: &Replicas,
         offsets: &mut EndOffsets,
         partitions: Vec<TopicPartition>,
         operation: Callback<PartitionEnds>,

@@ -8,7 +8,7 @@ use crate::broker::continuation::StorageCall;
 use crate::broker::memory::StateKind;
 use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, fan_out, map};
 use crate::broker::{
-    Access, Caller, Cx, ReplicaManager, TxnProducer, VerificationGuard, create_internal_topic, random_uuid,
+    Access, Caller, Cx, ReplicaManager, Replicas, TxnProducer, VerificationGuard, create_internal_topic, random_uuid,
 };
 use crate::change_log::Change;
 use crate::config::key::declared;
@@ -155,12 +155,7 @@ impl GroupCoordinator {
     }
 
     /// The partition and log of a group, if this broker can take a request for it now.
-    pub fn locate(
-        &self,
-        cx: &Cx<'_, '_>,
-        replicas: &ReplicaManager,
-        group: &str,
-    ) -> Result<(Partition, LogId), ErrorCode> {
+    pub fn locate(&self, cx: &Cx<'_, '_>, replicas: &Replicas, group: &str) -> Result<(Partition, LogId), ErrorCode> {
         let topic = cx.image.topic(OFFSETS_TOPIC).ok_or(ErrorCode::NotCoordinator)?;
         // An empty group id maps to a partition too.
         let partition = partition_of(group, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));

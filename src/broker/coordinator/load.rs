@@ -7,7 +7,7 @@
 
 use super::runtime::{CoordinatorRuntime, Shard, ShardState};
 use crate::broker::context::Event;
-use crate::broker::{Cx, ReplicaManager};
+use crate::broker::{Cx, Replicas};
 use crate::event::{Level, QueryResult, Read, StorageQuery};
 use crate::pacing::Backoff;
 use crate::types::{LogId, Millis, Offset, Partition};
@@ -67,7 +67,7 @@ pub struct ShardRead {
 
 impl<S: Shard> CoordinatorRuntime<S> {
     /// Starts loading if this node leads the log, it belongs to the topic, and it has no shard yet. Returns whether so.
-    pub fn load(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, log: LogId) -> bool {
+    pub fn load(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId) -> bool {
         let hosted =
             replicas.hosted(log).filter(|hosted| hosted.name.topic == S::TOPIC && !self.by_log.contains_key(&log));
         let Some((partition, Ok(leader))) = hosted.map(|hosted| (hosted.name.partition, hosted.leader())) else {
@@ -87,7 +87,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
     }
 
     /// Reads the next chunk, up to the high watermark.
-    pub(super) fn continue_load(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, partition: Partition) {
+    pub(super) fn continue_load(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, partition: Partition) {
         if self.partitions.get(&partition).is_none_or(|state| state.load.is_none()) {
             return;
         }
@@ -152,7 +152,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
         self.partitions.iter().filter_map(|(partition, state)| Some((*partition, state.load.as_ref()?)))
     }
 
-    pub fn on_read(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, read: ShardRead, result: QueryResult) {
+    pub fn on_read(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, read: ShardRead, result: QueryResult) {
         self.replay_read(cx, replicas, read, result);
         let waiting: Vec<Partition> = self.loads().filter(|(_, load)| load.awaits_turn).map(|(at, _)| at).collect();
         for partition in waiting {
@@ -160,7 +160,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
         }
     }
 
-    fn replay_read(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, read: ShardRead, result: QueryResult) {
+    fn replay_read(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, read: ShardRead, result: QueryResult) {
         let partition = read.partition;
         let (Some(state), QueryResult::Content(content)) = (self.partitions.get_mut(&partition), result) else {
             return;
@@ -202,7 +202,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
     }
 
     /// Restarts failed loads whose backoff has expired.
-    pub fn retry_loads(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager) {
+    pub fn retry_loads(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas) {
         if self.retry_at.is_none_or(|at| at > cx.now) {
             return;
         }

@@ -11,7 +11,7 @@
 use super::load::{Load, ShardRead};
 use crate::broker::continuation::StorageCall;
 use crate::broker::purgatory::{Purgatory, Token};
-use crate::broker::{Cx, HostedReplica, ReplicaManager, TxnProducer};
+use crate::broker::{Cx, HostedReplica, ReplicaManager, Replicas, TxnProducer};
 use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
 use crate::group::Loaded;
@@ -194,7 +194,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
     ///
     /// # Errors
     /// NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, or COORDINATOR_NOT_AVAILABLE if the log is stalled.
-    pub fn check(&self, cx: &Cx<'_, '_>, replicas: &ReplicaManager, partition: Partition) -> Result<(), ErrorCode> {
+    pub fn check(&self, cx: &Cx<'_, '_>, replicas: &Replicas, partition: Partition) -> Result<(), ErrorCode> {
         let log = cx.image.topic(S::TOPIC).and_then(|topic| replicas.find(topic.id, partition));
         let log = log.filter(|log| replicas.check_not_suspended(*log).is_ok());
         match log.and_then(|log| replicas.hosted(log)).map(HostedReplica::leader) {
@@ -355,6 +355,6 @@ impl<S: Shard> ShardState<S> {
     }
 }
 
-fn batch_bytes_max(replicas: &ReplicaManager, log: LogId) -> usize {
+fn batch_bytes_max(replicas: &Replicas, log: LogId) -> usize {
     replicas.hosted(log).map_or(0, |hosted| hosted.settings.max_message_bytes.max(0) as usize)
 }

@@ -4,7 +4,7 @@ use super::{LagResult, LagTime, Position, bucket};
 use crate::broker::continuation::SearchTimeout;
 use crate::broker::purgatory::{Token, Waiting};
 use crate::broker::share::SharePartitionManager;
-use crate::broker::{Callback, Cx, ReplicaManager};
+use crate::broker::{Callback, Cx, Replicas};
 use crate::collections::SharedSort;
 use crate::error::ErrorCode;
 use crate::event::StorageError;
@@ -24,7 +24,7 @@ const TIMEOUT_MS: Millis = 2_000;
 /// Aborted transactions are recognized this far beyond a position. Later ones count as records.
 const ABORTED_OFFSETS_MAX: Offset = 100_000;
 
-type Sources<'a> = (&'a ReplicaManager, &'a SharePartitionManager);
+type Sources<'a> = (&'a Replicas, &'a SharePartitionManager);
 
 #[derive(Debug)]
 struct Request {
@@ -190,7 +190,7 @@ fn without_record(retention_ratio: f64) -> LagTime {
     LagTime { retention_ratio, ..LagTime::NONE }
 }
 
-fn begin(cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, token: u64, search: &Search) -> Result<Begun, ErrorCode> {
+fn begin(cx: &mut Cx<'_, '_>, replicas: &Replicas, token: u64, search: &Search) -> Result<Begun, ErrorCode> {
     let at = &search.position;
     let log = replicas.find(at.topic, at.partition).ok_or(ErrorCode::NotLeaderOrFollower)?;
     let leader = replicas.leader_at(log, -1)?;

@@ -5,7 +5,7 @@ use super::status::Operation;
 use super::{IS_HOSTED, IS_TRACKED, RemoteLogManager, closed_log};
 use crate::broker::context::Cx;
 use crate::broker::continuation::remote_call;
-use crate::broker::replica_manager::{HostedReplica, ReplicaManager, State};
+use crate::broker::replica_manager::{HostedReplica, ReplicaManager, Replicas, State};
 use crate::config::RemoteSettings;
 use crate::log::LogSeed;
 use crate::remote::{FollowerTask, Store, StoreResult};
@@ -26,7 +26,7 @@ impl RemoteLogManager {
     pub(super) fn begin_follower_task(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        replicas: &ReplicaManager,
+        replicas: &Replicas,
         log: LogId,
         settings: &RemoteSettings,
     ) {

@@ -6,7 +6,7 @@ use super::truncate::Truncation;
 use super::{HAS_STORE, IS_HOSTED, IS_TRACKED, Phase, RemoteLogManager, Role, closed_log, interval_ms};
 use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::{ControllerCall, remote_call};
-use crate::broker::replica_manager::{HostedReplica, ReplicaManager, State};
+use crate::broker::replica_manager::{HostedReplica, ReplicaManager, Replicas, State};
 use crate::config::RemoteSettings;
 use crate::meta::{Command, IsrChange, ResourceType, splitmix};
 use crate::record::Marker;
@@ -564,7 +564,7 @@ fn end_transactions(
 
 /// Tells the controller that a tiered leader has recovered (KIP-704), so that its next start does not need the bucket.
 /// A change of the ISR does that too, but a sole replica never makes one.
-fn end_recovery(cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, log: LogId) {
+fn end_recovery(cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId) {
     let hosted = replicas.hosted(log).expect(IS_HOSTED);
     let topic = hosted.name.topic_id;
     let partition = hosted.name.partition;

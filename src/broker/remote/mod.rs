@@ -16,7 +16,7 @@ mod truncate;
 pub(crate) use read::{ReadFailure, ReadResult};
 
 use super::context::{Cx, Event};
-use super::replica_manager::{HostedReplica, ReplicaManager, State};
+use super::replica_manager::{HostedReplica, ReplicaManager, Replicas, State};
 use crate::config::{BrokerSettings, RemoteSettings};
 use crate::event::Level;
 use crate::meta::splitmix;
@@ -163,7 +163,7 @@ impl RemoteLogManager {
     }
 
     /// Asserts what holds at the end of every step. Only the simulator calls this.
-    pub(crate) fn check_invariants(&self, replicas: &ReplicaManager) {
+    pub(crate) fn check_invariants(&self, replicas: &Replicas) {
         let is_idle = self.partitions.is_empty() && self.running_uploads == 0 && self.pending_reads == 0;
         assert!(self.settings.is_some() || is_idle, "{HAS_STORE}");
         let mut due = 0;
@@ -237,7 +237,7 @@ impl RemoteLogManager {
     }
 
     /// A replica's role or settings have changed, or it is gone.
-    pub fn on_role_changed(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, log: LogId) {
+    pub fn on_role_changed(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId) {
         let hosted = replicas.hosted(log);
         let is_tiered = hosted.is_some_and(|hosted| hosted.remote.settings.is_tiered);
         let Some(settings) = self.settings.clone() else {
@@ -310,7 +310,7 @@ impl RemoteLogManager {
     }
 
     /// The partition that a job was started for, unless its term has ended.
-    fn current(&mut self, replicas: &ReplicaManager, log: LogId, term: u64) -> Option<&mut Tracked> {
+    fn current(&mut self, replicas: &Replicas, log: LogId, term: u64) -> Option<&mut Tracked> {
         let role = replicas.hosted(log).and_then(Role::of);
         let tracked = self.partitions.get_mut(&log).filter(|known| known.term == term && Some(known.role) == role)?;
         assert!(matches!(tracked.phase, Phase::Running { .. }), "a task runs until its job has ended");
@@ -318,7 +318,7 @@ impl RemoteLogManager {
     }
 
     /// Ends a task and schedules the next one. `has_more`: it need not wait for the interval.
-    fn end_task(&mut self, cx: &Cx<'_, '_>, replicas: &ReplicaManager, log: LogId, result: Result<bool, StoreError>) {
+    fn end_task(&mut self, cx: &Cx<'_, '_>, replicas: &Replicas, log: LogId, result: Result<bool, StoreError>) {
         let settings = self.settings.as_ref().expect(HAS_STORE);
         let tracked = self.partitions.get_mut(&log).expect(IS_TRACKED);
         let delay = match result {

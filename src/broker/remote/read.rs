@@ -5,7 +5,7 @@ use super::{HAS_STORE, RemoteLogManager};
 use crate::broker::context::Cx;
 use crate::broker::continuation::remote_call;
 use crate::broker::purgatory::{Callback, Waiting, WakeReason, map};
-use crate::broker::replica_manager::ReplicaManager;
+use crate::broker::replica_manager::Replicas;
 use crate::error::ErrorCode;
 use crate::event::{QueryResult, Read, StorageError, StorageQuery};
 use crate::remote::{Cache, Manifest, RemoteLog, RemoteRead, Store, StoreErrorKind, StoreResult};
@@ -41,7 +41,7 @@ impl RemoteLogManager {
     pub(crate) fn read(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        replicas: &ReplicaManager,
+        replicas: &Replicas,
         read: Read,
         operation: Callback<ReadResult>,
     ) {
@@ -79,7 +79,7 @@ impl RemoteLogManager {
     pub(crate) fn find_time(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        replicas: &ReplicaManager,
+        replicas: &Replicas,
         (log, timestamp, upto): (LogId, Millis, Offset),
         timeout_ms: Millis,
         operation: Callback<QueryResult>,
@@ -132,7 +132,7 @@ impl RemoteLogManager {
     }
 
     /// The manifest for one more read.
-    fn manifest(&self, replicas: &ReplicaManager, log: LogId) -> Result<Arc<Manifest>, ReadFailure> {
+    fn manifest(&self, replicas: &Replicas, log: LogId) -> Result<Arc<Manifest>, ReadFailure> {
         let unavailable = ReadFailure::Failed(ErrorCode::KafkaStorageError);
         let settings = self.settings().ok_or(unavailable)?;
         match replicas.hosted(log).and_then(|hosted| hosted.remote.manifest.clone()) {

@@ -2,7 +2,7 @@
 
 use super::{RemoteLogManager, Tracked};
 use crate::broker::context::NodeState;
-use crate::broker::replica_manager::{HostedReplica, ReplicaManager};
+use crate::broker::replica_manager::{HostedReplica, Replicas};
 use crate::metrics::{self, Sink};
 use crate::remote::Mode;
 use crate::types::{LogId, Millis, Offset};
@@ -45,11 +45,7 @@ impl Counters {
 }
 
 impl RemoteLogManager {
-    pub(crate) fn summaries<'a>(
-        &'a self,
-        state: &NodeState,
-        replicas: &'a ReplicaManager,
-    ) -> Vec<PartitionSummary<'a>> {
+    pub(crate) fn summaries<'a>(&'a self, state: &NodeState, replicas: &'a Replicas) -> Vec<PartitionSummary<'a>> {
         let now = state.clocks().0;
         let summarize = |(log, tracked): (&LogId, &Tracked)| {
             let hosted = replicas.hosted(*log).filter(|_| tracked.role.is_leader)?;
@@ -73,7 +69,7 @@ impl RemoteLogManager {
         self.partitions.iter().filter_map(summarize).collect()
     }
 
-    pub(crate) fn collect_metrics(&self, state: &NodeState, replicas: &ReplicaManager, sink: &mut dyn Sink) {
+    pub(crate) fn collect_metrics(&self, state: &NodeState, replicas: &Replicas, sink: &mut dyn Sink) {
         if self.settings.is_none() {
             return;
         }

@@ -8,7 +8,7 @@ use super::status::Operation;
 use super::{IS_HOSTED, IS_TRACKED, RemoteLogManager, Role};
 use crate::broker::context::Cx;
 use crate::broker::continuation::remote_call;
-use crate::broker::replica_manager::ReplicaManager;
+use crate::broker::replica_manager::{ReplicaManager, Replicas};
 use crate::log::LogSeed;
 use crate::remote::{Claim, Store, StoreResult, TruncationTask};
 use crate::step::Pool;
@@ -52,7 +52,7 @@ impl RemoteLogManager {
     }
 
     /// The task of a leader that has a claim, while its topic is being truncated.
-    pub(super) fn run_truncation(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, log: LogId) {
+    pub(super) fn run_truncation(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId) {
         let hosted = replicas.hosted(log).expect(IS_HOSTED);
         let tracked = self.partitions.get_mut(&log).expect(IS_TRACKED);
         let Some(Truncation::Wanted(to)) = tracked.leader.truncation else {

@@ -11,7 +11,7 @@ pub(crate) use serve::{Action, ReplicaCall, ReplicaResult};
 pub use status::RangeState;
 
 use super::continuation::repair_call;
-use super::{Cx, META_LOG, MetadataLog, PeerQueue, RemoteLogManager, ReplicaManager};
+use super::{Cx, META_LOG, MetadataLog, PeerQueue, RemoteLogManager, ReplicaManager, Replicas};
 use crate::event::Level;
 use crate::health::DamagedRange;
 use crate::step::{Effect, RepairError, ScrubCommand, ScrubEvent, ScrubProgress};
@@ -189,7 +189,7 @@ impl Repairs {
         }
     }
 
-    fn on_damage(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId, ranges: &[DamagedRange]) {
+    fn on_damage(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId, ranges: &[DamagedRange]) {
         self.server.forget(log);
         let mut former = self.tasks.remove(&log).unwrap_or_default();
         if let Some(Operation::CopyPlaceholder(range, _)) = self.running.get(&log)

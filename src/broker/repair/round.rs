@@ -3,7 +3,8 @@
 use super::serve::{Action, RecopyAnswer, ReplicaCall, ReplicaResult, is_up};
 use super::status::{RangeState, log_state};
 use super::{Entry, Operation, Outcome, READ_BYTES_MAX, Repairs, Source, repair_call, retry_interval_ms_max, send};
-use crate::broker::{Cx, HostedReplica, META_LOG, RemoteLogManager, ReplicaManager};
+use crate::broker::context::Event;
+use crate::broker::{Cx, HostedReplica, META_LOG, RemoteLogManager, ReplicaManager, Replicas};
 use crate::collections::SharedSort;
 use crate::error::ErrorCode;
 use crate::health::DamagedRange;
@@ -183,7 +184,7 @@ impl Repairs {
     }
 
     /// `is_open`: the log was in a state in which sources could be asked.
-    fn end_round(&mut self, cx: &Cx<'_, '_>, replicas: &ReplicaManager, log: LogId, is_open: bool) {
+    fn end_round(&mut self, cx: &Cx<'_, '_>, replicas: &Replicas, log: LogId, is_open: bool) {
         let Some(task) = self.tasks.get_mut(&log) else { return };
         for entry in &mut task.entries {
             let state = entry.verdict(cx, is_open);
@@ -200,9 +201,11 @@ impl Repairs {
 }
 
 /// Gives up the leadership of a damaged log, if another replica can take it.
-pub(super) fn step_aside(cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
-    if replicas.leader_at(log, -1).is_ok_and(|leader| leader.isr().len() > 1) {
-        replicas.give_up_leadership(cx, log);
+pub(super) fn step_aside(cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId) {
+    let has_successor = replicas.leader_at(log, -1).is_ok_and(|leader| leader.isr().len() > 1);
+    if has_successor && cx.settings.cluster.is_cluster() {
+        // The heartbeat reports the damage, upon which the controller elects an intact ISR member if there is one.
+        cx.emit(Event::HeartbeatDue);
     }
 }
 

@@ -3,7 +3,7 @@
 use super::{READ_BYTES_MAX, Repairs, repair_call, retry_interval_ms_max, send};
 use crate::broker::peer_queue::PeerCall;
 use crate::broker::replica_manager::PendingRestart;
-use crate::broker::{Callback, Cx, HostedReplica, ReplicaManager};
+use crate::broker::{Callback, Cx, HostedReplica, ReplicaManager, Replicas};
 use crate::error::ErrorCode;
 use crate::event::StorageError;
 use crate::step::ScrubCommand;
@@ -126,7 +126,7 @@ impl Repairs {
     pub fn report_bad_batch(
         &mut self,
         cx: &Cx<'_, '_>,
-        replicas: &ReplicaManager,
+        replicas: &Replicas,
         log: LogId,
         leader: NodeId,
         offset: Offset,
@@ -153,7 +153,7 @@ impl Repairs {
     pub fn serve(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        replicas: &ReplicaManager,
+        replicas: &Replicas,
         call: ReplicaCall,
         operation: Callback<ReplicaResult>,
     ) {
@@ -209,7 +209,7 @@ impl Repairs {
     fn approve_recopy(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        replicas: &ReplicaManager,
+        replicas: &Replicas,
         log: LogId,
         follower: NodeId,
     ) -> Result<RecopyAnswer, ErrorCode> {

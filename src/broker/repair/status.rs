@@ -1,7 +1,7 @@
 //! Reports damage and repairs: in the log, the metrics, the health check and `kq cluster scrub`.
 
 use super::Repairs;
-use crate::broker::{Cx, META_LOG, NodeState, ReplicaManager};
+use crate::broker::{Cx, META_LOG, NodeState, Replicas};
 use crate::change_log::Change;
 use crate::event::Level;
 use crate::health::{DamagedRange, Problem};
@@ -74,7 +74,7 @@ impl Repairs {
             .chain(self.resolved.iter().cloned())
     }
 
-    pub fn problems(&self, state: &NodeState, replicas: &ReplicaManager) -> Vec<Problem> {
+    pub fn problems(&self, state: &NodeState, replicas: &Replicas) -> Vec<Problem> {
         let node = state.node;
         let problems = self.tasks.iter().filter_map(|(log, task)| {
             let worst = task.entries.iter().rev().max_by_key(|entry| entry.state as i8)?;
@@ -115,7 +115,7 @@ impl Repairs {
     pub(super) fn resolve(
         &mut self,
         cx: &Cx<'_, '_>,
-        replicas: &ReplicaManager,
+        replicas: &Replicas,
         log: LogId,
         range: DamagedRange,
         state: RangeState,
@@ -141,18 +141,12 @@ fn metadata_advice(has_zookeeper: bool) -> (&'static str, &'static str) {
     ("the metadata in memory is intact", hint)
 }
 
-pub(super) fn log_name(replicas: &ReplicaManager, log: LogId) -> String {
+pub(super) fn log_name(replicas: &Replicas, log: LogId) -> String {
     let other = if log == META_LOG { "the metadata log" } else { "a deleted log" };
     replicas.hosted(log).map_or_else(|| other.to_owned(), |hosted| hosted.name.dir_name())
 }
 
-pub(super) fn log_state(
-    cx: &Cx<'_, '_>,
-    replicas: &ReplicaManager,
-    log: LogId,
-    range: &DamagedRange,
-    state: RangeState,
-) {
+pub(super) fn log_state(cx: &Cx<'_, '_>, replicas: &Replicas, log: LogId, range: &DamagedRange, state: RangeState) {
     let (level, text) = match state {
         _ if state.is_damaged() => (Level::Error, "log damaged"),
         RangeState::GivenUp => (Level::Warn, "log damage resolved"),

@@ -41,7 +41,8 @@ impl ReplicaManager {
     ) -> Option<AppendWait> {
         let mut by_gate: SmallMap<Gate, u64> = SmallMap::new();
         for &(log, bytes) in batches {
-            if let Some(hosted) = self.hosted(log).filter(|hosted| hosted.leader().is_ok() && !hosted.is_suspended())
+            if let Some(hosted) =
+                self.replicas.hosted(log).filter(|hosted| hosted.leader().is_ok() && !hosted.is_suspended())
                 && !is_internal(state, hosted)
             {
                 hosted.gates().for_each(|gate| *by_gate.get_or_insert_default(gate) += bytes);

@@ -59,7 +59,7 @@ impl ReplicaManager {
     /// Appends a marker or a coordinator's batch, which have no sequence to check. Returns the offset after it.
     pub fn append_internal(&mut self, cx: &mut Cx<'_, '_>, log: LogId, batch: Vec<u8>) -> Result<Offset, ErrorCode> {
         let header = BatchHeader::peek(&batch).expect("the broker builds valid batches");
-        let hosted = self.hosted.get_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let hosted = self.replicas.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let topic = hosted.name.topic_id;
         let size = batch.len();
         let leader = hosted.leader_mut()?;
@@ -111,7 +111,7 @@ impl ReplicaManager {
         let next_producer_id = cx.image.next_producer_id();
         let (earliest, latest) = cx.state.clocks();
         let wall_time = cx.state.wall_time();
-        let hosted = self.hosted.get_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let hosted = self.replicas.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let settings = hosted.settings.clone();
         if hosted.is_suspended() && hosted.leader().is_ok() {
             hosted.record_retriable_rejection(cx.state, batch.as_deref().unwrap_or_default());
@@ -215,7 +215,7 @@ impl ReplicaManager {
     ) {
         self.traffic.count_accepted(topic, accepted, bytes);
         if let Accepted::Append { base, end, .. } = accepted {
-            self.flow.count_appended(cx.state, log, self.hosted.expect_mut(log), (base, end), bytes as u64, origin);
+            self.flow.count_appended(cx.state, log, self.replicas.expect_mut(log), (base, end), bytes as u64, origin);
         }
     }
 

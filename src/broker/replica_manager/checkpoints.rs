@@ -1,7 +1,6 @@
 //! [`HighWatermarkCheckpoints`]: saves the high watermarks at an interval, while any partition is replicated.
 
-use super::hosted::HostedReplicas;
-use super::roles::Roles;
+use super::Replicas;
 use super::{HostedReplica, State};
 use crate::broker::context::Cx;
 use crate::step::Effect;
@@ -24,17 +23,17 @@ impl HighWatermarkCheckpoints {
         self.next_at.get_or_insert(cx.now.saturating_add(interval_ms));
     }
 
-    pub fn run(&mut self, cx: &mut Cx<'_, '_>, replicas: &HostedReplicas, roles: &Roles) {
+    pub fn run(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas) {
         self.save(cx, replicas);
         self.next_at = None;
-        if !roles.led().is_empty() || roles.follows_any() {
+        if !replicas.led().is_empty() || replicas.follows_any() {
             self.schedule(cx);
         }
     }
 
     /// Checkpoints the high watermarks of replicated partitions if any has changed. A single replica needs none,
     /// because its whole log is committed.
-    pub fn save(&mut self, cx: &mut Cx<'_, '_>, replicas: &HostedReplicas) {
+    pub fn save(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas) {
         // After a crash, a log that ends below its checkpoint counts as damaged.
         let durable = |log: LogId, hosted: &HostedReplica| match hosted.open_replica() {
             Some((replica, _)) => replica.durable_high_watermark(),
@@ -44,7 +43,7 @@ impl HighWatermarkCheckpoints {
             }
         };
         let offsets: Vec<(LogId, Offset)> = replicas
-            .iter()
+            .all_hosted()
             .filter(|(_, hosted)| !matches!(&hosted.state, State::Leading(leader) if !leader.has_followers()))
             .map(|(log, hosted)| (log, durable(log, hosted)))
             .filter(|(_, offset)| *offset >= 0)

@@ -3,7 +3,7 @@
 //! Storage repeats rounds by itself while there is work. A check skips the logs that cannot have gained any, so idle
 //! partitions cost almost nothing. The retention pass covers every log, and so retries a round that failed.
 
-use super::hosted::HostedReplicas;
+use super::Replicas;
 use super::retention::RetentionPass;
 use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::Cx;
@@ -48,7 +48,7 @@ impl CompactionChecks {
         }
     }
 
-    pub fn run(&mut self, cx: &mut Cx<'_, '_>, replicas: &HostedReplicas, retention: &RetentionPass) {
+    pub fn run(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, retention: &RetentionPass) {
         if !retention.has_begun() {
             self.next_at = Some(next_check(cx));
             return;
@@ -61,7 +61,7 @@ impl CompactionChecks {
                 resume_at = Some(log.0);
                 break;
             }
-            let Some(hosted) = replicas.get(log).filter(|hosted| hosted.settings.compact) else {
+            let Some(hosted) = replicas.hosted(log).filter(|hosted| hosted.settings.compact) else {
                 removed.push(log);
                 continue;
             };

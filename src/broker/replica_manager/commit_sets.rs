@@ -55,12 +55,12 @@ impl ReplicaManager {
     /// Call when the brokers or the cluster's default rule have changed.
     pub(crate) fn check_all_commit_sets(&mut self, state: &NodeState) {
         self.commit_sets.is_supported = state.image.supports_commit_sets();
-        self.commit_sets.due.extend(self.roles.led());
+        self.commit_sets.due.extend(self.replicas.led());
     }
 
     /// What a leader of this log has to go by.
     pub(super) fn commit_set_of(&self, state: &NodeState, log: LogId) -> CommitSet {
-        let hosted = self.hosted.expect(log);
+        let hosted = self.replicas.expect(log);
         let Some(known) = partition_of(state, hosted) else { return CommitSet::default() };
         CommitSet {
             members: state.image.commit_set(hosted.name.topic_id, hosted.name.partition).to_vec(),
@@ -111,12 +111,12 @@ impl ReplicaManager {
 
     /// Returns whether it has proposed a change. Only a leader does.
     fn review_commit_set(&mut self, cx: &mut Cx<'_, '_>, log: LogId) -> bool {
-        let Some(hosted) = self.hosted(log).filter(|hosted| hosted.leader().is_ok()) else { return false };
+        let Some(hosted) = self.replicas.hosted(log).filter(|hosted| hosted.leader().is_ok()) else { return false };
         let topic = hosted.name.topic_id;
         let partition = hosted.name.partition;
         let Some(known) = partition_of(cx.state, hosted) else { return false };
         let commit_set = self.commit_set_of(cx.state, log);
-        let leader = self.hosted.expect_mut(log).leader_mut().expect("the role was checked");
+        let leader = self.replicas.expect_mut(log).leader_mut().expect("the role was checked");
         leader.set_commit_set(commit_set.clone());
         let moved = leader.recount();
 
@@ -142,7 +142,7 @@ impl ReplicaManager {
     /// The ends of the intact logs that an election may have to compare.
     pub(crate) fn final_ends(&self, state: &NodeState) -> FinalEnds {
         let mut ends = FinalEnds::new();
-        for (_, hosted) in self.all_hosted() {
+        for (_, hosted) in self.replicas.all_hosted() {
             let State::Following(follower) = &hosted.state else { continue };
             if follower.leader != NO_LEADER || hosted.integrity.is_damaged() || hosted.integrity.loss().is_some() {
                 continue;

@@ -45,8 +45,8 @@ pub(super) fn early_roll(state: &NodeState, hosted: &HostedReplica) -> Option<Ea
 impl ReplicaManager {
     /// The open logs of a topic in one directory.
     fn logs_in(&self, state: &NodeState, topic: &str, dir: usize) -> impl Iterator<Item = (LogId, &HostedReplica)> {
-        let logs = state.image.topic(topic).into_iter().flat_map(|topic| self.hosted.of_topic(topic.id));
-        let hosted = logs.map(|log| (log, self.hosted.expect(log)));
+        let logs = state.image.topic(topic).into_iter().flat_map(|topic| self.replicas.of_topic(topic.id));
+        let hosted = logs.map(|log| (log, self.replicas.expect(log)));
         hosted.filter(move |(_, hosted)| hosted.dir == Some(dir) && hosted.open_replica().is_some())
     }
 
@@ -69,10 +69,10 @@ impl ReplicaManager {
         if !cx.state.dir_health.values().any(|dir| dir.is_full) {
             return Ok(());
         }
-        let Some(log) = cx.image.topic(OFFSETS_TOPIC).and_then(|topic| self.find(topic.id, partition)) else {
+        let Some(log) = cx.image.topic(OFFSETS_TOPIC).and_then(|topic| self.replicas.find(topic.id, partition)) else {
             return Ok(());
         };
-        let Some(space) = super::space::full_dir(cx, self.hosted.expect(log)).and_then(|health| health.space) else {
+        let Some(space) = super::space::full_dir(cx, self.replicas.expect(log)).and_then(|health| health.space) else {
             return Ok(());
         };
         // A compaction that needs more cannot be helped by refusing commits.

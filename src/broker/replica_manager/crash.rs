@@ -24,9 +24,9 @@ impl HostedReplica {
 impl ReplicaManager {
     /// Call when this process has registered. After a crash, even a log that was not found may have had records.
     pub(super) fn judge_earlier_replicas(&mut self, cx: &Cx<'_, '_>, has_crashed: bool) {
-        for log in self.hosted.logs() {
+        for log in self.replicas.logs() {
             if has_crashed {
-                self.hosted.expect_mut(log).integrity.crashed();
+                self.replicas.expect_mut(log).integrity.crashed();
             }
             self.update_completeness(cx, log);
         }
@@ -34,7 +34,7 @@ impl ReplicaManager {
 
     /// Call after a log is opened or its partition changes.
     pub(super) fn update_completeness(&mut self, cx: &Cx<'_, '_>, log: LogId) {
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         if self.startup.is_registered()
             && hosted.integrity.is_unverified()
             && let Some(known) = partition_of(cx.state, hosted)
@@ -49,7 +49,7 @@ impl ReplicaManager {
 
     /// Whether a replica that may be elected has crashed, and has neither led nor caught up since.
     pub(crate) fn awaits_comparison(&self, image: &Image, node: NodeId) -> bool {
-        self.all_hosted().filter(|(_, hosted)| hosted.integrity.is_unverified()).any(|(_, hosted)| {
+        self.replicas.all_hosted().filter(|(_, hosted)| hosted.integrity.is_unverified()).any(|(_, hosted)| {
             let known = image.partition(hosted.name.topic_id, hosted.name.partition);
             known.is_some_and(|it| it.replicas.len() > 1 && (it.isr.contains(&node) || it.elr.contains(&node)))
         })
@@ -59,7 +59,7 @@ impl ReplicaManager {
     /// controller knows of that. Other replicas report theirs while the partition has no leader.
     pub fn log_ends(&self, cx: &Cx<'_, '_>) -> LogEnds {
         let mut ends = LogEnds::new();
-        for (_, hosted) in self.all_hosted() {
+        for (_, hosted) in self.replicas.all_hosted() {
             let key = (hosted.name.topic_id, hosted.name.partition);
             let Some(known) = cx.image.partition(key.0, key.1).filter(|known| known.replicas.len() > 1) else {
                 continue;

@@ -25,7 +25,7 @@ impl ReplicaManager {
     /// Updates the damage state after a log is opened or its partition changes.
     pub(super) fn update_damage_state(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         self.repair_loss(cx, log);
-        let hosted = self.hosted.expect(log);
+        let hosted = self.replicas.expect(log);
         // The image lacks a topic that is being deleted.
         let Some(known) = cx.image.partition(hosted.name.topic_id, hosted.name.partition) else { return };
         let is_lost = known.directory(cx.node) == directory::LOST;
@@ -41,7 +41,7 @@ impl ReplicaManager {
             && let Some(leader_start) = hosted.leader_start()
         {
             let start = follower.log_start();
-            self.hosted.expect_mut(log).integrity.emptied();
+            self.replicas.expect_mut(log).integrity.emptied();
             return self.truncate_follower_log(
                 cx,
                 log,
@@ -50,7 +50,7 @@ impl ReplicaManager {
             );
         }
 
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         let is_unanswered = hosted.leader_start().is_none();
         let integrity = &mut hosted.integrity;
         if matches!(hosted.state, State::Leading(_)) {
@@ -78,7 +78,7 @@ impl ReplicaManager {
     /// Counts a refusal to accept a damaged replica as new: the partition has no leader, and other replicas may have
     /// the missing records.
     pub(super) fn on_damaged_replica_rejected(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        if let Some(hosted) = self.hosted.get_mut(log)
+        if let Some(hosted) = self.replicas.hosted_mut(log)
             && hosted.integrity.return_refused() == Some(REJECTIONS_BEFORE_ERROR)
         {
             let topic = &hosted.name.topic;

@@ -42,7 +42,7 @@ impl ReplicaManager {
         let open = waits.len();
         let token = cx.purgatory.put(Waiting::Partitions { parts, open, operation }, Some(deadline));
         for (index, (log, wait)) in waits.enumerate() {
-            let Some(hosted) = self.hosted.get_mut(log) else { continue };
+            let Some(hosted) = self.replicas.hosted_mut(log) else { continue };
             let reached = |offset: fn(&Leader) -> Offset| hosted.leader().map_or(-1, offset);
             let (until, reached, queue) = match wait {
                 WaitFor::Open => {
@@ -63,7 +63,7 @@ impl ReplicaManager {
 
     /// Reacts to a leader's progress: requests a flush, and completes produce requests.
     pub(super) fn on_leader_progress(&mut self, cx: &mut Cx<'_, '_>, log: LogId, moved: Moved) {
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         let leader = hosted.leader().expect("only a leader commits");
         let appended = leader.appended();
         let high_watermark = leader.high_watermark();
@@ -84,7 +84,7 @@ impl ReplicaManager {
 
     /// Completes DeleteRecords requests once no in-sync replica has the records.
     pub(super) fn complete_delete_records(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        let hosted = self.hosted.expect(log);
+        let hosted = self.replicas.expect(log);
         if !hosted.until_trimmed.is_empty() {
             let start = hosted.leader().expect("DeleteRecords waits only on a leader").lowest_start();
             self.complete_queue(cx, log, |hosted| &mut hosted.until_trimmed, start);
@@ -98,7 +98,7 @@ impl ReplicaManager {
         queue: fn(&mut HostedReplica) -> &mut partition::OffsetQueue,
         reached: Offset,
     ) {
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         assert!(hosted.leader().is_ok(), "only a leader acknowledges");
         let queue = queue(hosted);
         while let Some((_, token, index)) = queue.pop_front_if(|(until, _, _)| *until <= reached) {
@@ -113,14 +113,14 @@ impl ReplicaManager {
         queue: fn(&mut HostedReplica) -> &mut partition::OffsetQueue,
         code: ErrorCode,
     ) {
-        for (_, token, index) in std::mem::take(queue(self.hosted.expect_mut(log))) {
+        for (_, token, index) in std::mem::take(queue(self.replicas.expect_mut(log))) {
             cx.complete_part(token, index, PartitionStatus::Failed(code));
         }
     }
 
     /// Fails all requests that wait on this log.
     pub(super) fn fail_waiters(&mut self, cx: &mut Cx<'_, '_>, log: LogId, code: ErrorCode) {
-        self.hosted.note_change();
+        self.replicas.note_change();
         cx.emit(Event::LeaderLost(log));
         self.fail_queue(cx, log, |hosted| &mut hosted.until_appended, code);
         self.fail_queue(cx, log, |hosted| &mut hosted.until_committed, code);

@@ -1,6 +1,6 @@
 //! [`FlushTimers`]: the syncs that `flush.ms` asks for in page-cache mode.
 
-use super::hosted::HostedReplicas;
+use super::Replicas;
 use super::{HostedReplica, State};
 use crate::broker::context::Cx;
 use crate::step::Effect;
@@ -36,13 +36,13 @@ impl FlushTimers {
         self.by_time.insert((at, log));
     }
 
-    pub fn request_due(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut HostedReplicas) {
+    pub fn request_due(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut Replicas) {
         while let Some(&(at, log)) = self.by_time.first()
             && at <= cx.now
         {
             self.by_time.pop_first();
             self.by_log.remove(&log);
-            let Some(hosted) = replicas.get_mut(log) else { continue };
+            let Some(hosted) = replicas.hosted_mut(log) else { continue };
             let (is_due, later) = match &mut hosted.state {
                 State::Leading(leader) => (leader.flush_due(cx.now), leader.flush_deadline()),
                 State::Following(follower) => (follower.flush_due(cx.now), follower.flush_deadline()),

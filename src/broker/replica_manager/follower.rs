@@ -23,13 +23,15 @@ impl ReplicaManager {
         is_verified: bool,
     ) {
         let mut response = self.drop_batches_if_full(cx, log, response);
-        if !response.batches.is_empty() && self.hosted(log).is_some_and(|hosted| hosted.integrity.is_outdated()) {
+        if !response.batches.is_empty()
+            && self.replicas.hosted(log).is_some_and(|hosted| hosted.integrity.is_outdated())
+        {
             // The log is about to be set aside, and must stay as it was found.
             response.batches = &[];
-            self.pause_follower(log, cx.now + FOLLOW_BACKOFF_MS);
+            self.replicas.pause_follower(log, cx.now + FOLLOW_BACKOFF_MS);
         }
         // The replica may have been removed, or have another role, since its position was sent.
-        let Some(hosted) = self.hosted.get_mut(log) else { return };
+        let Some(hosted) = self.replicas.hosted_mut(log) else { return };
         self.traffic.count_fetched(response.batches.len());
         self.throttles.charge_follower(cx, hosted, response.batches.len());
         let State::Following(follower) = &mut hosted.state else { return };
@@ -53,9 +55,10 @@ impl ReplicaManager {
                 return self.follow_truncation(cx, log, Truncation::All(start));
             }
             Step::Backoff(ms) => {
-                self.roles.back_off(log, cx.now.saturating_add(ms));
+                let leader = follower.leader;
+                self.replicas.back_off(log, cx.now.saturating_add(ms));
                 if is_accepted {
-                    cx.emit(Event::BadBatchFetched { log, leader: follower.leader, offset: position.offset });
+                    cx.emit(Event::BadBatchFetched { log, leader, offset: position.offset });
                 }
                 if response.error == ErrorCode::OffsetMovedToTieredStorage {
                     cx.emit(Event::OffsetMovedToRemote { log, leader_local_start: response.high_watermark });
@@ -63,11 +66,11 @@ impl ReplicaManager {
             }
             Step::Nothing => {}
         }
-        self.throttles.charge_healing(cx, self.hosted.expect(log), position.offset, &response);
-        let is_committed = self.hosted.expect(log).known_high_watermark() > known;
+        self.throttles.charge_healing(cx, self.replicas.expect(log), position.offset, &response);
+        let is_committed = self.replicas.expect(log).known_high_watermark() > known;
         self.follow_log_start(cx, log);
         if ends_loss {
-            self.hosted.expect_mut(log).integrity.emptied_log_seen_by_leader();
+            self.replicas.expect_mut(log).integrity.emptied_log_seen_by_leader();
         }
         if ends_loss || is_first_answer {
             self.update_damage_state(cx, log);
@@ -79,7 +82,7 @@ impl ReplicaManager {
 
     /// Takes the report of the leader of `epoch` that every member has synced the records below `offset`.
     pub(crate) fn set_synced_by_all(&mut self, log: LogId, epoch: Epoch, offset: Offset) {
-        if let Some(State::Following(follower)) = self.hosted.get_mut(log).map(|hosted| &mut hosted.state)
+        if let Some(State::Following(follower)) = self.replicas.hosted_mut(log).map(|hosted| &mut hosted.state)
             && follower.epoch == epoch
         {
             follower.set_synced_by_all(offset);
@@ -88,7 +91,7 @@ impl ReplicaManager {
 
     /// Appends the batches that were stashed while the log was being fully truncated.
     pub(super) fn append_stashed_batches(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         // A change of role or leader during the truncation voids the batches.
         if let Some((epoch, batches)) = hosted.stash.take()
             && let State::Following(follower) = &mut hosted.state
@@ -110,7 +113,7 @@ impl ReplicaManager {
         new_epoch: bool,
     ) {
         let next_producer_id = cx.image.next_producer_id();
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         let State::Following(follower) = &mut hosted.state else { unreachable!("the role was checked") };
         if follower.take_missed() {
             // The skipped range may have held batches of any existing producer.

@@ -80,7 +80,7 @@ impl HostedReplica {
 impl ReplicaManager {
     pub(crate) fn hold_for_point(&mut self, now: Millis, log: LogId, max_age_ms: Millis) {
         // A replica that no longer leads holds nothing. Its successor completes a point of its own.
-        let Some(hosted) = self.hosted.get_mut(log) else { return };
+        let Some(hosted) = self.replicas.hosted_mut(log) else { return };
         let Ok(compaction) = hosted.leader().map(|leader| leader.last_stable_offset()) else { return };
         let holds = &mut hosted.remote.holds;
         holds.latest = Limits { compaction, deletion: holds.requested_start };
@@ -89,7 +89,7 @@ impl ReplicaManager {
     }
 
     pub(crate) fn on_point_complete(&mut self, now: Millis, log: LogId) {
-        if let Some(holds) = self.hosted.get_mut(log).map(|hosted| &mut hosted.remote.holds) {
+        if let Some(holds) = self.replicas.hosted_mut(log).map(|hosted| &mut hosted.remote.holds) {
             holds.complete = holds.latest;
             holds.deletion_until = Some(now + DELETION_HOLD_MS_MAX);
         }
@@ -97,7 +97,7 @@ impl ReplicaManager {
 
     /// The log start offset that DeleteRecords may set in place of `start`. Kafka Streams repeats its request.
     pub(crate) fn limit_deletion(&mut self, state: &NodeState, log: LogId, start: Offset) -> Offset {
-        let hosted = self.hosted.get_mut(log).filter(|hosted| hosted.remote.settings.is_backed_up);
+        let hosted = self.replicas.hosted_mut(log).filter(|hosted| hosted.remote.settings.is_backed_up);
         let Some(hosted) = hosted.filter(|hosted| hosted.name.topic.ends_with(REPARTITION_SUFFIX)) else {
             return start;
         };

@@ -42,8 +42,8 @@ impl ReplicaManager {
         let is_isolated = contact == MetadataContact::Lost && !fetch.has_contact() && self.has_peers();
         let since = cx.now.saturating_sub(contact_timeout_ms(cx.settings));
         let mut leaders = 0_usize;
-        for log in self.hosted.logs() {
-            let hosted = self.hosted.expect(log);
+        for log in self.replicas.logs() {
+            let hosted = self.replicas.expect(log);
             // A follower does not repeat its position in an idle partition.
             let is_fetching = |(node, at): (NodeId, Millis)| {
                 fetch.followers.is_fetching(node) && (at >= since || fetch.followers.is_pending(node, log))
@@ -73,7 +73,7 @@ impl ReplicaManager {
 
     /// Whether this broker should exchange fetches with any other.
     fn has_peers(&self) -> bool {
-        self.roles.follows_any()
-            || self.all_hosted().any(|(_, hosted)| hosted.leader().is_ok_and(|leader| leader.isr().len() > 1))
+        self.replicas.follows_any()
+            || self.replicas.all_hosted().any(|(_, hosted)| hosted.leader().is_ok_and(|leader| leader.isr().len() > 1))
     }
 }

@@ -1,9 +1,8 @@
 //! ISR changes that local leaders propose to the controller, and the handling of its responses (AlterPartition,
 //! KIP-497). Expansion is triggered by a follower's fetch, and shrinking by a periodic check.
 
-use super::hosted::HostedReplicas;
+use super::Replicas;
 use super::metadata_delta::effective_min_isr;
-use super::roles::Roles;
 use super::{HostedReplica, ReplicaManager};
 use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
@@ -48,14 +47,14 @@ impl IsrProposals {
     }
 
     /// Checks for lagging followers and for proposals that are due for a retry.
-    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, replicas: &HostedReplicas, roles: &Roles) {
+    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas) {
         while let Some((_, log)) = self.retries.first().copied().filter(|(at, _)| *at <= cx.now) {
             self.retries.pop_first();
             self.due.insert(log);
             cx.emit(Event::FollowerPositionsLost(log));
         }
         let lag_max_ms = cx.settings.cluster.replica.lag_time_max_ms;
-        if roles.led().is_empty() {
+        if replicas.led().is_empty() {
             self.scan_at = None;
             return;
         }
@@ -74,7 +73,7 @@ impl IsrProposals {
     fn take_changes(
         &mut self,
         cx: &Cx<'_, '_>,
-        replicas: &mut HostedReplicas,
+        replicas: &mut Replicas,
         followers: &FollowerFetchSessions,
         freed: &mut Vec<(LogId, Moved)>,
     ) -> Vec<(LogId, IsrChange)> {
@@ -83,7 +82,7 @@ impl IsrProposals {
         let image = cx.image;
         let lagging_dirs = &self.lagging_dirs;
         let change = |log: LogId| {
-            let hosted = replicas.get_mut(log)?;
+            let hosted = replicas.hosted_mut(log)?;
             let known = image.partition(hosted.name.topic_id, hosted.name.partition)?;
             // Registered, neither fenced nor shutting down (KIP-841), not restarted since its fetch (KIP-903), and its
             // log directory is online (KIP-858). In an idle partition, an old position may be that of a silent follower.
@@ -128,7 +127,7 @@ impl ReplicaManager {
             let known = image.partition(hosted.name.topic_id, hosted.name.partition);
             known.is_some_and(|known| known.replicas.iter().any(|id| nodes.contains(id) && !known.isr.contains(id)))
         };
-        self.proposals.check(self.hosted.select(lacks_one));
+        self.proposals.check(self.replicas.select(lacks_one));
     }
 
     /// Takes the directories that a follower reports as lagging. Those that no longer are may rejoin.
@@ -152,7 +151,7 @@ impl ReplicaManager {
         result: Result<(Epoch, Epoch, Vec<NodeId>), ErrorCode>,
     ) {
         // The replica may have been removed or deposed since the proposal.
-        let Some(hosted) = self.hosted.get_mut(log) else { return };
+        let Some(hosted) = self.replicas.hosted_mut(log) else { return };
         let name = hosted.name.dir_name();
         let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
         let known_epoch = known.map_or(-1, |known| known.partition_epoch);
@@ -199,7 +198,7 @@ impl ReplicaManager {
             return;
         }
         let mut freed = Vec::new();
-        let proposed = self.proposals.take_changes(cx, &mut self.hosted, followers, &mut freed);
+        let proposed = self.proposals.take_changes(cx, &mut self.replicas, followers, &mut freed);
         for (log, moved) in freed {
             self.on_leader_progress(cx, log, moved);
         }
@@ -209,7 +208,7 @@ impl ReplicaManager {
         let node = cx.node;
         let own_epoch = cx.status.broker_epoch;
         let part = |(log, change): &(LogId, IsrChange)| {
-            let name = &self.hosted(*log)?.name;
+            let name = &self.replicas.hosted(*log)?.name;
             // A leader does not know its own broker epoch.
             let member = |(id, epoch): &(_, _)| (*id, if *id == node { own_epoch } else { *epoch });
             Some(meta::IsrChange {

@@ -59,7 +59,7 @@ impl Resignations {
 impl ReplicaManager {
     /// Keeps a follower's log as it is, and asks the controller to elect it. The next fetch repeats that.
     pub(super) fn report_leader(&mut self, cx: &mut Cx<'_, '_>, log: LogId, from: Offset) {
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         let State::Following(follower) = &mut hosted.state else { unreachable!("the role was checked") };
 
         hosted.stash = None;
@@ -69,7 +69,7 @@ impl ReplicaManager {
             let last = follower.high_watermark() - 1;
             cx.log(Level::Error, format!("{name}: its leader {leader} lacks the committed offsets {from} to {last}; asking for another election"));
         }
-        self.pause_follower(
+        self.replicas.pause_follower(
             log,
             cx.now.saturating_add(cx.settings.cluster.broker_heartbeat_interval_ms.min(FOLLOW_BACKOFF_MS)),
         );
@@ -103,7 +103,7 @@ impl ReplicaManager {
         // Without a result, the next failed write asks again.
         let Some(Reply::Altered(results)) = reply else { return };
         for (log, result) in logs.into_iter().zip(results) {
-            let Some(name) = self.hosted(log).map(|hosted| hosted.name.dir_name()) else { continue };
+            let Some(name) = self.replicas.hosted(log).map(|hosted| hosted.name.dir_name()) else { continue };
             match IsrOutcome::parse(result) {
                 _ if self.is_reporting(log) => continue,
                 Ok(IsrOutcome::NewLeader) if self.resignations.reports.remove(&log).is_some() => continue,
@@ -119,6 +119,7 @@ impl ReplicaManager {
 
     fn is_reporting(&self, log: LogId) -> bool {
         let epoch = self
+            .replicas
             .hosted(log)
             .filter(|hosted| matches!(hosted.state, State::Following(_)))
             .and_then(HostedReplica::role_epoch);
@@ -127,7 +128,7 @@ impl ReplicaManager {
 
     /// Whether followers have fetched everything in the local log.
     fn followers_caught_up(&self, log: LogId) -> bool {
-        self.hosted(log).is_none_or(|hosted| match &hosted.state {
+        self.replicas.hosted(log).is_none_or(|hosted| match &hosted.state {
             State::Leading(leader) => leader.high_watermark() >= leader.appended(),
             State::Opening => false,
             State::Following(_) | State::Offline(_) => true,
@@ -136,7 +137,7 @@ impl ReplicaManager {
 
     /// The proposal to depose a reported leader, or else to leave the ISR if that benefits the partition.
     fn resignation(&self, cx: &Cx<'_, '_>, log: LogId) -> Option<IsrChange> {
-        let hosted = self.hosted(log)?;
+        let hosted = self.replicas.hosted(log)?;
         let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition)?;
         if known.leader == NO_LEADER {
             return None;

@@ -200,17 +200,10 @@ impl ReplicaManager {
         if !self.dirs.offline.insert(dir) {
             return;
         }
-        for log in self.hosted.select(|hosted| hosted.dir == Some(dir)) {
+        for log in self.replicas.select(|hosted| hosted.dir == Some(dir)) {
             self.take_offline(cx, log, offline_dir_error());
         }
         cx.emit(Event::HeartbeatDue);
-    }
-
-    /// Expedites the report of a damaged log, upon which the controller elects an intact ISR member if there is one.
-    pub(crate) fn give_up_leadership(&self, cx: &mut Cx<'_, '_>, log: LogId) {
-        if cx.settings.cluster.is_cluster() && self.hosted(log).is_some() {
-            cx.emit(Event::HeartbeatDue);
-        }
     }
 
     /// Starts moving a log to another directory (KIP-113). Naming its current directory cancels a move in progress.
@@ -218,7 +211,7 @@ impl ReplicaManager {
     /// # Errors
     /// KAFKA_STORAGE_ERROR if the source or destination directory is offline.
     pub fn start_log_move(&mut self, cx: &mut Cx<'_, '_>, log: LogId, dir: usize) -> Result<(), ErrorCode> {
-        let hosted = self.hosted(log).ok_or(ErrorCode::ReplicaNotAvailable)?;
+        let hosted = self.replicas.hosted(log).ok_or(ErrorCode::ReplicaNotAvailable)?;
         if hosted.integrity.loss().is_some()
             || self.dirs.offline.contains(&dir)
             || matches!(hosted.state, State::Offline(_))
@@ -233,7 +226,7 @@ impl ReplicaManager {
     /// storage holds while it switches directories.
     pub fn on_future_log_caught_up(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32, dir: usize) {
         // The replica may have been removed during the copy.
-        let Some(hosted) = self.hosted(log) else { return };
+        let Some(hosted) = self.replicas.hosted(log) else { return };
         if let Some(dir) = hosted.dir
             && hosted.integrity.loss().is_some()
         {
@@ -256,7 +249,7 @@ impl ReplicaManager {
         result: Result<Opened, StorageError>,
     ) {
         if let Ok(opened) = &result {
-            self.hosted.expect_mut(log).dir = Some(opened.dir);
+            self.replicas.expect_mut(log).dir = Some(opened.dir);
             if !opened.damaged {
                 return self.queue_dir_assignment(log);
             }
@@ -328,7 +321,7 @@ impl ReplicaManager {
                     let has_moved = self
                         .changed_dir_assignment(cx, *log)
                         .is_some_and(|assignment| assignment.directory != reported[at]);
-                    if is_refused || self.hosted(*log).is_some_and(|hosted| hosted.integrity.is_damaged()) {
+                    if is_refused || self.replicas.hosted(*log).is_some_and(|hosted| hosted.integrity.is_damaged()) {
                         self.dirs.not_before = cx.now.saturating_add(RETRY_MS);
                     } else if !has_moved {
                         self.dirs.unreported.remove(log);
@@ -347,13 +340,14 @@ impl ReplicaManager {
 
     /// The missing directory that may hold this partition's only log, unless the metadata names it already.
     fn suspected_dir_of(&self, state: &NodeState, log: LogId) -> Option<Uuid> {
-        let hosted = self.hosted(log).filter(|hosted| hosted.dir.is_none() && hosted.integrity.may_be_only_copy())?;
+        let hosted =
+            self.replicas.hosted(log).filter(|hosted| hosted.dir.is_none() && hosted.integrity.may_be_only_copy())?;
         self.dirs.suspected_dir(state, partition_of(state, hosted)?.directory(state.node))
     }
 
     /// A log's actual directory assignment, if it differs from the metadata.
     fn changed_dir_assignment(&self, cx: &Cx<'_, '_>, log: LogId) -> Option<DirectoryAssignment> {
-        let hosted = self.hosted(log)?;
+        let hosted = self.replicas.hosted(log)?;
         let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition)?;
         let suspected = self.suspected_dir_of(cx.state, log);
         let directory = match (hosted.dir, &hosted.state) {

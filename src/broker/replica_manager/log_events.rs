@@ -18,7 +18,7 @@ impl ReplicaManager {
     /// Handles the completion of [`Effect::Open`], [`Effect::Truncate`], [`Effect::Restart`] or [`Effect::PromoteFutureLog`].
     pub fn opened(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32, result: Result<Opened, StorageError>) {
         let issued = cx.image.next_producer_id();
-        let Some(hosted) = self.hosted.in_generation(log, generation) else { return };
+        let Some(hosted) = self.replicas.in_generation(log, generation) else { return };
         match hosted.state {
             State::Leading(_) | State::Following(_) => return self.on_future_log_promoted(cx, log, result),
             // The source directory failed during a promotion, and the controller takes the replica for offline.
@@ -55,7 +55,7 @@ impl ReplicaManager {
                 }
                 self.hold_if_outdated(cx, log);
                 self.take_role(cx, log, opened);
-                self.compaction.watch(cx, log, self.hosted.expect(log));
+                self.compaction.watch(cx, log, self.replicas.expect(log));
                 self.update_damage_state(cx, log);
                 self.update_completeness(cx, log);
                 cx.emit(Event::FollowerPositionsLost(log));
@@ -72,8 +72,8 @@ impl ReplicaManager {
                 PartitionStatus::Failed(ErrorCode::KafkaStorageError)
             }
         };
-        self.hosted.note_change();
-        let waiting = std::mem::take(&mut self.hosted.expect_mut(log).until_open);
+        self.replicas.note_change();
+        let waiting = std::mem::take(&mut self.replicas.expect_mut(log).until_open);
         self.queue_dir_assignment(log);
         cx.emit(Event::LeaderReady(log));
         for (token, index) in waiting {
@@ -85,7 +85,7 @@ impl ReplicaManager {
 
     pub(crate) fn set_findings(&mut self, log: LogId, generation: u32, findings: Findings) {
         // The producer state outlives a move to another log directory.
-        if let Some(hosted) = self.hosted.get_mut(log).filter(|hosted| hosted.open_replica().is_none()) {
+        if let Some(hosted) = self.replicas.hosted_mut(log).filter(|hosted| hosted.open_replica().is_none()) {
             hosted.integrity.inspected(generation, findings);
         }
     }
@@ -98,7 +98,7 @@ impl ReplicaManager {
         generation: u32,
         result: Result<Appended, StorageError>,
     ) {
-        let Some(hosted) = self.hosted.in_generation(log, generation) else { return };
+        let Some(hosted) = self.replicas.in_generation(log, generation) else { return };
         // Already offline or being reopened. Opening it again would lose the saved state.
         if matches!(hosted.state, State::Opening | State::Offline(_)) {
             return;
@@ -136,7 +136,7 @@ impl ReplicaManager {
 
     /// Reacts to a log's appended or flushed offset advancing.
     fn on_log_progress(&mut self, cx: &mut Cx<'_, '_>, log: LogId, mut moved: Moved) {
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         moved.sync = moved.sync || hosted.request_sync_for_window();
         self.flush_timers.watch(log, hosted);
         let (leads, written) = match &hosted.state {
@@ -161,7 +161,7 @@ impl ReplicaManager {
 
     /// Handles the completion of [`Effect::Sync`].
     pub fn synced(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32, result: Result<Offset, StorageError>) {
-        let Some(hosted) = self.hosted.in_generation(log, generation) else { return };
+        let Some(hosted) = self.replicas.in_generation(log, generation) else { return };
         let synced = *result.as_ref().unwrap_or(&0);
         let moved = match (result, &mut hosted.state) {
             (Ok(end), State::Leading(leader)) => leader.synced_to(cx.now, end),
@@ -176,13 +176,13 @@ impl ReplicaManager {
 
     /// Handles a change of the log start offset.
     pub fn trimmed(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32, result: Result<Offset, StorageError>) {
-        let Some(hosted) = self.hosted.in_generation(log, generation) else { return };
+        let Some(hosted) = self.replicas.in_generation(log, generation) else { return };
         let moved = result.as_ref().ok().copied();
         match (result, &mut hosted.state) {
             (Ok(start), State::Leading(leader)) => {
                 leader.trimmed_to(start);
                 self.complete_delete_records(cx, log);
-                let is_awaited = self.hosted(log).is_some_and(|hosted| !hosted.until_trimmed.is_empty());
+                let is_awaited = self.replicas.hosted(log).is_some_and(|hosted| !hosted.until_trimmed.is_empty());
                 cx.emit(Event::LogStartAdvanced { log, is_awaited });
             }
             (Ok(start), State::Following(follower)) => {
@@ -205,7 +205,7 @@ impl ReplicaManager {
             self.save_producers_below(cx, log, start);
             // The segments of a tiered log, or on a full disk, do not wait for the next retention pass.
             let is_open = |hosted: &&HostedReplica| matches!(hosted.state, State::Leading(_) | State::Following(_));
-            if let Some(hosted) = self.hosted(log).filter(is_open)
+            if let Some(hosted) = self.replicas.hosted(log).filter(is_open)
                 && (hosted.remote.settings.is_tiered || super::space::full_dir(cx, hosted).is_some())
             {
                 request_cleanup(cx, log, hosted);
@@ -214,13 +214,13 @@ impl ReplicaManager {
     }
 
     pub fn on_checkpoint_due(&self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32) {
-        let hosted = self.hosted(log).filter(|hosted| hosted.generation == generation);
+        let hosted = self.replicas.hosted(log).filter(|hosted| hosted.generation == generation);
         cx.out.extend(hosted.and_then(|hosted| hosted.checkpoint(false)));
     }
 
     /// Stops reporting the aborted transactions with these marker offsets, whose batches compaction has removed.
     pub fn aborts_removed(&mut self, log: LogId, generation: u32, markers: &[Offset]) {
-        let Some(hosted) = self.hosted.in_generation(log, generation) else { return };
+        let Some(hosted) = self.replicas.in_generation(log, generation) else { return };
         match &mut hosted.state {
             State::Leading(leader) => leader.forget_aborts(markers),
             State::Following(follower) => follower.forget_aborts(markers),
@@ -230,7 +230,7 @@ impl ReplicaManager {
 
     /// Advances the log start offset.
     pub fn trim(&mut self, cx: &mut Cx<'_, '_>, log: LogId, trim: Trim) {
-        let generation = self.hosted.expect(log).generation;
+        let generation = self.replicas.expect(log).generation;
         // Save producer state first: a deleted batch may be retried after a power failure.
         self.save_producers_below(cx, log, trim.start());
         cx.out.push(Effect::Trim { log, generation, trim });
@@ -238,7 +238,7 @@ impl ReplicaManager {
 
     /// Writes a producer snapshot if the records from `start` on are not enough to rebuild the producer state.
     fn save_producers_below(&self, cx: &mut Cx<'_, '_>, log: LogId, start: Offset) {
-        let hosted = self.hosted.expect(log);
+        let hosted = self.replicas.expect(log);
         // A busy log always has an append in progress. Storage writes the snapshot after that.
         let (end, producers, epochs) = match &hosted.state {
             State::Leading(leader) => (leader.end(), leader.producers(), leader.epochs()),
@@ -256,7 +256,7 @@ impl ReplicaManager {
     /// At shutdown, checkpoints the high watermarks and writes a producer snapshot at the end of every non-empty log,
     /// so that the next start need not scan batches. Storage writes it after any append in progress.
     pub fn save_producers(&mut self, cx: &mut Cx<'_, '_>) {
-        for (log, hosted) in self.all_hosted() {
+        for (log, hosted) in self.replicas.all_hosted() {
             let (start, end, producers) = match &hosted.state {
                 State::Leading(leader) => (leader.start(), leader.end(), leader.producers()),
                 State::Following(follower) => (follower.start(), follower.end(), follower.producers()),
@@ -268,14 +268,14 @@ impl ReplicaManager {
                 cx.out.push(Effect::SaveProducers { log, generation, offset: end, bytes });
             }
         }
-        self.checkpoints.save(cx, &self.hosted);
+        self.checkpoints.save(cx, &self.replicas);
     }
 
     /// Handles a failed append, for example on a full disk. Offsets assigned after it are void, so the log is reopened
     /// to restore its actual state.
     fn append_failed(&mut self, cx: &mut Cx<'_, '_>, log: LogId, fault: StorageError) {
         let until = cx.now.saturating_add(FOLLOW_BACKOFF_MS);
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         if matches!(hosted.state, State::Following(_)) {
             hosted.backoff_until = until;
         }
@@ -289,7 +289,7 @@ impl ReplicaManager {
     }
 
     pub(super) fn request_open(&self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32) {
-        let hosted = self.hosted.expect(log);
+        let hosted = self.replicas.expect(log);
         let config = hosted.log_config(cx.settings.producer_id_expiration_ms);
         let name = hosted.name.clone();
         let dir = hosted.dir;
@@ -311,15 +311,15 @@ impl ReplicaManager {
             // Startup is counting the logs that it waits for.
             return self.full_dirs.schedule_reopen(cx.now);
         }
-        for log in self.hosted.select(|hosted| matches!(&hosted.state, State::Offline(fault) if fault.passes)) {
+        for log in self.replicas.select(|hosted| matches!(&hosted.state, State::Offline(fault) if fault.passes)) {
             self.reopen_offline_log(cx, log);
         }
     }
 
     /// Retries opening an offline log.
     pub(super) fn reopen_offline_log(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        let generation = self.hosted.next_generation();
-        let hosted = self.hosted.expect_mut(log);
+        let generation = self.replicas.next_generation();
+        let hosted = self.replicas.expect_mut(log);
         hosted.generation = generation;
         hosted.state = State::Opening;
         self.request_open(cx, log, generation);
@@ -328,9 +328,9 @@ impl ReplicaManager {
     /// Prepares a log for reopening and returns its new generation. Producer state is saved for batches still in
     /// flight.
     pub(super) fn prepare_reopen(&mut self, log: LogId) -> u32 {
-        self.hosted.note_change();
-        let generation = self.hosted.next_generation();
-        let hosted = self.hosted.expect_mut(log);
+        self.replicas.note_change();
+        let generation = self.replicas.next_generation();
+        let hosted = self.replicas.expect_mut(log);
         hosted.generation = generation;
         hosted.rejected_producers = match hosted.leader() {
             // A source's producers send nothing here.
@@ -348,7 +348,7 @@ impl ReplicaManager {
     }
 
     pub(super) fn take_offline(&mut self, cx: &mut Cx<'_, '_>, log: LogId, fault: StorageError) {
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         if matches!(hosted.state, State::Offline(_)) {
             return;
         }

@@ -109,7 +109,7 @@ impl HostedReplica {
 
 impl ReplicaManager {
     pub(crate) fn set_start_reason(&mut self, log: LogId, start: LogStart) {
-        if let Some(hosted) = self.hosted.get_mut(log) {
+        if let Some(hosted) = self.replicas.hosted_mut(log) {
             hosted.start_reason = Some(start);
             if hosted.lost_from().is_some() {
                 self.shortened.0.insert(log);
@@ -120,16 +120,17 @@ impl ReplicaManager {
     /// The shortened starts that differ from those in the metadata.
     pub(crate) fn unrecorded_starts(&self, state: &NodeState) -> Vec<ShortenedStart> {
         let recorded = state.image.shortened_replicas(state.node);
-        let mut logs: BTreeSet<LogId> = recorded.filter_map(|(topic, partition)| self.find(topic, partition)).collect();
+        let mut logs: BTreeSet<LogId> =
+            recorded.filter_map(|(topic, partition)| self.replicas.find(topic, partition)).collect();
         logs.extend(&self.shortened.0);
 
-        let starts = logs.into_iter().filter_map(|log| self.hosted(log)?.shortened_start());
+        let starts = logs.into_iter().filter_map(|log| self.replicas.hosted(log)?.shortened_start());
         starts.filter(|start| !state.image.has_recorded(state.node, start)).take(REPORTED_REPLICAS_MAX).collect()
     }
 
     /// Deletes what the leader has deleted for all replicas, or takes over its reason for records that are gone already.
     pub(super) fn follow_log_start(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         // A response with an error has no log start offset.
         let Some(leader) = hosted.leader_start() else { return };
         let are_kept = hosted.has_older_records();
@@ -148,7 +149,7 @@ impl ReplicaManager {
     }
 
     pub(crate) fn start_problem(&self, state: &NodeState) -> Option<Problem> {
-        let mut found = self.all_hosted().filter_map(|(_, hosted)| hosted.describe_start_difference());
+        let mut found = self.replicas.all_hosted().filter_map(|(_, hosted)| hosted.describe_start_difference());
         let (mut cause, hint) = found.next()?;
         if let others @ 1.. = found.count() {
             cause += &format!("; {others} more partition(s) differ too");

@@ -32,7 +32,7 @@ impl ReplicaManager {
         if loss == Loss::Short {
             cx.out.push(Effect::KeepLoss { log });
         }
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         if !hosted.integrity.loss_found(loss) {
             return;
         }
@@ -46,7 +46,7 @@ impl ReplicaManager {
             loss.describe()
         );
         cx.log(Level::Error, message);
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         match std::mem::replace(&mut hosted.state, State::Opening) {
             State::Leading(leader) => {
                 let epoch = leader.epoch;
@@ -60,7 +60,7 @@ impl ReplicaManager {
 
     /// Applies `--accept-lost-logs` to a sole replica. Among several, only an election can compare the logs.
     pub(super) fn accept_loss_at_startup(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        if self.dirs.accepts_lost_logs() && is_sole(cx.state, self.hosted.expect(log)) {
+        if self.dirs.accepts_lost_logs() && is_sole(cx.state, self.replicas.expect(log)) {
             self.accept_loss(cx, log);
         }
     }
@@ -75,7 +75,7 @@ impl ReplicaManager {
     /// Begins to copy from the leader, once that has shown with an answer that it is not incomplete too.
     pub(super) fn repair_loss(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         let Some(known) = self.reported_loss(cx, log) else { return };
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         let State::Following(follower) = &hosted.state else { return };
         if hosted.leader_start().is_none() || known.isr.contains(&cx.node) {
             return;
@@ -89,7 +89,8 @@ impl ReplicaManager {
     }
 
     pub(crate) fn loss_problem(&self, state: &NodeState) -> Option<Problem> {
-        let mut found = self.all_hosted().filter_map(|(_, hosted)| Some((hosted, describe_loss(state, hosted)?)));
+        let mut found =
+            self.replicas.all_hosted().filter_map(|(_, hosted)| Some((hosted, describe_loss(state, hosted)?)));
         let (hosted, description) = found.next()?;
         let name = &hosted.name;
         let mut cause = format!("{} {description}, and waits for a complete replica", name.dir_name());
@@ -113,13 +114,15 @@ impl ReplicaManager {
 
     /// The partition of an incomplete replica, once the controller counts that as lost.
     fn reported_loss<'s>(&self, cx: &Cx<'s, '_>, log: LogId) -> Option<&'s PartitionImage> {
-        let hosted =
-            self.hosted(log).filter(|hosted| hosted.integrity.loss().is_some() && self.outdated_dirs.is_checked())?;
+        let hosted = self
+            .replicas
+            .hosted(log)
+            .filter(|hosted| hosted.integrity.loss().is_some() && self.outdated_dirs.is_checked())?;
         partition_of(cx.state, hosted).filter(|known| known.directory(cx.node) == directory::LOST)
     }
 
     fn accept_loss(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        let hosted = self.hosted.expect(log);
+        let hosted = self.replicas.expect(log);
         if let Some(loss) = hosted.integrity.loss() {
             let message = format!("{} {}; the operator has accepted the loss", hosted.name.dir_name(), loss.describe());
             cx.log(Level::Warn, message);
@@ -128,7 +131,7 @@ impl ReplicaManager {
     }
 
     fn end_loss(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        if let Some(Loss::Outdated { .. }) = self.hosted.expect_mut(log).integrity.loss_ended() {
+        if let Some(Loss::Outdated { .. }) = self.replicas.expect_mut(log).integrity.loss_ended() {
             self.outdated_dirs.schedule_save(cx.now);
         }
         cx.out.push(Effect::ForgetLoss { log });

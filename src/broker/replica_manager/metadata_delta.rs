@@ -38,10 +38,10 @@ impl ReplicaManager {
     /// Reconciles a partition with the image: adds the local replica, changes its role, or removes it.
     pub fn reconcile_partition(&mut self, cx: &mut Cx<'_, '_>, id: TopicId, partition: Partition) -> Option<LogId> {
         let is_assigned = cx.image.partition(id, partition)?.replicas.contains(&cx.node);
-        match (self.find(id, partition), is_assigned) {
+        match (self.replicas.find(id, partition), is_assigned) {
             (Some(log), true) => {
                 let has_others = cx.image.partition(id, partition).is_some_and(|known| known.replication_factor() > 1);
-                let hosted = self.hosted.expect_mut(log);
+                let hosted = self.replicas.expect_mut(log);
                 if has_others && hosted.integrity.replicated() && matches!(hosted.state, State::Offline(_)) {
                     self.reopen_offline_log(cx, log);
                 }
@@ -69,7 +69,7 @@ impl ReplicaManager {
         let lead_after = if self.startup.is_registered() { -1 } else { known.leader_epoch };
         let name = LogName { topic: topic.name.clone(), topic_id: id, partition };
         let settings = cx.state.topic_settings(&topic.name);
-        let generation = self.hosted.next_generation();
+        let generation = self.replicas.next_generation();
         let location = self.dirs.locate(known.directory(cx.node));
         // A crash can leave the recorded directory out of date, so at startup any missing directory may hold the log.
         let recorded = known.directory(cx.node);
@@ -98,7 +98,7 @@ impl ReplicaManager {
         }
         hosted.mirror_state = cx.image.mirror_state(&topic.name);
         self.pre_leadership_batches.move_to_partition(cx.now, &name, &mut hosted.rejected_producers);
-        let log = self.hosted.insert(hosted);
+        let log = self.replicas.insert(hosted);
         self.traffic.add_topic(id);
         let dir = match location {
             LogLocation::In(dir) => Some(dir),
@@ -119,13 +119,13 @@ impl ReplicaManager {
             let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
             known.is_some_and(|known| known.replicas.contains(&cx.node))
         };
-        let others: Vec<LogId> = self.hosted.select(|hosted| !is_current(hosted));
+        let others: Vec<LogId> = self.replicas.select(|hosted| !is_current(hosted));
         others.into_iter().for_each(|log| self.remove_replica(cx, log, ErrorCode::NotLeaderOrFollower));
     }
 
     /// Removes a local replica and its files, after reassignment or topic deletion.
     fn remove_replica(&mut self, cx: &mut Cx<'_, '_>, log: LogId, code: ErrorCode) {
-        let hosted = self.hosted.expect(log);
+        let hosted = self.replicas.expect(log);
         let id = hosted.name.topic_id;
         let last_epoch = hosted.open_replica().map_or(-1, |(_, epochs)| epochs.latest());
         let replica = FormerReplica {
@@ -139,10 +139,10 @@ impl ReplicaManager {
         let removal = Removal::of_replica(cx.image, replica).expect("the replica is no longer assigned");
         let was_opening = matches!(hosted.state, State::Opening);
         self.fail_waiters(cx, log, code);
-        let opening = std::mem::take(&mut self.hosted.expect_mut(log).until_open);
-        self.flow.close(cx.state, self.hosted.expect_mut(log));
+        let opening = std::mem::take(&mut self.replicas.expect_mut(log).until_open);
+        self.flow.close(cx.state, self.replicas.expect_mut(log));
         self.commit_sets.review(log);
-        self.hosted.remove(log);
+        self.replicas.remove(log);
         self.resignations.forget(log);
         self.shortened.forget(log);
         self.update_role_index(cx, log);
@@ -157,10 +157,10 @@ impl ReplicaManager {
 
     pub fn remove_topic_replicas(&mut self, cx: &mut Cx<'_, '_>, id: TopicId) {
         self.traffic.remove_topic(id);
-        for log in Vec::from_iter(self.hosted.of_topic(id)) {
+        for log in Vec::from_iter(self.replicas.of_topic(id)) {
             self.remove_replica(cx, log, ErrorCode::UnknownTopicOrPartition);
         }
-        self.hosted.forget_topic(id);
+        self.replicas.forget_topic(id);
     }
 
     /// Opens the logs listed in the metadata at startup.
@@ -186,7 +186,7 @@ impl ReplicaManager {
             let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
             known.is_some_and(|known| known.leader == cx.node)
         };
-        let former_leaders = self.all_hosted().filter(|(_, hosted)| hosted.leader().is_ok() && !leads(hosted));
+        let former_leaders = self.replicas.all_hosted().filter(|(_, hosted)| hosted.leader().is_ok() && !leads(hosted));
         let former_leaders: Vec<_> =
             former_leaders.map(|(_, hosted)| (hosted.name.topic_id, hosted.name.partition)).collect();
         for (id, partition) in former_leaders {
@@ -235,16 +235,16 @@ impl ReplicaManager {
     pub(super) fn take_role(&mut self, cx: &mut Cx<'_, '_>, log: LogId, mut opened: Opened) {
         self.accept_loss_if_elected(cx, log);
         opened.producers.mark_all_active(cx.now);
-        self.flow.close(cx.state, self.hosted.expect_mut(log));
+        self.flow.close(cx.state, self.replicas.expect_mut(log));
         let commit_set = self.commit_set_of(cx.state, log);
-        let hosted = self.hosted.expect(log);
+        let hosted = self.replicas.expect(log);
         let generation = hosted.generation;
         let durability = hosted.durability();
         let known = if hosted.high_watermark >= 0 { hosted.high_watermark } else { opened.high_watermark };
         let (assignment, leader, leads) = self.role_of(cx, hosted);
         let epoch = assignment.leader_epoch;
         let backoff_until = hosted.backoff_until;
-        let is_held = self.hosted.expect_mut(log).hold_for_remote_store(cx, leads == ShouldLead::Yes);
+        let is_held = self.replicas.expect_mut(log).hold_for_remote_store(cx, leads == ShouldLead::Yes);
         let state = match if is_held { ShouldLead::AfterRemoteCheck } else { leads } {
             ShouldLead::Yes => {
                 // With a single replica, everything in the log after recovery is committed.
@@ -256,12 +256,12 @@ impl ReplicaManager {
                 let mut follower = Follower::new(log, generation, epoch, leader, opened, known, durability);
                 if backoff_until > cx.now {
                     follower.pause_until(backoff_until);
-                    self.roles.back_off(log, backoff_until);
+                    self.replicas.back_off(log, backoff_until);
                 }
                 State::Following(Box::new(follower))
             }
         };
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         hosted.state = state;
         hosted.proposed = None;
         self.update_role_index(cx, log);
@@ -272,13 +272,13 @@ impl ReplicaManager {
     /// Updates a log's role after its partition changes in the image.
     pub(super) fn change_role(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         self.accept_loss_if_elected(cx, log);
-        let hosted = self.hosted.expect(log);
+        let hosted = self.replicas.expect(log);
         let (assignment, leader, leads) = self.role_of(cx, hosted);
         let epoch = assignment.leader_epoch;
         let registered = self.startup.is_registered();
         let earlier = hosted.role_epoch();
         let commit_set = self.commit_set_of(cx.state, log);
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         if assignment.isr.contains(&cx.node) {
             hosted.in_sync_epoch = epoch;
         }
@@ -341,8 +341,8 @@ impl ReplicaManager {
         let Some(id) = cx.image.topic(topic).map(|topic| topic.id) else { return };
         let settings = cx.state.topic_settings(topic);
         let registered = self.startup.is_registered();
-        for log in Vec::from_iter(self.hosted.of_topic(id)) {
-            let hosted = self.hosted.expect_mut(log);
+        for log in Vec::from_iter(self.replicas.of_topic(id)) {
+            let hosted = self.replicas.expect_mut(log);
             let min_isr = effective_min_isr(&settings, cx.image.partition(id, hosted.name.partition));
             if hosted.settings == settings {
                 continue;
@@ -355,7 +355,7 @@ impl ReplicaManager {
             hosted.settings = settings.clone();
             self.reconfigure_remote(cx, log, settings.remote);
             self.commit_sets.review(log);
-            let hosted = self.hosted.expect_mut(log);
+            let hosted = self.replicas.expect_mut(log);
             let durability = hosted.durability();
             // Under the new settings the controller considers the replica complete, although it crashed under weaker
             // ones.
@@ -364,8 +364,8 @@ impl ReplicaManager {
                 hosted.integrity.damage_found();
                 self.update_damage_state(cx, log);
             }
-            self.compaction.watch(cx, log, self.hosted.expect(log));
-            let hosted = self.hosted.expect_mut(log);
+            self.compaction.watch(cx, log, self.replicas.expect(log));
+            let hosted = self.replicas.expect_mut(log);
             cx.out.push(Effect::Configure { log, config: hosted.log_config(cx.settings.producer_id_expiration_ms) });
             let generation = hosted.generation;
             match &mut hosted.state {
@@ -387,7 +387,7 @@ impl ReplicaManager {
                 // The new config is sent to storage once the log is open.
                 State::Opening | State::Offline(_) => hosted.reconfigured = true,
             }
-            self.flush_timers.watch(log, self.hosted.expect(log));
+            self.flush_timers.watch(log, self.replicas.expect(log));
         }
     }
 }

@@ -50,10 +50,10 @@ impl ReplicaManager {
     /// Follows a change of a topic's row. A promotion changes the leader epochs first.
     pub(crate) fn update_mirror_state(&mut self, cx: &mut Cx<'_, '_>, topic: &str) {
         let logs =
-            cx.image.topic(topic).map(|topic| Vec::from_iter(self.hosted.of_topic(topic.id))).unwrap_or_default();
+            cx.image.topic(topic).map(|topic| Vec::from_iter(self.replicas.of_topic(topic.id))).unwrap_or_default();
         let state = cx.image.mirror_state(topic);
         for log in logs {
-            let earlier = std::mem::replace(&mut self.hosted.expect_mut(log).mirror_state, state);
+            let earlier = std::mem::replace(&mut self.replicas.expect_mut(log).mirror_state, state);
             self.set_source_start(log, 0);
             if state.is_none() && earlier.is_some_and(|earlier| earlier >= MirrorState::Mirroring) {
                 self.forget_source_if_promoted(cx, log, None);
@@ -62,7 +62,7 @@ impl ReplicaManager {
     }
 
     pub(crate) fn set_source_start(&mut self, log: LogId, offset: Offset) {
-        self.hosted.expect_mut(log).source_start = offset;
+        self.replicas.expect_mut(log).source_start = offset;
     }
 
     /// Truncates the log of a read-only leader, which leads again afterwards. Its followers then find that they diverge.
@@ -73,7 +73,7 @@ impl ReplicaManager {
 
     /// Makes a read-only leader a follower of itself, which is the role in which a log is truncated.
     pub(crate) fn suspend_leader(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         assert_eq!(hosted.mirror_state, Some(MirrorState::Truncating), "only a reversal truncates a leader");
         let State::Leading(leader) = std::mem::replace(&mut hosted.state, State::Opening) else {
             unreachable!("the partition is led here")
@@ -94,7 +94,7 @@ impl ReplicaManager {
         batch: &'a [u8],
     ) {
         self.fill_mirrored(cx, log, header.base_offset);
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         assert!(hosted.is_read_only(), "only a mirrored partition takes a source's batches");
         let topic = hosted.name.topic_id;
         let leader = hosted.leader_mut().expect("a read-only partition is led here");
@@ -106,7 +106,7 @@ impl ReplicaManager {
 
     /// Extends a mirrored log to `end` with empty batches, because recovery takes a gap for damage.
     pub(crate) fn fill_mirrored(&mut self, cx: &mut Cx<'_, '_>, log: LogId, end: Offset) {
-        while let Some(leader) = self.hosted.expect_mut(log).leader_mut().ok().filter(|leader| leader.end() < end) {
+        while let Some(leader) = self.replicas.expect_mut(log).leader_mut().ok().filter(|leader| leader.end() < end) {
             let base = leader.end();
             let batch = filler(base, end.min(base + FILLER_OFFSETS_MAX) - 1, leader.epoch);
             let header = BatchHeader::peek(&batch).expect("the broker builds valid batches");
@@ -118,7 +118,7 @@ impl ReplicaManager {
     /// Aborts up to `count` of the source's open transactions, whose markers will not be copied.
     pub(crate) fn abort_mirrored_transactions(&mut self, cx: &mut Cx<'_, '_>, log: LogId, count: usize) {
         // A follower copies its leader's markers.
-        let Ok(leader) = self.leader_at(log, -1) else { return };
+        let Ok(leader) = self.replicas.leader_at(log, -1) else { return };
         if leader.producers().first_open_txn().is_none() || Flaw::OpenTransactionsKept.is_planted() {
             return;
         }
@@ -140,7 +140,7 @@ impl ReplicaManager {
     ///
     /// A follower with records does that when it copies the first later one, since it may lack some of the source's.
     pub(super) fn forget_source_if_promoted(&mut self, cx: &mut Cx<'_, '_>, log: LogId, earlier: Option<Epoch>) {
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         let Some(epoch) = hosted.role_epoch().filter(|epoch| *epoch >= PROMOTED_EPOCH) else { return };
         let is_writable = hosted.mirror_state.is_none();
         // An empty log has no epochs to show whose producers its snapshot has.

@@ -76,15 +76,15 @@ impl ReplicaManager {
         if self.outdated_dirs.save_at.take_if(|at| *at <= cx.now).is_some() {
             self.save_dir_epochs(cx);
         }
-        if self.outdated_dirs.is_checked || !self.startup.is_registered() || self.is_opening_logs() {
+        if self.outdated_dirs.is_checked || !self.startup.is_registered() || self.replicas.is_opening_logs() {
             return;
         }
 
-        let mut logs = self.hosted.logs();
+        let mut logs = self.replicas.logs();
         logs.iter().for_each(|log| self.hold_if_outdated(cx, *log));
         self.outdated_dirs.is_checked = true;
 
-        logs.retain(|log| self.hosted.expect(*log).integrity.is_damaged());
+        logs.retain(|log| self.replicas.expect(*log).integrity.is_damaged());
         for log in logs {
             self.accept_loss_at_startup(cx, log);
             self.change_role(cx, log);
@@ -102,7 +102,7 @@ impl ReplicaManager {
     }
 
     fn outdated_dir_of(&self, cx: &Cx<'_, '_>, log: LogId) -> Option<usize> {
-        let hosted = self.hosted.expect(log);
+        let hosted = self.replicas.expect(log);
         let key = (hosted.name.topic_id, hosted.name.partition);
         let stored = &self.outdated_dirs.stored;
         let listed = stored.iter().position(|dir| dir.as_ref().is_some_and(|dir| dir.outdated_logs.contains(&key)));
@@ -139,8 +139,10 @@ impl ReplicaManager {
     fn save_dir_epochs(&mut self, cx: &mut Cx<'_, '_>) {
         let broker_epoch = cx.image.broker(cx.node).map_or(0, |own| own.epoch);
         for dir in 0..self.outdated_dirs.stored.len() {
-            let outdated =
-                self.all_hosted().filter(|(_, hosted)| hosted.integrity.loss() == Some(Loss::Outdated { dir }));
+            let outdated = self
+                .replicas
+                .all_hosted()
+                .filter(|(_, hosted)| hosted.integrity.loss() == Some(Loss::Outdated { dir }));
             let outdated_logs = outdated.map(|(_, hosted)| (hosted.name.topic_id, hosted.name.partition)).collect();
 
             // The metadata may be a restored copy, whose broker epochs are lower.

@@ -54,7 +54,7 @@ impl HostedReplica {
 impl ReplicaManager {
     pub(crate) fn set_damaged_ranges(&mut self, cx: &mut Cx<'_, '_>, log: LogId, ranges: Vec<DamagedRange>) {
         // Storage's report may follow the removal of the replica.
-        let Some(hosted) = self.hosted.get_mut(log) else { return };
+        let Some(hosted) = self.replicas.hosted_mut(log) else { return };
         hosted.integrity.damaged_ranges_changed(ranges);
         if let Ok(leader) = hosted.leader() {
             // More may be readable, so a coordinator continues its load.
@@ -64,7 +64,11 @@ impl ReplicaManager {
 
     /// Reopens a log, so that its producer state includes the repaired batches.
     pub(crate) fn reload_producers(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32) {
-        if self.hosted(log).is_some_and(|hosted| hosted.generation == generation && hosted.open_replica().is_some()) {
+        if self
+            .replicas
+            .hosted(log)
+            .is_some_and(|hosted| hosted.generation == generation && hosted.open_replica().is_some())
+        {
             let generation = self.prepare_reopen(log);
             self.request_open(cx, log, generation);
             self.update_role_index(cx, log);
@@ -72,16 +76,12 @@ impl ReplicaManager {
         }
     }
 
-    pub(crate) fn is_recopying(&self, log: LogId) -> bool {
-        self.hosted(log).is_some_and(|hosted| hosted.integrity.is_recopying())
-    }
-
     /// The leader, if this is a follower that `min.insync.replicas` does not need.
     pub(crate) fn recopy_source(&self, cx: &Cx<'_, '_>, log: LogId) -> Option<NodeId> {
         if !self.dirs.have_ids() {
             return None;
         }
-        let hosted = self.hosted(log)?;
+        let hosted = self.replicas.hosted(log)?;
         let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition)?;
         let others = known.isr.iter().filter(|id| **id != cx.node).count();
         let is_eligible = known.isr.contains(&cx.node) || known.elr.contains(&cx.node);
@@ -92,7 +92,8 @@ impl ReplicaManager {
 
     /// Copies the whole log again from `leader`, which has verified its own, unless the partition has changed.
     pub(crate) fn begin_recopy(&mut self, cx: &mut Cx<'_, '_>, log: LogId, leader: NodeId) {
-        if self.recopy_source(cx, log) == Some(leader) && self.hosted.expect_mut(log).integrity.recopy_chosen(leader) {
+        if self.recopy_source(cx, log) == Some(leader) && self.replicas.expect_mut(log).integrity.recopy_chosen(leader)
+        {
             self.update_damage_state(cx, log);
         }
     }
@@ -101,11 +102,11 @@ impl ReplicaManager {
     /// earlier epochs are kept, because they may be committed even above the high watermark.
     pub(crate) fn discard_uncommitted(&mut self, cx: &mut Cx<'_, '_>, log: LogId, to: Offset) {
         // Another leader has truncated the damage, or is going to.
-        let Ok(leader) = self.leader_at(log, -1) else { return };
+        let Ok(leader) = self.replicas.leader_at(log, -1) else { return };
         if !(leader.high_watermark()..leader.appended()).contains(&to) || leader.epochs().of(to) != leader.epoch {
             return;
         }
-        let name = self.hosted.expect(log).name.dir_name();
+        let name = self.replicas.expect(log).name.dir_name();
         let last = leader.end() - 1;
         let message = format!("{name}: damage blocks replication; discarding the uncommitted offsets {to} to {last}");
         cx.log(Level::Error, message);

@@ -1,14 +1,13 @@
 //! What a leader learns of its followers, and what follows from a change of role.
 
 use super::loss::partition_of;
-use super::roles::Role;
+use super::replicas::Role;
 use super::{ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
 use crate::error::ErrorCode;
 use crate::planted::Flaw;
 use crate::replica::Moved;
 use crate::types::{LogId, NodeId, Offset};
-use std::collections::BTreeSet;
 
 impl ReplicaManager {
     /// Handles a change in broker registrations. Until this process's own registration appears, leader epochs may
@@ -26,12 +25,7 @@ impl ReplicaManager {
 
     /// A follower that was fenced or slow may be eligible for the ISR again, but will not resend its position.
     pub(crate) fn check_all_isrs(&mut self) {
-        self.proposals.check(self.roles.led().iter().copied());
-    }
-
-    /// The logs that this node replicates from `leader`.
-    pub fn followed_from(&self, leader: NodeId) -> Option<&BTreeSet<LogId>> {
-        self.roles.followed_from(leader)
+        self.proposals.check(self.replicas.led().iter().copied());
     }
 
     /// Records a follower's fetch at `offset`, of which it has `synced` a part. Its log must match the leader's below that
@@ -47,7 +41,7 @@ impl ReplicaManager {
         broker_epoch: i64,
         (start, synced, offset): (Offset, Offset, Offset),
     ) -> Result<(), ErrorCode> {
-        let hosted = self.hosted.get_mut(log).ok_or(ErrorCode::NotLeaderOrFollower)?;
+        let hosted = self.replicas.hosted_mut(log).ok_or(ErrorCode::NotLeaderOrFollower)?;
         let leader = hosted.leader_mut()?;
         let synced = if Flaw::FetchedTakenForSynced.is_planted() { offset } else { synced };
         let moved = leader.fetched_ahead(cx.now, node, broker_epoch, offset, synced)?;
@@ -66,14 +60,14 @@ impl ReplicaManager {
         broker_epoch: i64,
         synced: Offset,
     ) {
-        if let Some(leader) = self.hosted.get_mut(log).and_then(|hosted| hosted.leader_mut().ok()) {
+        if let Some(leader) = self.replicas.hosted_mut(log).and_then(|hosted| hosted.leader_mut().ok()) {
             let moved = leader.synced_by(cx.now, node, broker_epoch, synced);
             self.on_follower_progress(cx, log, node, moved);
         }
     }
 
     fn on_follower_progress(&mut self, cx: &mut Cx<'_, '_>, log: LogId, node: NodeId, moved: Moved) {
-        let leader = self.hosted.expect(log).leader().expect("only a leader has followers");
+        let leader = self.replicas.expect(log).leader().expect("only a leader has followers");
         let may_grow = leader.may_grow_by(node);
         if leader.has_outdated_commit_set() {
             self.commit_sets.review(log);
@@ -88,12 +82,12 @@ impl ReplicaManager {
 
     /// Brings all parts up to date after a replica has changed its role, or has been removed.
     pub(super) fn update_role_index(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        self.hosted.note_change();
+        self.replicas.note_change();
         self.update_remote_role(cx, log);
         self.commit_sets.review(log);
         self.throttles.forget_lag(log);
         self.flow.note_role_change();
-        let Some(hosted) = self.hosted.get_mut(log) else { return self.roles.set(log, Role::None) };
+        let Some(hosted) = self.replicas.hosted_mut(log) else { return self.replicas.set_role(log, Role::None) };
 
         if hosted.open_replica().is_none() {
             self.flow.close(cx.state, hosted);
@@ -112,7 +106,7 @@ impl ReplicaManager {
             }
             _ => Role::None,
         };
-        self.roles.set(log, role);
+        self.replicas.set_role(log, role);
         if role != Role::None {
             self.checkpoints.schedule(cx);
         }

@@ -1,7 +1,7 @@
 //! [`RetentionPass`]: visits all logs in steps, to apply their retention and to expire their idle producers.
 
+use super::Replicas;
 use super::cleanup::request_cleanup;
-use super::hosted::HostedReplicas;
 use super::{ReplicaManager, State};
 use crate::broker::context::Cx;
 use crate::record::producer::RETRY_MS;
@@ -34,7 +34,7 @@ impl RetentionPass {
         self.next_at.is_some()
     }
 
-    pub fn run(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut HostedReplicas) {
+    pub fn run(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut Replicas) {
         let expire_ms = producer_expiration_ms(cx);
         let rest = replicas.iter_mut_from(LogId(std::mem::take(&mut self.cursor)));
         let open = rest.filter(|(_, hosted)| matches!(hosted.state, State::Leading(_) | State::Following(_)));
@@ -79,12 +79,6 @@ impl ReplicaManager {
             self.retention.postponed_until.get_or_insert(due);
             self.retention.next_at = Some(soon);
         }
-    }
-
-    /// The number of replicas, and the estimated memory of their producers.
-    pub(crate) fn count_producer_bytes(&self) -> (usize, usize) {
-        let bytes = self.all_hosted().filter_map(|(_, hosted)| hosted.state.producer_bytes()).sum();
-        (self.hosted.id_count(), bytes)
     }
 }
 

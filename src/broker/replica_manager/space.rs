@@ -93,21 +93,10 @@ impl ReplicaManager {
         }
     }
 
-    /// Whether a log's directory has only its reserve left, so that no mirror may write to it.
-    pub(crate) fn is_at_reserve(&self, state: &NodeState, log: LogId) -> bool {
-        self.hosted(log).and_then(|hosted| state.dir_health.get(&hosted.dir?)).is_some_and(|health| health.is_full)
-    }
-
-    /// Whether a restore must leave the remaining space of a log's directory to producers.
-    pub(crate) fn lacks_space_for_restore(&self, state: &NodeState, log: LogId) -> bool {
-        let space = self.hosted(log).and_then(|hosted| state.dir_health.get(&hosted.dir?)?.space);
-        space.is_some_and(|space| !state.settings.healing.has_space_for_restores(space.total_bytes, space.usable_bytes))
-    }
-
     /// Applies a log's retention now.
     pub(crate) fn clean_now(&self, cx: &mut Cx<'_, '_>, log: LogId) {
         if let Some(hosted) =
-            self.hosted(log).filter(|hosted| self.retention.has_begun() && hosted.open_replica().is_some())
+            self.replicas.hosted(log).filter(|hosted| self.retention.has_begun() && hosted.open_replica().is_some())
         {
             request_cleanup(cx, log, hosted);
         }
@@ -116,7 +105,7 @@ impl ReplicaManager {
     /// A lower retention must not wait for `log.retention.check.interval.ms`.
     fn clean_full_dir(&mut self, cx: &mut Cx<'_, '_>, dir: usize) {
         let after = self.full_dirs.cursors.remove(&dir);
-        let logs = self.all_hosted().filter(|(log, hosted)| {
+        let logs = self.replicas.all_hosted().filter(|(log, hosted)| {
             let is_open = matches!(hosted.state, State::Leading(_) | State::Following(_));
             Some(*log) > after && hosted.dir == Some(dir) && hosted.settings.delete && is_open
         });
@@ -125,7 +114,7 @@ impl ReplicaManager {
             self.full_dirs.cursors.insert(dir, *last);
         }
         for log in logs {
-            request_cleanup(cx, log, self.hosted.expect(log));
+            request_cleanup(cx, log, self.replicas.expect(log));
         }
     }
 
@@ -143,7 +132,8 @@ impl ReplicaManager {
         log: LogId,
         response: FetchPartitionResponse<'a>,
     ) -> FetchPartitionResponse<'a> {
-        let Some(hosted) = self.hosted(log).filter(|hosted| !response.batches.is_empty() && lacks_space(cx, hosted))
+        let Some(hosted) =
+            self.replicas.hosted(log).filter(|hosted| !response.batches.is_empty() && lacks_space(cx, hosted))
         else {
             return response;
         };
@@ -159,7 +149,7 @@ impl ReplicaManager {
         let cost_ms = (response.batches.len() / DROPPED_BYTES_PER_MS) as Millis;
         self.full_dirs.dropped_until = (self.full_dirs.dropped_until.max(cx.now) + cost_ms).min(cx.now + PAUSE_MS_MAX);
         let until = self.full_dirs.dropped_until.max(cx.now + FOLLOW_BACKOFF_MS);
-        self.pause_follower(log, until);
+        self.replicas.pause_follower(log, until);
         self.resignations.failed(cx.now, log);
         FetchPartitionResponse { batches: &[], ..response }
     }

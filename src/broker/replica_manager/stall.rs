@@ -4,7 +4,7 @@
 //! A sync that hangs stalls its directory only if a client may be waiting for it, or once it has taken
 //! `replica.lag.time.max.ms`.
 
-use super::hosted::HostedReplicas;
+use super::Replicas;
 use super::loss::partition_of;
 use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::{Cx, Event, NodeState};
@@ -44,9 +44,9 @@ enum ToleratedStall {
 
 impl Stalls {
     /// Logs what a tolerated stall means for commits, once that has shown.
-    fn report_tolerated(&mut self, cx: &mut Cx<'_, '_>, replicas: &HostedReplicas, dir: usize, path: &str) {
+    fn report_tolerated(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, dir: usize, path: &str) {
         let stall = self.tolerated.remove(&dir).unwrap_or_else(|| {
-            let in_dir = replicas.iter().filter(|(_, hosted)| hosted.dir == Some(dir));
+            let in_dir = replicas.all_hosted().filter(|(_, hosted)| hosted.dir == Some(dir));
             let replicas = in_dir.filter_map(|(log, hosted)| Some((log, hosted.open_replica()?.0)));
             let unsynced = replicas.filter(|(_, replica)| replica.synced() < replica.appended());
             let ends = unsynced.map(|(log, replica)| (log, replica.appended())).collect();
@@ -61,7 +61,7 @@ impl Stalls {
         let is_committed = |(log, end): &(LogId, Offset)| {
             let is_member =
                 |hosted: &&HostedReplica| partition_of(cx.state, hosted).is_some_and(|it| it.isr.contains(&cx.node));
-            let replica = replicas.get(*log).filter(is_member).and_then(HostedReplica::open_replica);
+            let replica = replicas.hosted(*log).filter(is_member).and_then(HostedReplica::open_replica);
             replica.is_none_or(|(replica, _)| replica.high_watermark() >= *end)
         };
         let consequence = if ends.iter().all(is_committed) {
@@ -90,22 +90,6 @@ impl HostedReplica {
 }
 
 impl ReplicaManager {
-    /// Fails with NOT_LEADER_OR_FOLLOWER if the replica is suspended.
-    pub(crate) fn check_not_suspended(&self, log: LogId) -> Result<(), ErrorCode> {
-        match self.hosted(log).is_some_and(HostedReplica::is_suspended) {
-            true => Err(ErrorCode::NotLeaderOrFollower),
-            false => Ok(()),
-        }
-    }
-
-    pub(crate) fn serves_committed_only(&self, log: LogId) -> bool {
-        self.hosted(log).is_some_and(HostedReplica::serves_committed_only)
-    }
-
-    pub(crate) fn is_stalled(&self, log: LogId) -> bool {
-        self.hosted(log).is_some_and(|hosted| hosted.suspension.is_stalled)
-    }
-
     /// Takes a stall that is tolerated out of storage's report, and logs the changes. `holds_up_metadata`: the image cannot
     /// advance until the metadata log is synced.
     pub(crate) fn judge_stall(
@@ -125,7 +109,7 @@ impl ReplicaManager {
         let timeout_ms = cx.state.settings.healing.stall_timeout_ms;
         if is_tolerated {
             health.stalled_since = None;
-            return self.stalls.report_tolerated(cx, &self.hosted, dir, path);
+            return self.stalls.report_tolerated(cx, &self.replicas, dir, path);
         }
 
         self.stalls.tolerated.remove(&dir);
@@ -148,7 +132,7 @@ impl ReplicaManager {
     pub(crate) fn are_syncs_spared(&self, state: &NodeState, dir: usize) -> bool {
         // At the limit, its replicas have left the ISRs.
         let mut is_any_spared = self.flow.backlog(dir).is_some_and(Backlog::is_at_limit);
-        for (_, hosted) in self.all_hosted().filter(|(_, hosted)| hosted.dir.is_none_or(|own| own == dir)) {
+        for (_, hosted) in self.replicas.all_hosted().filter(|(_, hosted)| hosted.dir.is_none_or(|own| own == dir)) {
             let is_spared = self.is_sync_spared(state, hosted);
             let is_waited_for = match hosted.open_replica() {
                 Some((replica, _)) => !is_spared && replica.synced() < replica.appended(),
@@ -172,8 +156,8 @@ impl ReplicaManager {
             return leaders;
         }
         let is_in_stalled_dir = |hosted: &HostedReplica| hosted.dir.is_some_and(|dir| dirs.contains(&dir));
-        for log in self.hosted.select(|hosted| is_in_stalled_dir(hosted) != hosted.suspension.is_stalled) {
-            let hosted = self.hosted.expect_mut(log);
+        for log in self.replicas.select(|hosted| is_in_stalled_dir(hosted) != hosted.suspension.is_stalled) {
+            let hosted = self.replicas.expect_mut(log);
             let is_stalled = !hosted.suspension.is_stalled;
             match &mut hosted.state {
                 State::Leading(leader) => leader.reset_follower_lag(cx.now),
@@ -188,10 +172,10 @@ impl ReplicaManager {
     }
 
     pub(super) fn set_suspension(&mut self, cx: &mut Cx<'_, '_>, log: LogId, suspension: Suspension) {
-        if self.hosted.expect(log).suspension != suspension {
-            self.hosted.note_change();
+        if self.replicas.expect(log).suspension != suspension {
+            self.replicas.note_change();
         }
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         let was_suspended = hosted.is_suspended();
         let leads = hosted.leader().is_ok();
         hosted.suspension = suspension;

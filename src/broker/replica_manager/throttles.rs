@@ -100,7 +100,7 @@ impl ReplicaManager {
 
     /// When a follower may be sent more data, and how many bytes at once.
     pub fn follower_quota(&self, cx: &Cx<'_, '_>, log: LogId, node: NodeId) -> (Millis, u32) {
-        if self.hosted(log).is_some_and(|hosted| is_leader_throttled(cx, hosted, node)) {
+        if self.replicas.hosted(log).is_some_and(|hosted| is_leader_throttled(cx, hosted, node)) {
             (self.throttles.leader.free_at(cx.now), bytes_per_second(cx.settings.cluster.replica.leader_throttled_rate))
         } else {
             (cx.now, u32::MAX)
@@ -110,7 +110,7 @@ impl ReplicaManager {
     /// Counts bytes sent to a follower, and charges them against the leader throttle.
     pub fn record_bytes_sent(&mut self, cx: &Cx<'_, '_>, log: LogId, node: NodeId, bytes: u64) {
         self.traffic.count_sent_to_follower(bytes);
-        if self.hosted(log).is_some_and(|hosted| is_leader_throttled(cx, hosted, node)) {
+        if self.replicas.hosted(log).is_some_and(|hosted| is_leader_throttled(cx, hosted, node)) {
             self.throttles.leader.charge(cx.now, cx.settings.cluster.replica.leader_throttled_rate, bytes);
         }
     }

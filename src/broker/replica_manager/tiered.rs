@@ -60,7 +60,7 @@ impl HostedReplica {
 impl ReplicaManager {
     /// Applies a replica's new role or settings, and notifies the remote log manager.
     pub(super) fn update_remote_role(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        let Some(hosted) = self.hosted.get_mut(log) else { return cx.emit(Event::RemoteRoleChanged(log)) };
+        let Some(hosted) = self.replicas.hosted_mut(log) else { return cx.emit(Event::RemoteRoleChanged(log)) };
         let is_tiered = hosted.remote.settings.is_tiered;
         match &mut hosted.state {
             State::Leading(leader) => leader.set_tiered(is_tiered),
@@ -77,7 +77,7 @@ impl ReplicaManager {
 
     /// Applies changed topic settings.
     pub(super) fn reconfigure_remote(&mut self, cx: &mut Cx<'_, '_>, log: LogId, settings: TopicRemoteSettings) {
-        let remote = &mut self.hosted.expect_mut(log).remote;
+        let remote = &mut self.replicas.expect_mut(log).remote;
         let was_used = std::mem::replace(&mut remote.settings, settings) != TopicRemoteSettings::default();
         if remote.is_held && !settings.is_tiered {
             self.release_leader(cx, log);
@@ -90,7 +90,7 @@ impl ReplicaManager {
 
     /// The bucket has recorded that the retention was as short as `seen`.
     pub(crate) fn forget_short_retention(&mut self, log: LogId, seen: Option<Retention>) {
-        if let Some(hosted) = self.hosted.get_mut(log) {
+        if let Some(hosted) = self.replicas.hosted_mut(log) {
             hosted.remote.shortest_retention.take_if(|shortest| Some(*shortest) == seen);
         }
     }
@@ -98,7 +98,7 @@ impl ReplicaManager {
     /// Lets a held leader serve.
     pub(crate) fn release_leader(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         // The replica may have been deposed or closed while the bucket was read.
-        let Some(hosted) = self.hosted.get_mut(log).filter(|hosted| hosted.remote.is_held) else { return };
+        let Some(hosted) = self.replicas.hosted_mut(log).filter(|hosted| hosted.remote.is_held) else { return };
         let State::Following(follower) = &mut hosted.state else { return };
         hosted.remote.checked_epoch = Some(follower.epoch);
         hosted.remote.is_damaged = false;
@@ -109,7 +109,7 @@ impl ReplicaManager {
 
     /// Empties the log of a follower or a held leader, and continues it after the remote records that `seed` describes.
     pub(crate) fn restart_with(&mut self, cx: &mut Cx<'_, '_>, log: LogId, seed: LogSeed) {
-        if let Some(hosted) = self.hosted(log).filter(|hosted| matches!(hosted.state, State::Following(_))) {
+        if let Some(hosted) = self.replicas.hosted(log).filter(|hosted| matches!(hosted.state, State::Following(_))) {
             // Only a reversed mirror ends the bucket's records before the local ones.
             let cause = if hosted.is_truncating() { Cause::FailBack } else { Cause::Election };
             let generation = self.begin_truncation(cx, log, Truncation::All(seed.start));
@@ -127,7 +127,9 @@ impl ReplicaManager {
     /// Lets a tiered leader serve from `manifest`, and deletes the local records below its start.
     pub(crate) fn publish_manifest(&mut self, cx: &mut Cx<'_, '_>, log: LogId, manifest: Arc<Manifest>) {
         // The role or the settings may have changed during the work on the bucket.
-        let Some(hosted) = self.hosted.get_mut(log).filter(|hosted| hosted.remote.settings.is_tiered) else { return };
+        let Some(hosted) = self.replicas.hosted_mut(log).filter(|hosted| hosted.remote.settings.is_tiered) else {
+            return;
+        };
         let State::Leading(leader) = &mut hosted.state else { return };
         let before = leader.log_start();
         leader.set_remote_start(manifest.start);
@@ -140,7 +142,7 @@ impl ReplicaManager {
         }
         if has_moved {
             self.complete_delete_records(cx, log);
-            let is_awaited = !self.hosted.expect(log).until_trimmed.is_empty();
+            let is_awaited = !self.replicas.expect(log).until_trimmed.is_empty();
             cx.emit(Event::LogStartAdvanced { log, is_awaited });
         }
     }
@@ -149,7 +151,9 @@ impl ReplicaManager {
     pub(crate) fn trim_local(&mut self, cx: &mut Cx<'_, '_>, log: LogId, trim: Trim) {
         let start = trim.start();
         // The role or the settings may have changed during the work on the bucket.
-        let Some(hosted) = self.hosted.get_mut(log).filter(|hosted| hosted.remote.settings.is_tiered) else { return };
+        let Some(hosted) = self.replicas.hosted_mut(log).filter(|hosted| hosted.remote.settings.is_tiered) else {
+            return;
+        };
         if hosted.is_truncating() {
             return;
         }
@@ -171,7 +175,7 @@ impl ReplicaManager {
     /// Syncs a leader's log although its durability setting does not require it, because only synced records are
     /// uploaded.
     pub(crate) fn sync_for_upload(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        if let Some(Ok(leader)) = self.hosted.get_mut(log).map(HostedReplica::leader_mut)
+        if let Some(Ok(leader)) = self.replicas.hosted_mut(log).map(HostedReplica::leader_mut)
             && leader.request_sync()
         {
             cx.out.push(Effect::Sync { log, generation: leader.generation });

@@ -67,7 +67,7 @@ impl Traffic {
 impl ReplicaManager {
     /// Counts record bytes in a response to a consumer. The replica may have been removed during the read.
     pub(crate) fn count_consumed(&mut self, log: LogId, bytes: u64) {
-        if let Some(hosted) = self.hosted.get_mut(log) {
+        if let Some(hosted) = self.replicas.hosted_mut(log) {
             hosted.flow.has_consumers = true;
             let traffic = self.traffic.topics.get_mut(&hosted.name.topic_id).expect("a hosted topic is counted");
             traffic.bytes_out += bytes;

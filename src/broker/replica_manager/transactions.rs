@@ -54,7 +54,7 @@ impl ReplicaManager {
         producer: TxnProducer,
         transactional_id: &str,
     ) -> Option<VerificationGuard> {
-        let leader = self.leader_at(log, -1).ok().filter(|leader| producer.needs_verification(cx, leader))?;
+        let leader = self.replicas.leader_at(log, -1).ok().filter(|leader| producer.needs_verification(cx, leader))?;
         let coordinator_epoch = TxnCoordinator::locate(cx.image, transactional_id).map_or(-1, |(_, epoch)| epoch);
         Some(VerificationGuard {
             generation: leader.generation,
@@ -66,7 +66,7 @@ impl ReplicaManager {
 
     /// Whether a producer's batch would be appended, rather than be refused or answered as a duplicate.
     pub fn is_new_batch(&self, log: LogId, header: &BatchHeader) -> bool {
-        self.leader_at(log, -1).is_ok_and(|leader| leader.producers().check(header) == Ok(SequenceCheck::New))
+        self.replicas.leader_at(log, -1).is_ok_and(|leader| leader.producers().check(header) == Ok(SequenceCheck::New))
     }
 
     /// Checks that a producer may write now. `verified` is the guard of a verification that succeeded.
@@ -77,7 +77,7 @@ impl ReplicaManager {
         producer: TxnProducer,
         verified: Option<VerificationGuard>,
     ) -> Result<(), ErrorCode> {
-        let leader = self.leader_at(log, -1)?;
+        let leader = self.replicas.leader_at(log, -1)?;
         let known = leader.producers().get(producer.id);
         if known.is_some_and(|known| producer.epoch < known.epoch) {
             return Err(ErrorCode::InvalidProducerEpoch);
@@ -113,14 +113,14 @@ impl ReplicaManager {
         protocol: Protocol,
         verified: Option<Result<VerificationGuard, ErrorCode>>,
     ) -> Result<(), ErrorCode> {
-        if !self.is_new_batch(log, header) || self.hosted.expect(log).is_read_only() {
+        if !self.is_new_batch(log, header) || self.replicas.expect(log).is_read_only() {
             return Ok(());
         }
         let producer = TxnProducer { id: header.producer_id, epoch: header.producer_epoch, protocol };
         // A suspended leader may have asked a former coordinator. That error would keep the producer retrying here.
-        let verified = self.check_not_suspended(log).and(verified.transpose());
+        let verified = self.replicas.check_not_suspended(log).and(verified.transpose());
         let checked = verified.and_then(|guard| self.check_transactional(cx, log, producer, guard));
-        let Some(hosted) = self.hosted.get_mut(log) else { return checked };
+        let Some(hosted) = self.replicas.hosted_mut(log) else { return checked };
         if checked.is_err_and(ErrorCode::is_retriable) {
             hosted.record_retriable_rejection(cx.state, batch);
         }
@@ -140,9 +140,9 @@ impl ReplicaManager {
         marker: &Marker,
         protocol: Protocol,
     ) -> Result<Offset, ErrorCode> {
-        self.check_not_suspended(log)?;
-        let leader = self.leader_at(log, -1)?;
-        let hosted = self.hosted.expect(log);
+        self.replicas.check_not_suspended(log)?;
+        let leader = self.replicas.leader_at(log, -1)?;
+        let hosted = self.replicas.expect(log);
         let is_open =
             || leader.producers().get(marker.producer_id).is_some_and(|known| known.txn_first_offset.is_some());
         if hosted.is_read_only() && !(hosted.is_fenced() && is_open()) {
@@ -150,7 +150,7 @@ impl ReplicaManager {
             // The marker that has ended it in a fenced partition may be uncommitted.
             return Ok(if hosted.is_fenced() { leader.end() } else { leader.high_watermark() });
         }
-        if leader.is_under_min_isr() || is_being_restored(cx.image, self.hosted.expect(log)) {
+        if leader.is_under_min_isr() || is_being_restored(cx.image, self.replicas.expect(log)) {
             return Err(ErrorCode::NotEnoughReplicas);
         }
         leader.producers().check_marker(marker, protocol == Protocol::V2)?;

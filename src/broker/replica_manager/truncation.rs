@@ -11,7 +11,7 @@ use crate::record::producer::Producers;
 use crate::removal::{IncompleteLeader, Removal, ReplicaHistory, Tail};
 use crate::replica::FOLLOW_BACKOFF_MS;
 use crate::step::Effect;
-use crate::types::{Epoch, LogId, Millis, NodeId, Offset, ProducerId};
+use crate::types::{Epoch, LogId, NodeId, Offset, ProducerId};
 
 /// A follower that starts again at `start`, once its leader has sent the producers of the earlier records. As a leader, it
 /// would otherwise append a retry of one of them as a new record.
@@ -29,7 +29,7 @@ impl ReplicaManager {
     /// Truncates as the leader asks, unless it lacks committed records that this replica can bring back.
     pub(super) fn follow_truncation(&mut self, cx: &mut Cx<'_, '_>, log: LogId, truncation: Truncation) {
         let (Truncation::From(to) | Truncation::All(to)) = truncation;
-        let hosted = self.hosted.expect(log);
+        let hosted = self.replicas.expect(log);
         let State::Following(follower) = &hosted.state else { unreachable!("the role was checked") };
         let name = &hosted.name;
         let first_offset = to.max(follower.start());
@@ -69,16 +69,9 @@ impl ReplicaManager {
                     state,
                     removal,
                 }));
-                self.pause_follower(log, cx.now.saturating_add(FOLLOW_BACKOFF_MS));
+                self.replicas.pause_follower(log, cx.now.saturating_add(FOLLOW_BACKOFF_MS));
             }
             Ok(removal) => self.truncate_follower_log(cx, log, truncation, removal),
-        }
-    }
-
-    pub(super) fn pause_follower(&mut self, log: LogId, until: Millis) {
-        if let State::Following(follower) = &mut self.hosted.expect_mut(log).state {
-            follower.pause_until(until);
-            self.roles.back_off(log, until);
         }
     }
 
@@ -91,7 +84,7 @@ impl ReplicaManager {
     ) {
         let PendingRestart { log, start, state, removal, .. } = restart;
         // The answer is void if the replica has changed since the request.
-        let Some(State::Following(follower)) = self.hosted(log).map(|hosted| &hosted.state) else { return };
+        let Some(State::Following(follower)) = self.replicas.hosted(log).map(|hosted| &hosted.state) else { return };
         let producers = match snapshot {
             _ if (follower.generation, follower.epoch, follower.end()) != state => return,
             Ok(bytes) => Producers::decode(&bytes).unwrap_or_default(),
@@ -128,7 +121,7 @@ impl ReplicaManager {
         let to = match truncation {
             Truncation::From(to) => to,
             Truncation::All(start) => {
-                let hosted = self.hosted.expect(log);
+                let hosted = self.replicas.expect(log);
                 // The log has not diverged in these two cases, so it keeps its own producers.
                 let is_same_log = (hosted.stash.is_some() || hosted.integrity.is_emptied())
                     && hosted.mirror_state.is_none()
@@ -147,9 +140,9 @@ impl ReplicaManager {
 
     /// Closes a follower for a truncation, and returns the log's new generation.
     pub(super) fn begin_truncation(&mut self, cx: &Cx<'_, '_>, log: LogId, truncation: Truncation) -> u32 {
-        let generation = self.hosted.next_generation();
+        let generation = self.replicas.next_generation();
         let expire_ms = cx.settings.producer_id_expiration_ms;
-        let hosted = self.hosted.expect_mut(log);
+        let hosted = self.replicas.expect_mut(log);
         let State::Following(follower) = &hosted.state else { unreachable!("the role was checked") };
         let name = hosted.name.dir_name();
         let start = follower.start();
@@ -187,7 +180,7 @@ impl ReplicaManager {
         hosted.generation = generation;
         hosted.high_watermark = high_watermark.min(to);
         hosted.state = State::Opening;
-        self.hosted.note_change();
+        self.replicas.note_change();
         generation
     }
 }

@@ -7,7 +7,7 @@ use crate::broker::coordinator::{
     CoordinatorRuntime, NO_TOKEN, SEGMENT_BYTES_MIN, Shard, ShardMemory, ShardRead, Write,
 };
 use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, map};
-use crate::broker::{Cx, ReplicaManager, create_internal_topic};
+use crate::broker::{Cx, ReplicaManager, Replicas, create_internal_topic};
 use crate::config::BrokerSettings;
 use crate::config::key::declared;
 use crate::error::ErrorCode;
@@ -256,7 +256,7 @@ impl ShareCoordinator {
     fn admit(
         &self,
         cx: &Cx<'_, '_>,
-        replicas: &ReplicaManager,
+        replicas: &Replicas,
         key: &SharePartitionKey,
         command: &StateRequest,
     ) -> Result<(Partition, state::Cx), ShareError> {
@@ -293,7 +293,7 @@ impl ShareCoordinator {
     fn check(
         &self,
         cx: &Cx<'_, '_>,
-        replicas: &ReplicaManager,
+        replicas: &Replicas,
         partition: Partition,
         must_commit: bool,
     ) -> Result<(LogId, state::Cx), ErrorCode> {
@@ -318,7 +318,7 @@ impl ShareCoordinator {
         ))
     }
 
-    pub fn on_leader_ready(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, log: LogId) {
+    pub fn on_leader_ready(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId) {
         self.runtime.load(cx, replicas, log);
     }
 
@@ -326,7 +326,7 @@ impl ShareCoordinator {
         self.runtime.on_committed(cx, replicas, log);
     }
 
-    pub fn on_read(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, read: ShardRead, result: QueryResult) {
+    pub fn on_read(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, read: ShardRead, result: QueryResult) {
         self.runtime.on_read(cx, replicas, read, result);
     }
 

@@ -9,7 +9,7 @@ use crate::broker::coordinator::{
 };
 use crate::broker::memory::StateKind;
 use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, fan_out, map};
-use crate::broker::{Cx, ReplicaManager, create_internal_topic};
+use crate::broker::{Cx, ReplicaManager, Replicas, create_internal_topic};
 use crate::config::BrokerSettings;
 use crate::config::key::declared;
 use crate::error::ErrorCode;
@@ -316,7 +316,7 @@ impl TxnCoordinator {
         }
     }
 
-    fn check(&self, cx: &Cx<'_, '_>, replicas: &ReplicaManager, partition: Partition) -> Result<(), ErrorCode> {
+    fn check(&self, cx: &Cx<'_, '_>, replicas: &Replicas, partition: Partition) -> Result<(), ErrorCode> {
         self.runtime.check(cx, replicas, partition)?;
         if !self.terms.contains_key(&partition) {
             return Err(ErrorCode::CoordinatorLoadInProgress);
@@ -324,7 +324,7 @@ impl TxnCoordinator {
         if cx.purgatory.len() >= PARKED_REQUESTS_MAX { Err(ErrorCode::CoordinatorNotAvailable) } else { Ok(()) }
     }
 
-    pub fn on_leader_ready(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
+    pub fn on_leader_ready(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId) {
         self.runtime.load(cx, replicas, log);
     }
 
@@ -332,7 +332,7 @@ impl TxnCoordinator {
         self.runtime.on_committed(cx, replicas, log);
     }
 
-    pub fn on_read(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, read: ShardRead, result: QueryResult) {
+    pub fn on_read(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, read: ShardRead, result: QueryResult) {
         self.runtime.on_read(cx, replicas, read, result);
     }
 
@@ -351,7 +351,7 @@ impl TxnCoordinator {
     }
 
     /// A Prepare record is committed, so its markers may be written.
-    pub fn on_decided(&mut self, cx: &Cx<'_, '_>, replicas: &ReplicaManager, markers: Markers) {
+    pub fn on_decided(&mut self, cx: &Cx<'_, '_>, replicas: &Replicas, markers: Markers) {
         let Some(partition) = TxnCoordinator::partition_of(cx.image, &markers.transactional_id) else { return };
         let log = cx.image.topic(STATE_TOPIC).and_then(|topic| replicas.find(topic.id, partition));
         if let (Some(&term), Some(Ok(leader))) =

@@ -3,7 +3,7 @@
 use super::Copier;
 use crate::api::report_mirrors::NeededLimit;
 use crate::api::report_mirrors::{PartitionReport, TopicReport};
-use crate::broker::{NodeState, ReplicaManager};
+use crate::broker::{NodeState, Replicas};
 use crate::meta::mirror::State;
 use crate::metrics::{self, Metric};
 use crate::mirror::partition::{Copy, SILENCE_MS_MAX};
@@ -26,7 +26,7 @@ impl Copier {
         self.measured.2
     }
 
-    pub fn report(&self, state: &NodeState, replicas: &ReplicaManager, plan: &Plan) -> Vec<TopicReport<'static>> {
+    pub fn report(&self, state: &NodeState, replicas: &Replicas, plan: &Plan) -> Vec<TopicReport<'static>> {
         let mut topics: BTreeMap<&str, TopicReport<'static>> = BTreeMap::new();
         for (log, copy) in &self.copies {
             let (Some(topic), Ok(leader)) = (plan.topics.get(&*copy.topic), replicas.leader_at(*log, -1)) else {
@@ -101,7 +101,7 @@ impl Copier {
         copy.source_leader.and_then(|(node, _)| self.fetchers.get(&node)).is_some_and(|fetcher| fetcher.is_throttled)
     }
 
-    pub fn needed_limits(&self, state: &NodeState, replicas: &ReplicaManager, plan: &Plan) -> Vec<NeededLimit> {
+    pub fn needed_limits(&self, state: &NodeState, replicas: &Replicas, plan: &Plan) -> Vec<NeededLimit> {
         let mut limits = BTreeMap::new();
         for (log, copy) in &self.copies {
             if let Some((topic, bytes)) = plan.topics.get(&*copy.topic).zip(needed_bytes(state, replicas, *log, copy)) {
@@ -115,7 +115,7 @@ impl Copier {
     pub fn collect_metrics(
         &self,
         state: &NodeState,
-        replicas: &ReplicaManager,
+        replicas: &Replicas,
         plan: &Plan,
         sample: &mut dyn FnMut(&'static Metric, f64),
     ) {

@@ -16,7 +16,7 @@ use super::leaders::Leaders;
 use super::next_epoch;
 use crate::broker::cluster::PeerAddresses;
 use crate::broker::context::{Cx, NodeState};
-use crate::broker::replica_manager::{ReplicaManager, State};
+use crate::broker::replica_manager::{ReplicaManager, Replicas, State};
 use crate::collections::LookupMap;
 use crate::error::ErrorCode;
 use crate::event::Level;
@@ -178,7 +178,7 @@ impl ReplicaFetcher {
     }
 
     /// Notes the leaders that have answered since the last call. Returns those whose channel must be reset.
-    pub(crate) fn check_contact(&mut self, image: &Image, replicas: &ReplicaManager) -> Vec<NodeId> {
+    pub(crate) fn check_contact(&mut self, image: &Image, replicas: &Replicas) -> Vec<NodeId> {
         let mut silent = Vec::new();
         for (node, state) in self.leaders.wake_all() {
             let epoch = image.broker(node).filter(|broker| broker.is_active()).map(|broker| broker.epoch);
@@ -232,7 +232,7 @@ impl LeaderFetchState {
     }
 
     /// The syncs that the leader has yet to learn of. Sending the positions again would make their responses stale.
-    fn take_syncs(&mut self, replicas: &ReplicaManager) -> Vec<SyncedPart> {
+    fn take_syncs(&mut self, replicas: &Replicas) -> Vec<SyncedPart> {
         let report = |log: LogId| {
             let hosted = replicas.hosted(log)?;
             let State::Following(follower) = &hosted.state else { return None };
@@ -369,14 +369,7 @@ impl ReplicaFetcher {
 
     /// Schedules a partition's position to be sent again, because its fetch was completed (`ends`) or the follower
     /// could not process the response. Unless `ends` is set, further responses for the old position may arrive.
-    pub fn reschedule_fetch(
-        &mut self,
-        now: Millis,
-        replicas: &ReplicaManager,
-        node: NodeId,
-        part: &FetchPart,
-        ends: bool,
-    ) {
+    pub fn reschedule_fetch(&mut self, now: Millis, replicas: &Replicas, node: NodeId, part: &FetchPart, ends: bool) {
         let log = part.log;
         let key = (part.topic, part.partition);
         if let Some(state) = self.leaders.get_mut(node) {
@@ -426,7 +419,7 @@ impl ReplicaFetcher {
 
     /// Schedules changed followers with their leaders. A log that is being opened is marked again when it gets its
     /// role.
-    pub fn schedule_changed_followers(&mut self, cx: &Cx<'_, '_>, replicas: &ReplicaManager) {
+    pub fn schedule_changed_followers(&mut self, cx: &Cx<'_, '_>, replicas: &Replicas) {
         for log in std::mem::take(&mut self.changed) {
             let Some(State::Following(follower)) = replicas.hosted(log).map(|hosted| &hosted.state) else { continue };
             let leader = follower.leader;

@@ -7,7 +7,7 @@ mod problems;
 mod waits;
 mod watch;
 
-use super::hosted::HostedReplicas;
+use super::Replicas;
 use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::{Cx, NodeState};
 use crate::broker::purgatory::{PartitionStatus, Token};
@@ -189,7 +189,7 @@ impl HostedReplica {
 
 impl Flow {
     #[inline]
-    pub(super) fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut HostedReplicas) {
+    pub(super) fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut Replicas) {
         if self.watch.scan_at.is_some_and(|at| at <= cx.now) {
             self.scan_replication(cx, replicas);
         }
@@ -204,8 +204,8 @@ impl Flow {
     /// Resumes the queued requests for partitions that this broker no longer leads, so that their clients get the error
     /// at once.
     #[cold]
-    fn admit_misdirected_requests(&mut self, cx: &mut Cx<'_, '_>, replicas: &HostedReplicas) {
-        let has_moved = |log: LogId| replicas.get(log).is_none_or(|it| it.leader().is_err());
+    fn admit_misdirected_requests(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas) {
+        let has_moved = |log: LogId| replicas.hosted(log).is_none_or(|it| it.leader().is_err());
         let at_windows = self.dirs.iter_mut().map(|dir| &mut dir.turns);
         let at_paces = self.paces.values_mut().map(|pace| &mut pace.turns);
         for token in at_windows.chain(at_paces).flat_map(|turns| turns.take_for_logs(has_moved)) {
@@ -329,7 +329,7 @@ impl ReplicaManager {
 
     /// The approximate size of this many records of a log, or 0 if nothing is known of them.
     pub(crate) fn estimate_bytes(&self, state: &NodeState, log: LogId, records: Offset) -> u64 {
-        let Some(hosted) = self.hosted(log) else { return 0 };
+        let Some(hosted) = self.replicas.hosted(log) else { return 0 };
         let whole_log = || {
             let (replica, _) = hosted.open_replica()?;
             Some((state.log_sizes.get(log)?.bytes, replica.end().abs_diff(replica.start())))

@@ -8,7 +8,7 @@ use crate::health::Problem;
 impl ReplicaManager {
     /// Names the first partition whose commits have stalled, or else the first that waits for several disks.
     pub(crate) fn waiting_writes_problem(&self, state: &NodeState) -> Option<Problem> {
-        let watched = || self.flow.watch.logs.iter().filter_map(|log| self.hosted(*log));
+        let watched = || self.flow.watch.logs.iter().filter_map(|log| self.replicas.hosted(*log));
         let stalled = watched().find_map(|hosted| stalled_writes(state, hosted));
         stalled.or_else(|| watched().find_map(|hosted| delayed_writes(state, hosted)))
     }

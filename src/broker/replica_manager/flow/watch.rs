@@ -7,7 +7,7 @@ use super::waits::{CommitWaits, Timed};
 use super::{Flow, LogFlow, bytes_of, released_end};
 use crate::broker::context::{Cx, Event, NodeState};
 use crate::broker::replica_manager::HostedReplica;
-use crate::broker::replica_manager::hosted::HostedReplicas;
+use crate::broker::replica_manager::Replicas;
 use crate::collections::{CollectMap, SmallMap};
 use crate::flow::{Replicated, Scope, Tuning};
 use crate::meta::ResourceType;
@@ -124,7 +124,7 @@ impl WatchedLog {
 }
 
 impl Flow {
-    pub(super) fn scan_replication(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut HostedReplicas) {
+    pub(super) fn scan_replication(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut Replicas) {
         let now = cx.now;
         let tuning = &cx.state.tuning;
         self.check_backlogs(cx);
@@ -165,11 +165,11 @@ impl Flow {
         }
     }
 
-    fn drop_idle_logs(&mut self, state: &NodeState, replicas: &mut HostedReplicas) {
+    fn drop_idle_logs(&mut self, state: &NodeState, replicas: &mut Replicas) {
         let is_busy =
             |log: &WatchedLog| log.timed_commit.is_some() || state.now - log.appended_at <= state.tuning.period_ms;
         self.watch.logs.retain(|log| {
-            let Some(hosted) = replicas.get_mut(*log) else { return false };
+            let Some(hosted) = replicas.hosted_mut(*log) else { return false };
             let leads = hosted.leader().is_ok();
             hosted.flow.watched.take_if(|watched| !leads || !is_busy(watched));
             hosted.flow.watched.is_some()
@@ -177,12 +177,7 @@ impl Flow {
     }
 
     /// Passes each broker's progress to its pace, and gives each log the paces that apply to it.
-    fn update_paces(
-        &mut self,
-        state: &NodeState,
-        replicas: &mut HostedReplicas,
-        totals: &SmallMap<NodeId, Replicated>,
-    ) {
+    fn update_paces(&mut self, state: &NodeState, replicas: &mut Replicas, totals: &SmallMap<NodeId, Replicated>) {
         let Flow { paces, watch, is_congested, .. } = self;
         for node in totals.keys() {
             paces.get_or_insert_default(*node);
@@ -212,11 +207,11 @@ impl Flow {
         }
     }
 
-    fn update_timed_waits(&mut self, state: &NodeState, replicas: &HostedReplicas) {
+    fn update_timed_waits(&mut self, state: &NodeState, replicas: &Replicas) {
         let watch = &mut self.watch;
         for (node, waits) in watch.waits.iter_mut() {
             let Some(timed) = &mut waits.timed else { continue };
-            let leader = replicas.get(timed.log).and_then(|hosted| hosted.leader().ok());
+            let leader = replicas.hosted(timed.log).and_then(|hosted| hosted.leader().ok());
             let replica = leader.and_then(|leader| leader.positions(state.node).find(|it| it.node == *node));
             match leader.zip(replica) {
                 Some((leader, replica)) if is_waited_for(state, leader, replica, timed.offset) => {

@@ -24,7 +24,7 @@ impl ReplicaManager {
 
     /// The acknowledged records that are not committed, in the partitions that another replica could come to lead.
     pub(crate) fn undrained_records(&self) -> Offset {
-        let leaders = self.roles.led().iter().filter_map(|log| self.hosted(*log)?.leader().ok());
+        let leaders = self.replicas.led().iter().filter_map(|log| self.replicas.hosted(*log)?.leader().ok());
         let undrained = leaders.filter(|leader| leader.has_followers() && !Flaw::DrainSkipped.is_planted());
         undrained.map(|leader| leader.uncommitted_acknowledged()).sum()
     }

@@ -130,7 +130,7 @@ impl ReplicaManager {
             return None;
         }
         let (log, _) = self.handovers.pending.first_key_value()?;
-        let name = &self.hosted(*log)?.name;
+        let name = &self.replicas.hosted(*log)?.name;
         let successor = state.image.successor(name.topic_id, name.partition)?;
         let cause = format!("the handover of {} to broker {successor} stays pending", name.dir_name());
         let hint =
@@ -159,7 +159,7 @@ impl ReplicaManager {
         let is_pausing = handovers.pending.values().any(|(stage, _)| matches!(stage, Stage::Paused));
         let is_urgent = is_pausing || handovers.stop.is_some() || cx.now < handovers.attempt_end;
         let interval_ms = if is_urgent { POLL_MS } else { Timing::of(cx.state).grace_ms };
-        let logs = if handovers.stop.is_some() { self.roles.led().len() } else { handovers.pending.len() };
+        let logs = if handovers.stop.is_some() { self.replicas.led().len() } else { handovers.pending.len() };
         let is_active = handovers.stop.is_some() || !handovers.pending.is_empty();
         handovers.poll_at =
             if is_active { Some(cx.now + interval_ms + (logs / LOGS_PER_POLL_MS) as Millis) } else { None };
@@ -173,7 +173,7 @@ impl ReplicaManager {
                 let leads = cx.image.partition(topic, index).is_some_and(|known| known.leader == cx.node);
                 if leads
                     && cx.status.is_ready()
-                    && let Some(log) = self.find(topic, index)
+                    && let Some(log) = self.replicas.find(topic, index)
                 {
                     self.handovers.pending.entry(log).or_insert((Stage::CatchingUp, cx.now));
                 }
@@ -192,7 +192,9 @@ impl ReplicaManager {
 
     fn update_slow_wait(&mut self, state: &NodeState) {
         let waiting = self.handovers.pending.iter().filter(|(_, (stage, _))| !matches!(stage, Stage::Offered(_)));
-        let slow = waiting.filter_map(|(log, _)| self.hosted(*log)).filter(|hosted| self.is_slow_leader(state, hosted));
+        let slow = waiting
+            .filter_map(|(log, _)| self.replicas.hosted(*log))
+            .filter(|hosted| self.is_slow_leader(state, hosted));
         let lag = slow.filter_map(|hosted| hosted.leader().ok()).map(Leader::successor_lag).reduce(|a, b| a + b);
         match lag {
             Some(lag) => self.handovers.slow_wait.get_or_insert_with(|| Wait::begin(state)).note_lag(state, lag),
@@ -221,7 +223,7 @@ impl ReplicaManager {
 
     /// Returns `None` once the handover is over.
     fn advance_handover(&self, cx: &mut Cx<'_, '_>, log: LogId, handover: &mut (Stage, Millis)) -> Option<()> {
-        let hosted = self.hosted(log)?;
+        let hosted = self.replicas.hosted(log)?;
         let name = &hosted.name;
         let known = cx.image.partition(name.topic_id, name.partition).filter(|known| known.leader == cx.node)?;
         if let Stage::Offered(offer) = &handover.0 {
@@ -277,7 +279,7 @@ impl ReplicaManager {
 
     /// The local leader of a log for which the controller could elect another replica now.
     fn replaceable_leader(&self, state: &NodeState, log: LogId) -> Option<&Leader> {
-        let hosted = self.hosted(log).filter(|hosted| !hosted.is_suspended())?;
+        let hosted = self.replicas.hosted(log).filter(|hosted| !hosted.is_suspended())?;
         let known = state.image.partition(hosted.name.topic_id, hosted.name.partition)?;
         let is_active = |id: &NodeId| state.image.broker(*id).is_some_and(|broker| broker.is_active());
         if known.isr.len() > 1 || known.elr.iter().any(is_active) { hosted.leader().ok() } else { None }

@@ -67,7 +67,7 @@ impl ReplicaManager {
         if !self.is_stop_offered() {
             return Vec::new();
         }
-        let led = self.roles.led().iter().filter_map(|log| self.hosted(*log));
+        let led = self.replicas.led().iter().filter_map(|log| self.replicas.hosted(*log));
         let uncommitted = led.filter(|hosted| hosted.leader().is_ok_and(|leader| !leader.has_committed_acknowledged()));
         uncommitted.filter_map(|hosted| stop_offer(state, hosted)).collect()
     }
@@ -108,7 +108,8 @@ impl ReplicaManager {
 
     /// The leaders that wait for a successor.
     fn waiting_leaders<'a>(&'a self, cx: &'a Cx<'_, '_>) -> impl Iterator<Item = &'a Leader> {
-        let waiting = self.roles.led().iter().filter(|log| self.hosted(**log).is_some_and(|it| can_wait(cx, it)));
+        let waiting =
+            self.replicas.led().iter().filter(|log| self.replicas.hosted(**log).is_some_and(|it| can_wait(cx, it)));
         waiting.filter_map(|log| self.replaceable_leader(cx.state, *log))
     }
 }

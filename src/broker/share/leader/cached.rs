@@ -5,7 +5,7 @@ use super::waits::WaitState;
 use super::{CacheId, CallResult, RequestId, Timers, callback};
 use crate::broker::Cx;
 use crate::broker::context::Event;
-use crate::broker::replica_manager::ReplicaManager;
+use crate::broker::replica_manager::Replicas;
 use crate::broker::share::dead_letter::{DeadLetterCause, DeadLetters};
 use crate::config::{ShareGroupSettings, ShareOffsetReset};
 use crate::event::StorageQuery;
@@ -117,7 +117,7 @@ impl CachedPartition {
     }
 
     /// `None` unless this broker leads the log.
-    pub fn new(id: CacheId, key: SharePartitionKey, log: LogId, replicas: &ReplicaManager) -> Option<Self> {
+    pub fn new(id: CacheId, key: SharePartitionKey, log: LogId, replicas: &Replicas) -> Option<Self> {
         let hosted = replicas.hosted(log)?;
         Some(CachedPartition {
             id,
@@ -150,12 +150,12 @@ impl CachedPartition {
 
     /// `None` once this broker no longer leads the log or has reopened it, and after a gap in its epochs, which another
     /// leader or a mirror's cutover leaves.
-    pub fn leader<'r>(&self, replicas: &'r ReplicaManager) -> Option<&'r Leader> {
+    pub fn leader<'r>(&self, replicas: &'r Replicas) -> Option<&'r Leader> {
         let hosted = replicas.hosted(self.log).filter(|hosted| hosted.generation == self.generation)?;
         hosted.leader().ok().filter(|leader| self.handover_at.is_none() && leader.epoch - self.leader_epoch <= 1)
     }
 
-    pub fn is_of_current_epoch(&self, replicas: &ReplicaManager) -> bool {
+    pub fn is_of_current_epoch(&self, replicas: &Replicas) -> bool {
         self.leader(replicas).is_some_and(|leader| leader.epoch == self.leader_epoch)
     }
 

@@ -10,7 +10,7 @@ use super::request::{FetchLimits, LogFinder, Requester};
 use super::{CacheId, CallResult, RequestId, SharePartitionManager, Timers, callback};
 use crate::broker::context::Event;
 use crate::broker::purgatory::Waiting;
-use crate::broker::replica_manager::ReplicaManager;
+use crate::broker::replica_manager::{ReplicaManager, Replicas};
 use crate::broker::{Cx, ReadFailure, ReadResult, Token, WakeReason};
 use crate::config::ShareGroupSettings;
 use crate::error::ErrorCode;
@@ -125,7 +125,7 @@ impl Fetch {
     fn plan(
         &self,
         cx: &mut Cx<'_, '_>,
-        replicas: &ReplicaManager,
+        replicas: &Replicas,
         cache: &mut BTreeMap<CacheId, CachedPartition>,
         timers: &mut Timers,
         settings: &ShareGroupSettings,
@@ -261,7 +261,7 @@ impl SharePartitionManager {
     pub(super) fn begin_fetch(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        replicas: &ReplicaManager,
+        replicas: &Replicas,
         logs: &mut LogFinder<'_>,
         (request, requester): (RequestId, Requester),
         (session, opens_session): (ShareSessionKey, bool),
@@ -307,7 +307,7 @@ impl SharePartitionManager {
     }
 
     /// Starts a fetch's next read, if it can. Returns whether the fetch is complete.
-    pub(super) fn poll_fetch(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, request: RequestId) -> bool {
+    pub(super) fn poll_fetch(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, request: RequestId) -> bool {
         let Some(pending) = self.requests.get_mut(&request) else { return false };
         let Some(fetch) = pending.fetch.as_mut().filter(|fetch| !fetch.is_reading) else { return false };
         if fetch.limits.acquire.max_records <= 0 || fetch.limits.max_bytes == 0 {

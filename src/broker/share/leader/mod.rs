@@ -18,7 +18,7 @@ pub(crate) use request::{FetchLimits, PartitionResult, Requester, ShareRequest, 
 use super::ShareWaits;
 use crate::broker::purgatory::Waiting;
 use crate::broker::reader_turns::{ReaderTask, ReaderTurns};
-use crate::broker::replica_manager::ReplicaManager;
+use crate::broker::replica_manager::{ReplicaManager, Replicas};
 use crate::broker::{Callback, Cx, WakeReason, map};
 use crate::error::ErrorCode;
 
@@ -278,7 +278,7 @@ impl SharePartitionManager {
     fn begin_request(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        replicas: &ReplicaManager,
+        replicas: &Replicas,
         request: ShareRequest,
         operation: Callback<ShareResult>,
     ) {
@@ -416,7 +416,7 @@ impl SharePartitionManager {
     /// Finds a share-partition in the cache, or adds it to be loaded.
     fn cache_partition(
         &mut self,
-        replicas: &ReplicaManager,
+        replicas: &Replicas,
         session: &ShareSessionKey,
         partition: TopicPartition,
         log: LogId,
@@ -487,7 +487,7 @@ impl SharePartitionManager {
         }
     }
 
-    fn maintain(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, id: CacheId) {
+    fn maintain(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, id: CacheId) {
         let partitions = self.cache.len();
         let Some(cached) = self.cache.get_mut(&id) else { return };
         // A group's offsets can be altered while it is empty, so its state is not kept beyond its last session.

@@ -1,6 +1,6 @@
 //! A ShareFetch or ShareAcknowledge request as the leader sees it, and its result.
 
-use crate::broker::replica_manager::ReplicaManager;
+use crate::broker::replica_manager::Replicas;
 use crate::broker::{Access, Caller, NodeState};
 use crate::error::ErrorCode;
 use crate::security::acl::{Operation, ResourceKind};
@@ -71,12 +71,12 @@ impl Requester {
 /// Finds the logs of one request's partitions. Each topic is checked once, so a denial is logged once.
 pub(super) struct LogFinder<'a> {
     state: &'a NodeState,
-    replicas: &'a ReplicaManager,
+    replicas: &'a Replicas,
     topics: BTreeMap<TopicId, Result<(), ErrorCode>>,
 }
 
 impl<'a> LogFinder<'a> {
-    pub fn new(state: &'a NodeState, replicas: &'a ReplicaManager) -> Self {
+    pub fn new(state: &'a NodeState, replicas: &'a Replicas) -> Self {
         LogFinder { state, replicas, topics: BTreeMap::new() }
     }
 
