@@ -95,7 +95,7 @@ impl Delayed<QueryResult> for DelayedMoves {
                     {
                         return Err(ErrorCode::InvalidReplicaAssignment);
                     }
-                    broker.replicas.start_log_move(cx!(broker, out), log, dir)
+                    broker.replicas.dirs().start_log_move(cx!(broker, out), &broker.replicas, log, dir)
                 });
                 let error_code = moved.err().unwrap_or(ErrorCode::None).code();
                 AlterReplicaLogDirPartitionResult { partition_index, error_code }

@@ -3,6 +3,7 @@
 //! Offset -1 means the high watermark.
 
 use super::{Api, Context};
+use crate::broker::replica_manager::{delay_until_all, holds, log_start};
 use crate::broker::{Broker, Delayed, ReplyTo, WaitFor, cx};
 use crate::broker::{PartitionStatus, wait_ms};
 use crate::config::guard_rails::is_protected;
@@ -71,7 +72,7 @@ pub(super) fn handle(
             let result = check(broker, &topic.name, wanted);
             let (low_watermark, code) = match result {
                 Ok((log, start)) => {
-                    let start = broker.replicas.limit_deletion(&broker.state, log, start);
+                    let start = holds::limit_deletion(&broker.state, broker.replicas.table_mut(), log, start);
                     waits.push((log, start, (t, p)));
                     (start, ErrorCode::None)
                 }
@@ -94,7 +95,7 @@ pub(super) fn handle(
     let deadline = cx.now.saturating_add(wait_ms(request.timeout_ms, is_local));
     let offsets = waits.iter().map(|(log, start, _)| (*log, WaitFor::LogStart(*start)));
     let delayed = Box::new(DelayedDeleteRecords { to: cx.to, response, positions });
-    broker.replicas.delay_until_all(cx!(broker, out), offsets, deadline, delayed);
+    delay_until_all(cx!(broker, out), broker.replicas.table_mut(), offsets, deadline, delayed);
     for (log, start, _) in waits {
         let Some(leader) = broker.replicas.leader_at(log, -1).ok().filter(|_| agreed_start(broker, log) < start) else {
             continue;
@@ -102,7 +103,7 @@ pub(super) fn handle(
         let trim = Trim::of_request(start, leader.high_watermark());
         match leader.is_tiered() {
             true => broker.remote.delete_records(cx.now, log, trim.start()),
-            false => broker.replicas.trim(cx!(broker, out), log, trim),
+            false => log_start::trim(cx!(broker, out), &broker.replicas, log, trim),
         }
     }
 }

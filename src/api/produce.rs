@@ -15,6 +15,7 @@ pub use summarize::summarize;
 
 use super::old_errors::adapt_error;
 use super::{Api, Context};
+use crate::broker::replica_manager::delay_until_all;
 use crate::broker::{
     AppendInfo, BatchRejection, Broker, Callback, Delayed, LiveBroker, ReplyTo, SequenceRange, WaitFor, cx,
 };
@@ -202,7 +203,7 @@ fn append_and_respond<'a>(
                     waits.push(wait);
                     accepted(info)
                 }
-                Err(rejection) => rejected(broker.replicas.track_sequence_gap(batch, rejection)),
+                Err(rejection) => rejected(broker.replicas.parts_mut().rejections.track_sequence_gap(batch, rejection)),
             };
             partition_responses.push(PartitionProduceResponse { index, ..partition });
         }
@@ -235,11 +236,12 @@ fn delay(
 ) {
     let is_local = acks == 1 || offsets.iter().any(|&(log, _)| broker.replicas.is_only_in_sync_replica(log));
     let deadline = broker.state.now.saturating_add(wait_ms(timeout_ms, is_local));
-    let is_offered = || offsets.iter().any(|(log, _)| broker.replicas.has_open_offer(&broker.state, *log));
-    let is_draining = broker.replicas.is_draining(broker.state.now);
+    let handovers = broker.replicas.handovers();
+    let is_offered = || offsets.iter().any(|(log, _)| handovers.has_open_offer(&broker.state, &broker.replicas, *log));
+    let is_draining = handovers.is_draining(broker.state.now);
     let wait_for = if acks == 1 && !is_draining && !is_offered() { WaitFor::Appended } else { WaitFor::Committed };
     let waits = offsets.iter().map(|&(log, until)| (log, wait_for(until)));
-    broker.replicas.delay_until_all(cx!(broker, out), waits, deadline, operation);
+    delay_until_all(cx!(broker, out), broker.replicas.table_mut(), waits, deadline, operation);
 }
 
 /// acks=0 has no response. The only way to signal an error is to close the connection.
@@ -354,7 +356,7 @@ fn respond_after_wait(
             PartitionStatus::Failed(code) => code,
         };
         let answer = &mut response.responses[t].partition_responses[p];
-        answer.error_code = broker.replicas.track_sequence_gap(batch, code.into()).code.code();
+        answer.error_code = broker.replicas.parts_mut().rejections.track_sequence_gap(batch, code.into()).code.code();
         answer.base_offset = -1;
         answer.log_append_time_ms = -1;
     }

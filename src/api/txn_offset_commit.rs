@@ -7,6 +7,7 @@ use super::dispatch::release_ordering;
 use super::offset_commit::{check_offsets, fill_pending};
 use super::old_errors::{error_for, verification_error};
 use super::{Api, Context, required_fields};
+use crate::broker::replica_manager::transactions;
 use crate::broker::{
     Broker, Delayed, OrderingClass, ReplyTo, TxnProducer, Verification, VerificationGuard, cx, respond,
 };
@@ -140,7 +141,13 @@ pub(super) fn handle(
         group: request.group_id.into_owned(),
         commit: Commit { who, retention_ms: -1, version: to.version, topics: commits },
         producer,
-        guard: broker.replicas.begin_verification(cx!(broker, out), log, producer, &request.transactional_id),
+        guard: transactions::begin_verification(
+            cx!(broker, out),
+            &broker.replicas,
+            log,
+            producer,
+            &request.transactional_id,
+        ),
     };
     if pending.guard.is_none() {
         broker.connections.release(to.conn, to.slot, out);

@@ -89,9 +89,13 @@ impl Delayed<Option<Reply>> for ControllerCall {
                 cluster.lifecycle.on_heartbeat_response(cx, NodeView { replicas, metadata }, wants_shutdown, reply);
             }
             ControllerCall::IsrProposals(changes) => replicas.on_alter_partition_response(cx, changes, reply),
-            ControllerCall::Resignations(logs) => replicas.on_resignation_response(cx, logs, reply),
+            ControllerCall::Resignations(logs) => {
+                let parts = replicas.parts_mut();
+                parts.resignations.on_response(cx, parts.table, logs, reply);
+            }
             ControllerCall::DirAssignments { logs, dirs } => {
-                replicas.on_dir_assignment_response(cx, &logs, &dirs, reply)
+                let parts = replicas.parts_mut();
+                parts.dirs.on_assignment_response(cx, parts.table, &logs, &dirs, reply);
             }
             ControllerCall::PartitionLeadership { logs, operation } => {
                 cluster.checks.on_partitions_checked(cx, metadata, logs, operation, reply);

@@ -130,7 +130,10 @@ impl Broker {
                 self.cluster.peers.publish_controller_addresses(cx!(self, out), &controllers);
             }
             Event::BrokerGone(id) => self.report_broker_disconnect(id, DisconnectReason::Broken, out),
-            Event::SpaceNeeded => self.replicas.begin_retention(cx!(self, out)),
+            Event::SpaceNeeded => {
+                let cx = cx!(self, out);
+                self.replicas.parts_mut().cleanups.begin(cx);
+            }
             Event::TopicUsed(topic) => self.on_topic_used(topic),
             Event::HeartbeatDue => self.cluster.lifecycle.expedite_heartbeat(self.state.now),
             Event::ChannelClosed(node, channel) => {
@@ -139,12 +142,17 @@ impl Broker {
             Event::Ready => {
                 self.mirror_inbox.mark_changed();
                 // Retention must not start earlier, because its settings may still be changing during replay.
-                self.replicas.begin_retention(cx!(self, out));
+                let cx = cx!(self, out);
+                self.replicas.parts_mut().cleanups.begin(cx);
                 self.groups.activate_loaded(cx!(self, out), &mut self.replicas);
-                self.replicas.check_handovers(self.state.now);
+                self.replicas.parts_mut().handovers.schedule_poll(self.state.now);
             }
             Event::TransferQuorumLeadership => self.metadata.transfer_quorum_leadership(cx!(self, out)),
-            Event::LocksStored => self.replicas.prepare_stop(cx!(self, out)),
+            Event::LocksStored => {
+                let cx = cx!(self, out);
+                let parts = self.replicas.parts_mut();
+                parts.handovers.prepare_stop(cx, parts.table, parts.flow);
+            }
             Event::ReadyToStop => {
                 let node = NodeView { replicas: &self.replicas, metadata: &self.metadata };
                 self.cluster.lifecycle.begin_shutdown(cx!(self, out), node);
@@ -201,12 +209,18 @@ impl Broker {
     }
 
     fn on_dir_health(&mut self, dir: usize, out: &mut Vec<Effect<'_>>) {
-        for leader in self.replicas.update_stalled_replicas(cx!(self, out)) {
+        let cx = cx!(self, out);
+        let parts = self.replicas.parts_mut();
+        let leaders = parts.suspensions.update_stalled_replicas(cx, parts.table);
+        for leader in leaders {
             // A new fetch session omits the stalled replicas, whose positions would bring them back into the ISR.
             self.reset_channel(leader, Channel::Fetch, out);
         }
         self.step_aside.on_dir_health(cx!(self, out), &mut self.metadata);
-        self.replicas.on_dir_space(cx!(self, out), dir);
+
+        let cx = cx!(self, out);
+        let parts = self.replicas.parts_mut();
+        parts.full_dirs.on_dir_health(cx, parts.table, parts.cleanups, dir);
     }
 
     /// Closes a connection whose client should ask another broker. Returns whether so.

@@ -8,6 +8,7 @@ use super::coordinator::ShardMemory;
 use super::fetch::Fetch;
 use super::memory::Creators;
 use super::repair::Repairs;
+use super::replica_manager::{coordinator_logs, log_start, loss};
 use super::set_aside::SetAside;
 use super::share::SharePartitionManager;
 use super::{MetadataLog, NodeState, ReplicaManager};
@@ -119,9 +120,9 @@ impl HealthView<'_> {
         if self.state.settings.cluster.is_cluster() && self.status.is_ready() {
             problems.extend(self.contact_problems());
         }
-        problems.extend(self.replicas.waiting_writes_problem(self.state));
-        problems.extend(self.replicas.handover_warning(self.state));
-        problems.extend(self.replicas.loss_problem(self.state));
+        problems.extend(self.replicas.flow().waiting_writes_problem(self.state, self.replicas));
+        problems.extend(self.replicas.handovers().warning(self.state, self.replicas));
+        problems.extend(loss::loss_problem(self.state, self.replicas));
         problems.extend(self.repairs.problems(self.state, self.replicas));
         problems.extend(self.evidence.registry_error.iter().map(|error| {
             let cause = format!("the schema registry cannot read its topic: {error}");
@@ -133,7 +134,7 @@ impl HealthView<'_> {
         problems.extend(self.stalled_mirrors());
         problems.extend(self.missing_store());
         problems.extend(self.retention_problems());
-        problems.extend(self.replicas.start_problem(self.state));
+        problems.extend(log_start::start_problem(self.state, self.replicas));
         problems.extend(self.set_aside.problem(self.state));
         problems.extend(self.memory_problems());
         problems.extend(self.early_warnings());
@@ -155,7 +156,8 @@ impl HealthView<'_> {
         };
         let cannot_write = self.online_dirs().any(|dir| dir.has_metadata && is_stalled(dir))
             || (serving().next().is_some() && serving().all(|(_, dir)| is_stalled(dir)));
-        self.replicas.is_isolated() || (cannot_write && self.last_in_service().is_some_and(|id| id != self.state.node))
+        self.replicas.suspensions().is_isolated()
+            || (cannot_write && self.last_in_service().is_some_and(|id| id != self.state.node))
     }
 
     pub(crate) fn collect_metrics(&self, sink: &mut dyn Sink) {
@@ -223,7 +225,11 @@ impl HealthView<'_> {
             if found.is_none_or(|found| found == DirProblem::NearlyFull) {
                 problems.extend(self.replicas.flow().backlog_warning(state, index, &dir.path));
             }
-            let internal = if dir.is_nearly_full() { self.replicas.internal_topics_hint(state, index) } else { None };
+            let internal = if dir.is_nearly_full() {
+                coordinator_logs::internal_topics_hint(state, self.replicas, index)
+            } else {
+                None
+            };
             let free = internal.as_deref().unwrap_or(free);
             let (kind, what, hint) = match found {
                 Some(DirProblem::Stalled) => ("disk_stalled", "has a write or sync that hangs", inspect.as_str()),
@@ -240,7 +246,8 @@ impl HealthView<'_> {
             };
             let problem = self.problem(kind, format!("log directory {} {what}", dir.path), hint);
             let is_warning = found == Some(DirProblem::NearlyFull)
-                || (found == Some(DirProblem::Slow) && self.replicas.are_syncs_spared(state, index));
+                || (found == Some(DirProblem::Slow)
+                    && self.replicas.commit_sets().are_syncs_spared(state, self.replicas, self.replicas.flow(), index));
             problems.push(Problem { is_warning, ..problem });
         }
         problems
@@ -301,7 +308,7 @@ impl HealthView<'_> {
         let state = self.state;
         let cluster = &self.state.settings.cluster;
         let mut problems = Vec::new();
-        if self.replicas.is_isolated() {
+        if self.replicas.suspensions().is_isolated() {
             let cause = "it is cut off from the controller and the other brokers".to_owned();
             let hint = "`kq cluster status` shows whether they run, and `kq cluster check` tests the network";
             return vec![self.problem("isolated", cause, hint)];

@@ -3,6 +3,7 @@
 use super::cluster::NodeView;
 use super::memory::StateKind;
 use super::purgatory::{Token, Waiting, WakeReason};
+use super::replica_manager::{checkpoints, cleanup, damage, log_dirs, log_start};
 use super::{Broker, META_LOG, cx};
 use crate::error::ErrorCode;
 use crate::event::DisconnectReason;
@@ -33,18 +34,24 @@ impl Broker {
             Input::Opened { log, generation, result } => replicas.opened(cx, log, generation, result),
             Input::Appended { log, generation, result } => replicas.appended(cx, log, generation, result),
             Input::Synced { log, generation, result } => replicas.synced(cx, log, generation, result),
-            Input::Trimmed { log, generation, result } => replicas.trimmed(cx, log, generation, result),
-            Input::FutureLogCaughtUp { log, generation, dir } => {
-                replicas.on_future_log_caught_up(cx, log, generation, dir)
+            Input::Trimmed { log, generation, result } => {
+                log_start::on_trimmed(cx, replicas.table_mut(), log, generation, result)
             }
-            Input::AbortsRemoved { log, generation, markers } => replicas.aborts_removed(log, generation, &markers),
-            Input::CheckpointDue { log, generation } => replicas.on_checkpoint_due(cx, log, generation),
-            Input::Recovered { log, generation, findings } => replicas.set_findings(log, generation, findings),
-            Input::StartReason { log, start } => replicas.set_start_reason(log, start),
+            Input::FutureLogCaughtUp { log, generation, dir } => {
+                log_dirs::on_future_log_caught_up(cx, replicas, log, generation, dir)
+            }
+            Input::AbortsRemoved { log, generation, markers } => {
+                cleanup::on_aborts_removed(replicas.table_mut(), log, generation, &markers)
+            }
+            Input::CheckpointDue { log, generation } => checkpoints::on_checkpoint_due(cx, replicas, log, generation),
+            Input::Recovered { log, generation, findings } => {
+                damage::set_findings(replicas.table_mut(), log, generation, findings)
+            }
+            Input::StartReason { log, start } => replicas.table_mut().set_start_reason(log, start),
             Input::DirFailed { dir } => replicas.dir_failed(cx, dir),
             Input::DirHealth { dir, mut health } => {
-                let holds_up_metadata = metadata.quorum().is_some_and(|quorum| quorum.waits_for_disk());
-                replicas.judge_stall(cx, dir, &mut health, holds_up_metadata);
+                let blocks_metadata = metadata.quorum().is_some_and(|quorum| quorum.waits_for_disk());
+                replicas.classify_stall(cx, dir, &mut health, blocks_metadata);
                 self.health.watched_since.get_or_insert(self.state.now);
                 self.state.dir_health.insert(dir, *health);
                 self.report_dir_changes(out);
@@ -69,10 +76,11 @@ impl Broker {
                 self.lag_searches.on_found(cx, sources, token, result);
             }
             Input::ZooKeeper(event) => metadata.on_zookeeper_event(cx, event),
-            Input::Drain => replicas.drain(cx.now),
+            Input::Drain => replicas.parts_mut().handovers.drain(cx.now),
             Input::Stop => {
                 if self.share_partitions.prepare_stop(cx, replicas) {
-                    replicas.prepare_stop(cx);
+                    let parts = replicas.parts_mut();
+                    parts.handovers.prepare_stop(cx, parts.table, parts.flow);
                 }
             }
             Input::Disconnected { conn } => self.on_disconnect(conn, out),
@@ -136,7 +144,8 @@ impl Broker {
             has_peers,
         );
         if state.memory.expires_producers_early() {
-            self.replicas.expire_producers_soon(cx!(self, out));
+            let cx = cx!(self, out);
+            self.replicas.parts_mut().cleanups.expire_producers_soon(cx);
         }
     }
 
@@ -242,7 +251,8 @@ impl Broker {
             return;
         }
         let resumed = self.fetch.followers.check_contact();
-        self.replicas.schedule_rejoins(&self.state.image, &resumed);
+        let parts = self.replicas.parts_mut();
+        parts.proposals.schedule_rejoins(&self.state.image, parts.table, &resumed);
         let silent = self.fetch.fetcher.check_contact(&self.state.image, &self.replicas);
         self.reset_channels(silent, Channel::Fetch, out);
         let cx = cx!(self, out);

@@ -34,7 +34,7 @@ mod purgatory;
 mod reader_turns;
 mod remote;
 pub(crate) mod repair;
-mod replica_manager;
+pub(crate) mod replica_manager;
 pub(crate) mod security;
 pub(crate) mod set_aside;
 pub(crate) mod share;
@@ -212,7 +212,7 @@ impl Broker {
             usage: clients::UsageReporter::default(),
             lag_searches: lag::LagSearches::default(),
             lag_times: lag::LagTimes::default(),
-            replicas: ReplicaManager::new(),
+            replicas: ReplicaManager::default(),
             remote: remote::RemoteLogManager::new(settings.clone(), seed[0].rotate_left(13) ^ seed[1]),
             backups: backup::Backups::default(),
             repairs: repair::Repairs::default(),

@@ -4,6 +4,7 @@ use super::continuation::DelayedCreate;
 use super::metadata_changes::BatchChanges;
 use super::metadata_log::{Committed, SESSION_TIMEOUT_DIVISOR};
 use super::purgatory::Token;
+use super::replica_manager::delay_until_all;
 use super::{Broker, WaitFor, cx};
 use crate::config::BrokerSettings;
 use crate::event::Level;
@@ -20,7 +21,7 @@ impl Broker {
     /// Runs the metadata log until it has no more work.
     pub(super) fn drive_quorum(&mut self, out: &mut Vec<Effect<'_>>) {
         if self.metadata.quorum().is_some_and(|quorum| quorum.has_lost_entries()) {
-            self.replicas.mark_metadata_dir_outdated();
+            self.replicas.parts_mut().losses.mark_metadata_dir_outdated();
         }
         // An event may ask for this while an entry is half applied. The call in progress then does the work.
         if self.needs_redrive.replace(true).is_some() {
@@ -153,9 +154,17 @@ impl Broker {
                 topic,
                 MirroredTopicField::State(_) | MirroredTopicField::Id(_),
             )) => self.replicas.update_mirror_state(cx!(self, out), topic),
-            MetadataRecord::Table(TableRecord::Demotion(..)) => self.replicas.check_all_isrs(),
-            MetadataRecord::Table(TableRecord::Handovers(..)) => self.replicas.check_handovers(self.state.now),
-            MetadataRecord::Table(TableRecord::CommitDefaults(..)) => self.replicas.check_all_commit_sets(&self.state),
+            MetadataRecord::Table(TableRecord::Demotion(..)) => {
+                let parts = self.replicas.parts_mut();
+                parts.proposals.check_all(parts.table);
+            }
+            MetadataRecord::Table(TableRecord::Handovers(..)) => {
+                self.replicas.parts_mut().handovers.schedule_poll(self.state.now)
+            }
+            MetadataRecord::Table(TableRecord::CommitDefaults(..)) => {
+                let parts = self.replicas.parts_mut();
+                parts.commit_sets.schedule_all_reviews(&self.state, parts.table);
+            }
             MetadataRecord::FeatureLevel(_) => self.check_cluster_id(out),
             _ => {}
         }
@@ -202,7 +211,7 @@ impl Broker {
         // Apply configs before the remaining partition changes, which were based on them.
         self.apply_all_configs(out);
         self.replicas.reconcile_all(cx!(self, out));
-        self.replicas.check_handovers(self.state.now);
+        self.replicas.parts_mut().handovers.schedule_poll(self.state.now);
         self.route(out);
     }
 
@@ -219,7 +228,7 @@ impl Broker {
             let deadline =
                 cx.now.saturating_add(cx.settings.cluster.broker_session_timeout_ms / SESSION_TIMEOUT_DIVISOR);
             let waits = opening.into_iter().map(|log| (log, WaitFor::Open));
-            self.replicas.delay_until_all(cx, waits, deadline, Box::new(DelayedCreate(delayed)));
+            delay_until_all(cx, self.replicas.table_mut(), waits, deadline, Box::new(DelayedCreate(delayed)));
         }
         self.route(out);
     }
@@ -258,7 +267,7 @@ impl Broker {
         self.apply_broker_settings(out);
         let cx = cx!(self, out);
         self.groups.configure_all(cx);
-        self.replicas.reschedule_compaction(cx);
+        self.replicas.parts_mut().cleanups.reschedule_compaction(cx);
         cx.image.topics().for_each(|topic| self.replicas.reconfigure(cx, &topic.name));
         self.route(out);
     }
@@ -281,7 +290,7 @@ impl Broker {
             (of.cluster.replica.leader_throttled_rate, of.cluster.replica.follower_throttled_rate)
         };
         if rates(&settings) != rates(&state.settings) {
-            self.replicas.reset_throttles();
+            self.replicas.parts_mut().throttles.reset();
         }
         state.set_settings(settings);
         self.metadata.set_settings(state.settings.clone());

@@ -67,7 +67,7 @@ impl StepAside {
         let is_silent = std::mem::replace(&mut self.controller_contact_at, contact_at) == contact_at;
         self.silent_checks = if is_silent { self.silent_checks.saturating_add(1) } else { 0 };
         // The controller unfences a returning broker once it has caught up on metadata.
-        let is_returning = replicas.is_cut_off() && lifecycle.is_fenced();
+        let is_returning = replicas.suspensions().is_cut_off() && lifecycle.is_fenced();
         let cannot_advance = self.is_metadata_stalled || metadata.is_stuck() || metadata.is_zookeeper_unresponsive(cx);
         let contact = if self.silent_checks >= CONTACT_CHECKS {
             MetadataContact::Lost
@@ -76,7 +76,8 @@ impl StepAside {
         } else {
             MetadataContact::Current
         };
-        replicas.update_isolation(cx, contact, fetch);
+        let parts = replicas.parts_mut();
+        parts.suspensions.update_isolation(cx, parts.table, contact, fetch);
         // Every metadata change waits for the disk of the quorum's leader.
         if cx.status.is_controller && metadata.quorum().is_some() && cx.image.is_slow_broker(cx.node) {
             cx.emit(Event::TransferQuorumLeadership);
@@ -109,7 +110,7 @@ impl StepAside {
     }
 
     pub fn may_mislead_clients(&self, state: &NodeState, replicas: &ReplicaManager) -> bool {
-        (self.is_metadata_stalled || self.is_metadata_behind || replicas.is_cut_off())
+        (self.is_metadata_stalled || self.is_metadata_behind || replicas.suspensions().is_cut_off())
             && state.image.brokers().any(|broker| broker.id != state.node)
     }
 }

@@ -94,7 +94,10 @@ timers! {
         };
     }
     stage(RecordPath, cx) {
-        None => broker.replicas.send_dir_assignments(cx);
+        None => {
+            let parts = broker.replicas.parts_mut();
+            parts.dirs.send_assignments(cx, parts.table);
+        };
     }
     stage(Background, cx) {
         broker.metadata.deadline() => broker.metadata.tick_quorum(cx);
@@ -115,7 +118,10 @@ timers! {
     stage(RecordPath, cx) {
         broker.fetch.old_reads.deadline() => broker.fetch.old_reads.tick(cx);
         None => broker.replicas.send_proposals(cx, &broker.fetch.followers);
-        None => broker.replicas.send_resignations(cx);
+        None => {
+            let parts = broker.replicas.parts_mut();
+            parts.resignations.send(cx, parts.table);
+        };
     }
     stage(RecordPath) {
         broker.fetch.fetcher.deadline(broker.fetch_timeout_ms()) => {

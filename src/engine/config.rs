@@ -125,17 +125,18 @@ impl EngineConfig {
         if self.accepts_damaged_metadata {
             metadata.accept_damaged_metadata();
         }
+        let parts = replicas.parts_mut();
         if !self.log_dirs.ids.is_empty() {
-            replicas.dirs_mut().set_ids(self.log_dirs.ids);
+            parts.dirs.set_ids(self.log_dirs.ids);
         }
-        replicas.set_dir_epochs(self.log_dirs.epochs);
-        replicas.dirs_mut().set_metadata_only(self.log_dirs.metadata_only);
-        replicas.dirs_mut().set_real_paths(self.log_dirs.real_paths);
+        parts.losses.set_dir_epochs(self.log_dirs.epochs);
+        parts.dirs.set_metadata_only(self.log_dirs.metadata_only);
+        parts.dirs.set_real_paths(self.log_dirs.real_paths);
         if self.log_dirs.is_incomplete {
-            replicas.dirs_mut().mark_incomplete();
+            parts.dirs.mark_incomplete();
         }
         if self.accepts_lost_logs {
-            replicas.dirs_mut().accept_lost_logs();
+            parts.dirs.accept_lost_logs();
         }
         broker.metadata.set_stopped_epoch(self.log_dirs.stopped_epoch);
         broker.cluster.lifecycle.set_lost_usage(self.log_dirs.has_lost_usage);

@@ -48,7 +48,9 @@ impl Engine {
         let is_opening = || broker.state.settings.cluster.is_cluster() && broker.replicas.is_opening_logs();
         if is_late || (broker.purgatory.is_empty() && !broker.connections.has_appends() && !is_opening()) {
             self.stop = ShutdownPhase::Done;
-            broker.replicas.save_producers(cx!(broker, out));
+            let cx = cx!(broker, out);
+            let parts = broker.replicas.parts_mut();
+            parts.checkpoints.save_at_shutdown(cx, parts.table);
             broker.state.flush_changes(Millis::MAX, out);
             out.push(Effect::Stopped);
         }

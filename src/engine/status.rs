@@ -1,5 +1,6 @@
 //! What a driver can read of a node between steps.
 
+use crate::broker::replica_manager::{crash, handover};
 use crate::broker::security::Quotas;
 use crate::broker::{AfterRestart, BeforeRestart, Broker, ShareCoordinator, internal_topic_problem};
 use crate::config::{BrokerSettings, Reload};
@@ -79,7 +80,7 @@ impl<'e> Status<'e> {
 
     /// Whether a replica has yet to prove its log after a crash, which a clean-shutdown file would hide.
     pub fn awaits_log_comparison(&self) -> bool {
-        self.broker.replicas.awaits_comparison(&self.broker.state.image, self.broker.state.node)
+        crash::awaits_comparison(&self.broker.state.image, &self.broker.replicas, self.broker.state.node)
     }
 
     /// This process's broker epoch, once it has registered.
@@ -199,7 +200,7 @@ impl<'e> Status<'e> {
 
     /// The acknowledged records that a stop of all replicas could lose. See `Input::Drain`.
     pub fn undrained_records(&self) -> i64 {
-        self.broker.replicas.undrained_records()
+        handover::undrained_records(&self.broker.replicas)
     }
 
     /// This broker's progress in catching up after a restart.

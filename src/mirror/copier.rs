@@ -10,6 +10,7 @@ use super::response::decode;
 use super::source::{Fetched, Purpose, Source};
 use super::task::Plan;
 use crate::api::fetch::{Fetch, FetchResponse};
+use crate::broker::replica_manager::{holds, log_start, mirrored};
 use crate::broker::{MirrorInput, Replicas, to_mirrors};
 use crate::collections::SmallMap;
 use crate::error::ErrorCode;
@@ -146,17 +147,18 @@ impl Copier {
             _ if topic.keeps_own_retention() => copy.first_offset,
             _ if follows_log_start => copy.source_start,
             Some(trim) if copy.has_routine_trims => {
-                cx.replicas.limit_deletion(cx.base.state, log, *trim).max(copy.first_offset)
+                holds::limit_deletion(cx.base.state, cx.replicas.table_mut(), log, *trim).max(copy.first_offset)
             }
             _ => copy.first_offset,
         };
-        cx.replicas.set_source_start(log, if copy.source_start <= end { copy.source_start } else { 0 });
+        let source_start = if copy.source_start <= end { copy.source_start } else { 0 };
+        mirrored::set_source_start(cx.replicas.table_mut(), log, source_start);
         // A source that starts beyond the copy may have been trimmed by mistake.
         if copy.failure.is_none() && copy.source_start <= end && wanted_start.min(high_watermark) > start {
             let trim = Trim::of_source(wanted_start, high_watermark);
             match is_tiered {
                 true => cx.remote.delete_records(cx.now, log, trim.start()),
-                false => cx.replicas.trim(&mut cx.base, log, trim),
+                false => log_start::trim(&mut cx.base, cx.replicas, log, trim),
             }
         }
         if topic.state == State::Sealing {

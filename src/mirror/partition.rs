@@ -8,6 +8,7 @@ use super::old_formats::is_converted;
 use super::response::records_of;
 use crate::api::fetch::PartitionData;
 use crate::broker::backup::COPIED_PRODUCER;
+use crate::broker::replica_manager::mirrored;
 use crate::error::ErrorCode;
 use crate::planted::Flaw;
 use crate::record::{BatchHeader, Codec, RecordError, batch, legacy};
@@ -442,7 +443,7 @@ impl Copy {
             cx.replicas.abort_mirrored_transactions(&mut cx.base, log, (to - end) as usize);
             self.skip_to = end;
         }
-        cx.replicas.fill_mirrored(&mut cx.base, log, to);
+        mirrored::fill(&mut cx.base, cx.replicas.table_mut(), log, to);
         Ok(())
     }
 }

@@ -157,7 +157,7 @@ fn erase_copies(broker: &mut Broker, topic: &str, begins: bool, out: &mut Vec<Ef
     }
     let logs: Vec<LogId> = replicas_of(broker, topic).map(|(log, _)| log).collect();
     for log in logs {
-        broker.replicas.clean_now(cx!(broker, out), log);
+        broker.replicas.cleanups().clean_now(cx!(broker, out), &broker.replicas, log);
         let hosted = broker.replicas.hosted(log).expect("the partition is hosted");
         if broker.remote.erase(broker.state.now, hosted, log, begins) {
             pending = Some("objects in the remote store");

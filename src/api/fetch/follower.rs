@@ -4,6 +4,7 @@ use super::{EpochEndOffset, FetchableTopicResponse, PartitionData};
 use super::{FetchRequest, FetchResponse, PartitionStart, REPORT_EPOCH, SyncedByAll, SyncedOffset};
 use crate::api::Context;
 use crate::broker::WakeReason;
+use crate::broker::replica_manager::estimate_bytes;
 use crate::broker::{
     Broker, Delayed, FetchPosition, FollowerFetchRequest, PendingFetch, SyncedPart, cx, diverging_epoch,
     is_prefix_of_leader,
@@ -67,7 +68,8 @@ pub(super) fn handle(
         min_bytes: request.min_bytes.max(0) as u64,
         max_bytes: request.max_bytes.max(0) as u32,
     };
-    broker.replicas.set_lagging_dirs(&broker.state.image, node, &request.kq_lagging_dirs);
+    let parts = broker.replicas.parts_mut();
+    parts.proposals.set_lagging_dirs(&broker.state.image, parts.table, node, &request.kq_lagging_dirs);
     if request.session_epoch != REPORT_EPOCH {
         return admit(broker, wanted, out);
     }
@@ -204,13 +206,14 @@ fn try_complete(broker: &mut Broker, mut fetch: DelayedFollowerFetch, out: &mut 
     let mut budget = broker.fetch.windows.budget(&broker.state, node, fetch.request.max_bytes);
     for (log, open) in due {
         let (data, read) = check(broker, node, &open.position);
-        let (allowed_at, quota_bytes) = broker.replicas.follower_quota(cx!(broker, out), log, node);
+        let (allowed_at, quota_bytes) =
+            broker.replicas.throttles().follower_quota(cx!(broker, out), &broker.replicas, log, node);
         let more = read.is_some();
         let lag_bytes = read
             .filter(|_| {
                 !is_awaited(broker, node, log) || broker.replicas.hosted(log).is_some_and(|it| it.has_overdue_commits())
             })
-            .map_or(0, |read| broker.replicas.estimate_bytes(&broker.state, log, read.upto - read.offset));
+            .map_or(0, |read| estimate_bytes(&broker.state, &broker.replicas, log, read.upto - read.offset));
         let is_backlog = lag_bytes > broker.state.tuning.light_bytes;
         if allowed_at > broker.state.now && more {
             // Throttled: respond when the quota allows more, so that the follower fetches again.

@@ -2,6 +2,7 @@
 
 use super::consumer::DelayedFetch;
 use crate::broker::Broker;
+use crate::broker::replica_manager::estimate_bytes;
 use crate::event::Read;
 use crate::step::Effect;
 use crate::types::ConnId;
@@ -15,7 +16,7 @@ pub(super) fn must_wait(broker: &mut Broker, fetch: &mut DelayedFetch, reads: &[
         return false;
     }
     let threshold = state.tuning.old_read_bytes;
-    let lags = reads.iter().map(|read| broker.replicas.estimate_bytes(state, read.log, read.upto - read.offset));
+    let lags = reads.iter().map(|read| estimate_bytes(state, &broker.replicas, read.log, read.upto - read.offset));
     if lags.fold(0, u64::saturating_add) <= threshold {
         return false;
     }

@@ -4,6 +4,7 @@
 use super::{request, response};
 use crate::api::fetch::{Fetch, FetchPartition, FetchTopic, PartitionData, ReplicaState, completes_fetch};
 use crate::api::fetch::{FetchRequest, REPORT_EPOCH, SyncedOffset, leader_start};
+use crate::broker::replica_manager::set_synced_by_all;
 use crate::broker::{Broker, FetchPart, ResponseFreshness, SentFetch, State, SyncedPart, cx};
 use crate::error::ErrorCode;
 use crate::record::batch;
@@ -60,7 +61,7 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
 fn common_fields(broker: &Broker) -> FetchRequest<'static> {
     FetchRequest {
         replica_state: ReplicaState { replica_id: broker.state.node, replica_epoch: broker.status().broker_epoch },
-        kq_lagging_dirs: broker.replicas.lagging_dirs(),
+        kq_lagging_dirs: broker.replicas.flow().lagging_dirs(broker.replicas.dirs()),
         ..FetchRequest::default()
     }
 }
@@ -172,7 +173,7 @@ fn handle_response<'a>(
             match broker.fetch.fetcher.match_fetch_response(node, sent, key) {
                 Some(ResponseFreshness::Current(part)) => {
                     if let Some(synced) = synced {
-                        broker.replicas.set_synced_by_all(part.log, part.position.epoch, synced.offset);
+                        set_synced_by_all(broker.replicas.table_mut(), part.log, part.position.epoch, synced.offset);
                     }
                     handle_partition(broker, node, &part, data, start, is_verified, out)
                 }

@@ -27,9 +27,10 @@ pub(super) fn find_wait(
         }
     }
 
-    match broker.replicas.wait_for_handover(&broker.state, &batches) {
+    let parts = broker.replicas.parts_mut();
+    match parts.handovers.find_wait(&broker.state, parts.table, &batches) {
         None if !is_misdirected && !broker.connections.is_overloaded() => {
-            broker.replicas.wait_for_turn(&broker.state, sender.to.conn, &batches, &mut checks.passed_gates)
+            parts.flow.find_wait(&broker.state, parts.table, sender.to.conn, &batches, &mut checks.passed_gates)
         }
         wait => wait,
     }

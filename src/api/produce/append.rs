@@ -6,6 +6,7 @@ use super::validate::Checks;
 use super::{PartitionProduceData, ProduceRequest, Sender, TopicProduceData, verify};
 use crate::api::metadata::is_internal;
 use crate::broker::clients::Role;
+use crate::broker::replica_manager::transactions;
 use crate::broker::{AppendInfo, BatchRejection, Broker, TopicRef, cx};
 use crate::error::ErrorCode;
 use crate::record::BatchHeader;
@@ -78,7 +79,8 @@ impl Appender {
                 ..=12 => TopicRef::Name(name.to_owned()),
                 _ => TopicRef::Id(topic_id),
             };
-            broker.replicas.record_unhosted_batch(broker.state.now, topic_ref, data.index, bytes);
+            let parts = broker.replicas.parts_mut();
+            parts.rejections.record_unhosted_batch(broker.state.now, topic_ref, data.index, bytes);
         }
         log
     }
@@ -129,15 +131,12 @@ impl Appender {
             (None, Some(batch)) => {
                 let protocol = verify::protocol(self.sender.to.version);
                 let verified = checks.verified.remove(&position);
-                broker.replicas.check_transactional_batch(cx, log, batch, protocol, verified)?;
+                transactions::check_batch(cx, broker.replicas.table_mut(), log, batch, protocol, verified)?;
             }
         }
 
         let validation = checks.validated.remove(&position);
-        match checks.summary {
-            Some(summary) => broker.replicas.append_summarized(cx, log, self.acks, bytes, validation, summary),
-            None => broker.replicas.append_produced(cx, log, self.acks, bytes, validation),
-        }
+        broker.replicas.append_produced(cx, log, self.acks, bytes, validation, checks.summary)
     }
 }
 

@@ -4,6 +4,7 @@
 use super::validate::{Checks, owned, request_bytes, validate_and_append};
 use super::{ProduceRequest, Sender};
 use crate::api::old_errors::verification_error;
+use crate::broker::replica_manager::transactions;
 use crate::broker::{Broker, Delayed, OrderingClass, TxnProducer, Verification, VerificationGuard, cx};
 use crate::error::ErrorCode;
 use crate::record::BatchHeader;
@@ -60,9 +61,14 @@ pub(super) fn verify<'a>(
             let header = transactional_header(data.records.as_ref());
             let (Some(header), Ok(log)) = (header, broker.cache().log_of(id, data.index)) else { continue };
             let producer = TxnProducer { id: header.producer_id, epoch: header.producer_epoch, protocol };
-            if broker.replicas.is_new_batch(log, &header)
-                && let Some(guard) =
-                    broker.replicas.begin_verification(cx!(broker, out), log, producer, transactional_id)
+            if transactions::is_new_batch(&broker.replicas, log, &header)
+                && let Some(guard) = transactions::begin_verification(
+                    cx!(broker, out),
+                    &broker.replicas,
+                    log,
+                    producer,
+                    transactional_id,
+                )
                 && let Some(hosted) = broker.replicas.hosted(log)
             {
                 guards.push(((t, p), guard));

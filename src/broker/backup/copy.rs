@@ -6,6 +6,7 @@
 use super::verify::{has_dropped_segments, record_gap};
 use super::{BackupResult, Parts, Task, is_due, refusal_of, warn};
 use crate::broker::continuation::to_backups;
+use crate::broker::replica_manager::{delay_until_all, log_start};
 use crate::broker::{Callback, Cx, HostedReplica, PartitionStatus, Pool, ReplicaManager, Replicas, WaitFor};
 use crate::error::ErrorCode;
 use crate::event::Level;
@@ -260,7 +261,7 @@ fn advance(cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, log: LogId) -> Option<Pha
     let has_start = leader.log_start() >= start;
     match (!has_start && start <= leader.high_watermark(), leader.is_tiered()) {
         (true, true) => parts.remote.delete_records(cx.now, log, start),
-        (true, false) => parts.replicas.trim(cx, log, Trim::of_source(start, leader.high_watermark())),
+        (true, false) => log_start::trim(cx, parts.replicas, log, Trim::of_source(start, leader.high_watermark())),
         (false, _) => {}
     }
     if end >= source.offsets.end {
@@ -271,7 +272,7 @@ fn advance(cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, log: LogId) -> Option<Pha
     }
     let wait = std::iter::once((log, WaitFor::Committed(end)));
     let deadline = cx.now + COMMIT_WAIT_MS;
-    parts.replicas.delay_until_all(cx, wait, deadline, resume(log, Outcome::Committed));
+    delay_until_all(cx, parts.replicas.table_mut(), wait, deadline, resume(log, Outcome::Committed));
     Some(Phase::Committing(source, end))
 }
 

@@ -2,6 +2,7 @@
 
 use crate::broker::fetch::Fetch;
 use crate::broker::repair::Repairs;
+use crate::broker::replica_manager::{commit_sets, log_start};
 use crate::broker::{Cx, NodeState, ReplicaManager, Replicas};
 use crate::collections::CollectMap;
 use crate::flow::Backlog;
@@ -41,10 +42,10 @@ impl HealthReporter {
             self.report = self.build(cx, replicas, fetch, repairs);
         }
         self.report.used_topics = used_topics;
-        self.report.offers = replicas.offers(cx.state);
-        self.report.commit_sets = replicas.commit_set_changes(cx.state);
-        self.report.final_ends = replicas.final_ends(cx.state);
-        self.report.shortened_starts = replicas.unrecorded_starts(cx.state);
+        self.report.offers = replicas.handovers().offers(cx.state, replicas);
+        self.report.commit_sets = replicas.commit_sets().pending_changes(cx.state);
+        self.report.final_ends = commit_sets::final_ends(cx.state, replicas);
+        self.report.shortened_starts = log_start::unrecorded_starts(cx.state, replicas);
     }
 
     /// Whether a directory has stalled, filled, recovered or stored its epoch since the last heartbeat.
@@ -111,7 +112,8 @@ fn add_largest_sizes(state: &NodeState, replicas: &Replicas, report: &mut Health
 }
 
 fn dir_reports(state: &NodeState, replicas: &ReplicaManager) -> Vec<DirReport> {
-    let withholds_epochs = replicas.has_unrecorded_suspect(state) || replicas.is_saving_dir_epochs(state);
+    let withholds_epochs = replicas.dirs().has_unrecorded_suspect(state, replicas)
+        || replicas.losses().is_saving_dir_epochs(state, replicas.dirs());
     let reports = state.dir_health.iter().filter_map(|(index, health)| {
         Some(DirReport {
             id: replicas.dirs().id_if_online(*index)?,

@@ -7,6 +7,7 @@
 use crate::broker::context::StartupState;
 use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
+use crate::broker::replica_manager::crash;
 use crate::broker::{MetadataLog, ReplicaManager};
 use crate::config::guard_rails::retention_in_file;
 use crate::error::ErrorCode;
@@ -89,7 +90,7 @@ pub struct NodeView<'a> {
 impl NodeView<'_> {
     /// Whether all logs found at startup, including the metadata log, had been closed cleanly.
     fn stopped_cleanly(self) -> bool {
-        self.replicas.stopped_cleanly() && self.metadata.stopped_cleanly()
+        self.replicas.startup().stopped_cleanly() && self.metadata.stopped_cleanly()
     }
 }
 
@@ -458,7 +459,7 @@ impl BrokerLifecycle {
                 || (self.metadata_stalled && node.metadata.is_zookeeper_unresponsive(cx)),
             want_shutdown: stops,
             offline_dirs: node.replicas.dirs().failed(),
-            log_ends: node.replicas.log_ends(cx),
+            log_ends: crash::log_ends(cx, node.replicas),
         };
         self.request_in_flight = true;
         self.expedite = false;

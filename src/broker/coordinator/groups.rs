@@ -7,6 +7,7 @@ use crate::broker::context::NodeState;
 use crate::broker::continuation::StorageCall;
 use crate::broker::memory::StateKind;
 use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, fan_out, map};
+use crate::broker::replica_manager::transactions;
 use crate::broker::{
     Access, Caller, Cx, ReplicaManager, Replicas, TxnProducer, VerificationGuard, create_internal_topic, random_uuid,
 };
@@ -175,9 +176,9 @@ impl GroupCoordinator {
         (producer, verified): (TxnProducer, Option<VerificationGuard>),
         operation: Callback<CoordinatorResult>,
     ) {
-        let checked = self
-            .locate(cx, replicas, group)
-            .and_then(|(partition, log)| replicas.check_transactional(cx, log, producer, verified).map(|()| partition));
+        let checked = self.locate(cx, replicas, group).and_then(|(partition, log)| {
+            transactions::check_producer(cx, replicas, log, producer, verified).map(|()| partition)
+        });
         let partition = match checked {
             Ok(partition) => partition,
             Err(ErrorCode::NotLeaderOrFollower) => return cx.complete(operation, Err(ErrorCode::NotCoordinator)),

@@ -5,7 +5,7 @@ use super::status::Operation;
 use super::{IS_HOSTED, IS_TRACKED, RemoteLogManager, closed_log};
 use crate::broker::context::Cx;
 use crate::broker::continuation::remote_call;
-use crate::broker::replica_manager::{HostedReplica, ReplicaManager, Replicas, State};
+use crate::broker::replica_manager::{HostedReplica, ReplicaManager, Replicas, State, tiered};
 use crate::config::RemoteSettings;
 use crate::log::LogSeed;
 use crate::remote::{FollowerTask, Store, StoreResult};
@@ -98,7 +98,7 @@ impl RemoteLogManager {
             return;
         }
         if let Ok(Some(trim)) = start {
-            replicas.trim_local(cx, log, trim);
+            tiered::trim_local(cx, replicas.table_mut(), log, trim);
         }
         self.end_task(cx, replicas, log, start.map(|_| false));
     }

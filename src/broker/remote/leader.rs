@@ -6,7 +6,7 @@ use super::truncate::Truncation;
 use super::{HAS_STORE, IS_HOSTED, IS_TRACKED, Phase, RemoteLogManager, Role, closed_log, interval_ms};
 use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::{ControllerCall, remote_call};
-use crate::broker::replica_manager::{HostedReplica, ReplicaManager, Replicas, State};
+use crate::broker::replica_manager::{HostedReplica, ReplicaManager, Replicas, State, tiered};
 use crate::config::RemoteSettings;
 use crate::meta::{Command, IsrChange, ResourceType, splitmix};
 use crate::record::Marker;
@@ -400,7 +400,7 @@ impl RemoteLogManager {
         let term = tracked.term;
         let generation = tracked.role.generation;
         if stable < last_stable && (task.is_overdue || mode == Mode::Tiered) {
-            replicas.sync_for_upload(cx, log);
+            tiered::sync_for_upload(cx, replicas.table_mut(), log);
         }
         let work = move |store: Store, local: Snapshot| async move {
             let mut progress = Progress::default();
@@ -418,7 +418,7 @@ impl RemoteLogManager {
                     && let Some(tracked) = manager.current(replicas, log, term)
                 {
                     tracked.leader.erases &= !erases;
-                    replicas.forget_short_retention(log, shortest);
+                    tiered::forget_short_retention(replicas.table_mut(), log, shortest);
                 }
                 manager.on_leader_task(cx, replicas, (log, term), result, progress, backlog);
             },
@@ -491,7 +491,7 @@ impl RemoteLogManager {
             Err(error) => Err(error),
         };
         if let Some(trim) = progress.local_trim.filter(|_| may_delete) {
-            replicas.trim_local(cx, log, trim);
+            tiered::trim_local(cx, replicas.table_mut(), log, trim);
         }
         self.end_task(cx, replicas, log, ended);
     }
@@ -530,7 +530,7 @@ pub(super) fn publish(cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: L
         return;
     }
     let manifest = if is_served { manifest } else { Arc::new(Manifest { start, end: start, ..Manifest::default() }) };
-    replicas.publish_manifest(cx, log, manifest);
+    tiered::publish_manifest(cx, replicas.table_mut(), log, manifest);
 }
 
 /// Writes the markers that were lost with the records after the manifest's `end`. No coordinator sends them again.

@@ -12,6 +12,7 @@ pub use status::RangeState;
 
 use super::continuation::repair_call;
 use super::{Cx, META_LOG, MetadataLog, PeerQueue, RemoteLogManager, ReplicaManager, Replicas};
+use crate::broker::replica_manager::damage;
 use crate::event::Level;
 use crate::health::DamagedRange;
 use crate::step::{Effect, RepairError, ScrubCommand, ScrubEvent, ScrubProgress};
@@ -130,7 +131,7 @@ impl Repairs {
                     metadata.request_snapshot(cx);
                 }
                 self.on_damage(cx, replicas, log, &ranges);
-                replicas.set_damaged_ranges(cx, log, ranges);
+                damage::set_damaged_ranges(cx, replicas.table_mut(), log, ranges);
             }
             ScrubEvent::Verified { log, offsets, is_complete } => self.on_verified(cx, log, &offsets, is_complete),
             ScrubEvent::Read { token, result } => self.on_read(cx, token, result),

@@ -4,6 +4,7 @@ use super::serve::{Action, RecopyAnswer, ReplicaCall, ReplicaResult, is_up};
 use super::status::{RangeState, log_state};
 use super::{Entry, Operation, Outcome, READ_BYTES_MAX, Repairs, Source, repair_call, retry_interval_ms_max, send};
 use crate::broker::context::Event;
+use crate::broker::replica_manager::damage;
 use crate::broker::{Cx, HostedReplica, META_LOG, RemoteLogManager, ReplicaManager, Replicas};
 use crate::collections::SharedSort;
 use crate::error::ErrorCode;
@@ -107,7 +108,8 @@ impl Repairs {
             let differs = |entry: &Entry| entry.tried.get(&Source::Replica(*leader)) == Some(&Outcome::Mismatch);
             task.entries.iter().all(|entry| entry.is_exhausted() && differs(entry))
         };
-        if let Some(leader) = replicas.recopy_source(cx, log).filter(needs_recopy).filter(|id| is_up(cx, *id)) {
+        let source = damage::recopy_source(cx, replicas, replicas.dirs(), log);
+        if let Some(leader) = source.filter(needs_recopy).filter(|id| is_up(cx, *id)) {
             self.running.insert(log, Operation::Ask);
             let operation = repair_call(move |repairs, cx, replicas, result| {
                 repairs.on_approval(cx, replicas, log, leader, result)

@@ -1,20 +1,19 @@
 //! The one append path of a leader, for producers' batches and coordinators' batches alike.
 
+use super::HostedReplica;
 use super::flow::AppendOrigin;
 use super::space::lacks_space;
-use super::{ReplicaManager, SequenceRange};
 use crate::broker::backup::is_being_restored;
 use crate::broker::context::Cx;
 use crate::broker::memory::StateKind;
 use crate::config::{CompressionType, TimestampType, TopicSettings};
 use crate::error::ErrorCode;
 use crate::meta::mirror::read_only_message;
-use crate::record::batch::{self, BatchHeader};
 use crate::record::inspect::{ValidationError, ValidationResult, ValidationRules};
-use crate::record::{Codec, RecordError, ValidationSummary};
+use crate::record::{BatchHeader, Codec, RecordError, ValidationSummary, batch};
 use crate::replica::{Accepted, Leader};
 use crate::step::Effect;
-use crate::types::{LogId, Millis, Offset, TopicId};
+use crate::types::{Millis, Offset};
 use std::borrow::Cow;
 
 /// Where an accepted batch is in the log.
@@ -55,189 +54,146 @@ impl From<RecordError> for BatchRejection {
     }
 }
 
-impl ReplicaManager {
-    /// Appends a marker or a coordinator's batch, which have no sequence to check. Returns the offset after it.
-    pub fn append_internal(&mut self, cx: &mut Cx<'_, '_>, log: LogId, batch: Vec<u8>) -> Result<Offset, ErrorCode> {
-        let header = BatchHeader::peek(&batch).expect("the broker builds valid batches");
-        let hosted = self.replicas.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let topic = hosted.name.topic_id;
-        let size = batch.len();
-        let leader = hosted.leader_mut()?;
-        let accepted = leader.accept_internal(cx.now, &header, &batch);
-        let end = append(cx, leader, accepted, &header, batch.into()).end;
-        self.count_accepted(cx, (topic, log), accepted, size, AppendOrigin::Coordinator);
-        self.full_dirs.count_internal(size);
-        Ok(end)
+/// A batch that a leader has accepted, for the traffic counters and flow control.
+#[derive(Clone, Copy)]
+pub(super) struct AcceptedBatch {
+    pub accepted: Accepted,
+    pub size: usize,
+    pub origin: AppendOrigin,
+}
+
+/// Why a replica takes no batch from a producer now.
+pub(super) enum Unwritable {
+    /// The log directory has only its reserve left.
+    DirFull,
+    Other(BatchRejection),
+}
+
+/// Appends a marker or a coordinator's batch, which have no sequence to check. Returns the offset after it.
+pub(super) fn append_internal(cx: &mut Cx<'_, '_>, leader: &mut Leader, batch: Vec<u8>) -> (Offset, AcceptedBatch) {
+    let header = BatchHeader::peek(&batch).expect("the broker builds valid batches");
+    let size = batch.len();
+    let accepted = leader.accept_internal(cx.now, &header, &batch);
+    let end = append(cx, leader, accepted, &header, batch.into()).end;
+    (end, AcceptedBatch { accepted, size, origin: AppendOrigin::Coordinator })
+}
+
+/// The checks that do not depend on the content of a producer's batch. After a retriable error the replica remembers the
+/// batch, so that later ones do not overtake it.
+#[inline]
+pub(super) fn check_writable(
+    cx: &Cx<'_, '_>,
+    hosted: &mut HostedReplica,
+    acks: i16,
+    batch: Option<&[u8]>,
+) -> Result<(), Unwritable> {
+    if hosted.is_suspended() && hosted.leader().is_ok() {
+        hosted.record_retriable_rejection(cx.state, batch.unwrap_or_default());
+        return Err(Unwritable::Other(ErrorCode::NotLeaderOrFollower.into()));
+    }
+    if hosted.is_read_only() {
+        let message = read_only_message(&hosted.name.topic);
+        return Err(Unwritable::Other(BatchRejection::new(ErrorCode::PolicyViolation, message)));
+    }
+    if let Some(bytes) = batch {
+        hosted.record_pre_leadership_batch(cx.now, bytes);
     }
 
-    /// Validates a producer's batch and appends it. `validation` is the result for a batch that needed a codec. A
-    /// transactional batch must have passed [`ReplicaManager::check_transactional_batch`].
-    pub fn append_produced<'a>(
-        &mut self,
-        cx: &mut Cx<'_, 'a>,
-        log: LogId,
-        acks: i16,
-        batch: Option<Cow<'a, [u8]>>,
-        validation: Option<ValidationResult>,
-    ) -> Result<AppendInfo, BatchRejection> {
-        self.check_and_append(cx, log, acks, batch, validation, None)
+    let leader = hosted.leader().map_err(|code| Unwritable::Other(code.into()))?;
+    let reason = if is_being_restored(cx.image, hosted) {
+        Unwritable::Other(BatchRejection::new(ErrorCode::NotEnoughReplicas, "the partition is being restored"))
+    } else if lacks_space(cx, hosted) {
+        Unwritable::DirFull
+    } else if acks == -1 && leader.is_under_min_isr() {
+        Unwritable::Other(ErrorCode::NotEnoughReplicas.into())
+    } else {
+        return Ok(());
+    };
+    if let Some(bytes) = batch {
+        hosted.record_retriable_rejection(cx.state, bytes);
     }
+    Err(reason)
+}
 
-    /// Like [`ReplicaManager::append_produced`], for a batch whose checksum and header were checked for its summary.
-    /// The records are not read if the summary shows that they meet the topic's rules.
-    pub(crate) fn append_summarized<'a>(
-        &mut self,
-        cx: &mut Cx<'_, 'a>,
-        log: LogId,
-        acks: i16,
-        batch: Option<Cow<'a, [u8]>>,
-        validation: Option<ValidationResult>,
-        summary: ValidationSummary,
-    ) -> Result<AppendInfo, BatchRejection> {
-        self.check_and_append(cx, log, acks, batch, validation, Some(summary))
+/// Validates a producer's batch and appends it. The replica has passed [`check_writable`].
+#[inline]
+pub(super) fn append_produced<'a>(
+    cx: &mut Cx<'_, 'a>,
+    hosted: &mut HostedReplica,
+    acks: i16,
+    is_draining: bool,
+    batch: Option<Cow<'a, [u8]>>,
+    validation: Option<ValidationResult>,
+    summary: Option<ValidationSummary>,
+) -> Result<(AppendInfo, AcceptedBatch), BatchRejection> {
+    let now = cx.now;
+    let next_producer_id = cx.image.next_producer_id();
+    let (earliest, latest) = cx.state.clocks();
+    let wall_time = cx.state.wall_time();
+    let settings = hosted.settings.clone();
+    let Some(bytes) = batch else {
+        return Err(missing_batch(validation, &settings));
+    };
+    let header = if summary.is_some() { BatchHeader::peek(&bytes)? } else { batch::check_produced(&bytes)? };
+    if header.is_transactional() && !header.has_producer() {
+        return Err(BatchRejection::new(ErrorCode::InvalidRecord, "a transactional batch needs a producer id"));
     }
-
-    fn check_and_append<'a>(
-        &mut self,
-        cx: &mut Cx<'_, 'a>,
-        log: LogId,
-        acks: i16,
-        batch: Option<Cow<'a, [u8]>>,
-        validation: Option<ValidationResult>,
-        summary: Option<ValidationSummary>,
-    ) -> Result<AppendInfo, BatchRejection> {
-        let now = cx.now;
-        let awaited_acks = if self.is_draining(now) { -1 } else { acks };
-        let next_producer_id = cx.image.next_producer_id();
-        let (earliest, latest) = cx.state.clocks();
-        let wall_time = cx.state.wall_time();
-        let hosted = self.replicas.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let settings = hosted.settings.clone();
-        if hosted.is_suspended() && hosted.leader().is_ok() {
-            hosted.record_retriable_rejection(cx.state, batch.as_deref().unwrap_or_default());
-            return Err(ErrorCode::NotLeaderOrFollower.into());
-        }
-        if hosted.is_read_only() {
-            return Err(BatchRejection::new(ErrorCode::PolicyViolation, read_only_message(&hosted.name.topic)));
-        }
-        if let Some(bytes) = &batch {
-            hosted.record_pre_leadership_batch(now, bytes);
-        }
-        let is_restoring = is_being_restored(cx.image, hosted);
-        let is_full = lacks_space(cx, hosted);
-        let leader = hosted.leader_mut()?;
-        if is_restoring || is_full || (acks == -1 && leader.is_under_min_isr()) {
-            if let Some(bytes) = &batch {
-                hosted.record_retriable_rejection(cx.state, bytes);
-            }
-            if is_restoring {
-                return Err(BatchRejection::new(ErrorCode::NotEnoughReplicas, "the partition is being restored"));
-            } else if is_full {
-                return Err(self.refuse_for_space(now, log));
-            }
-            return Err(ErrorCode::NotEnoughReplicas.into());
-        }
-        let Some(bytes) = batch else {
-            return Err(missing_batch(validation, &settings));
-        };
-        let header = if summary.is_some() { BatchHeader::peek(&bytes)? } else { batch::check_produced(&bytes)? };
-        if header.is_transactional() && !header.has_producer() {
-            return Err(BatchRejection::new(ErrorCode::InvalidRecord, "a transactional batch needs a producer id"));
-        }
-        if bytes.len() > settings.max_message_bytes as usize {
-            // The producer may split the batch and send the parts after batches that are already in flight.
-            if header.count > 1 {
-                hosted.record_retriable_rejection(cx.state, &bytes);
-            }
-            return Err(too_large(bytes.len(), &settings));
-        }
-        let rules = validation_rules(&settings, &header, (earliest, latest));
-        let is_covered = summary.is_some_and(|summary| summary.satisfies(&rules, &header));
-        let validation = if validation.is_none() && is_covered { Some(Ok(None)) } else { validation };
-        if validation.is_none() && rules.need_codec(&header) {
+    if bytes.len() > settings.max_message_bytes as usize {
+        // The producer may split the batch and send the parts after batches that are already in flight.
+        if header.count > 1 {
             hosted.record_retriable_rejection(cx.state, &bytes);
-            return Err(BatchRejection::new(
-                ErrorCode::RequestTimedOut,
-                "too many batches are waiting for decompression; retry the request",
-            ));
         }
-        let validation = validation.unwrap_or_else(|| rules.validate(&bytes, &mut 0));
-        let (bytes, header) = prepare(wall_time, &settings, bytes, header, validation)?;
-        if hosted.integrity.findings().is_some() && hosted.must_await_repair(&header) {
-            hosted.record_retriable_rejection(cx.state, &bytes);
-            let message =
-                "damaged records must be repaired first, because they may include this batch (hint: kq cluster scrub)";
-            return Err(BatchRejection::new(ErrorCode::NotEnoughReplicas, message));
-        }
-        let is_new_producer =
-            header.has_producer() && hosted.leader_mut()?.producers().get(header.producer_id).is_none();
-        let memory = &cx.state.memory;
-        if is_new_producer
-            && memory.refuses_first_batches()
-            && (!header.is_transactional() || memory.refuses_growth(StateKind::Producers))
-        {
-            hosted.record_retriable_rejection(cx.state, &bytes);
-            let message = "the broker has no memory for another producer (hint: kq cluster health)";
-            return Err(BatchRejection::new(ErrorCode::NotEnoughReplicas, message));
-        }
-        // Ids that were never allocated skip the check: Kafka accepts any sequence from an unknown producer.
-        if header.producer_id < next_producer_id
-            && let Some(code) = hosted.check_first_batch_order(cx.state, &header)
-        {
-            return Err(code.into());
-        }
-        let topic = hosted.name.topic_id;
-        let size = bytes.len();
-        let leader = hosted.leader_mut()?;
-        let accepted = leader.accept(now, &header)?;
-        let mut info = append(cx, leader, accepted, &header, bytes);
-        leader.note_produced(info.end, awaited_acks);
-        if is_new_producer {
-            cx.state.memory.note_created(StateKind::Producers);
-        }
-        let origin =
-            if acks < 0 || leader.has_followers() { AppendOrigin::Producer } else { AppendOrigin::LoneProducer };
-        self.count_accepted(cx, (topic, log), accepted, size, origin);
-        if settings.timestamp_type != TimestampType::LogAppendTime {
-            info.timestamp = -1;
-        }
-        Ok(info)
+        return Err(too_large(bytes.len(), &settings));
+    }
+    let rules = validation_rules(&settings, &header, (earliest, latest));
+    let is_covered = summary.is_some_and(|summary| summary.satisfies(&rules, &header));
+    let validation = if validation.is_none() && is_covered { Some(Ok(None)) } else { validation };
+    if validation.is_none() && rules.need_codec(&header) {
+        hosted.record_retriable_rejection(cx.state, &bytes);
+        return Err(BatchRejection::new(
+            ErrorCode::RequestTimedOut,
+            "too many batches are waiting for decompression; retry the request",
+        ));
+    }
+    let validation = validation.unwrap_or_else(|| rules.validate(&bytes, &mut 0));
+    let (bytes, header) = prepare(wall_time, &settings, bytes, header, validation)?;
+    if hosted.integrity.findings().is_some() && hosted.must_await_repair(&header) {
+        hosted.record_retriable_rejection(cx.state, &bytes);
+        let message =
+            "damaged records must be repaired first, because they may include this batch (hint: kq cluster scrub)";
+        return Err(BatchRejection::new(ErrorCode::NotEnoughReplicas, message));
+    }
+    let is_new_producer = header.has_producer() && hosted.leader_mut()?.producers().get(header.producer_id).is_none();
+    let memory = &cx.state.memory;
+    if is_new_producer
+        && memory.refuses_first_batches()
+        && (!header.is_transactional() || memory.refuses_growth(StateKind::Producers))
+    {
+        hosted.record_retriable_rejection(cx.state, &bytes);
+        let message = "the broker has no memory for another producer (hint: kq cluster health)";
+        return Err(BatchRejection::new(ErrorCode::NotEnoughReplicas, message));
+    }
+    // Ids that were never allocated skip the check: Kafka accepts any sequence from an unknown producer.
+    if header.producer_id < next_producer_id
+        && let Some(code) = hosted.check_first_batch_order(cx.state, &header)
+    {
+        return Err(code.into());
     }
 
-    #[inline]
-    fn count_accepted(
-        &mut self,
-        cx: &Cx<'_, '_>,
-        (topic, log): (TopicId, LogId),
-        accepted: Accepted,
-        bytes: usize,
-        origin: AppendOrigin,
-    ) {
-        self.traffic.count_accepted(topic, accepted, bytes);
-        if let Accepted::Append { base, end, .. } = accepted {
-            self.flow.count_appended(cx.state, log, self.replicas.expect_mut(log), (base, end), bytes as u64, origin);
-        }
+    let size = bytes.len();
+    let leader = hosted.leader_mut()?;
+    let accepted = leader.accept(now, &header)?;
+    let mut info = append(cx, leader, accepted, &header, bytes);
+    leader.note_produced(info.end, if is_draining { -1 } else { acks });
+    if is_new_producer {
+        cx.state.memory.note_created(StateKind::Producers);
     }
+    let origin = if acks < 0 || leader.has_followers() { AppendOrigin::Producer } else { AppendOrigin::LoneProducer };
 
-    /// Tracks the sequence gap left by a retriable error, and makes the next batch's sequence error retriable too.
-    pub fn track_sequence_gap(
-        &mut self,
-        batch: Option<SequenceRange>,
-        mut rejection: BatchRejection,
-    ) -> BatchRejection {
-        let Some(batch) = batch else { return rejection };
-        if rejection.code == ErrorCode::OutOfOrderSequenceNumber
-            && self.rejected_sequences.take_if_follows_rejected(batch)
-        {
-            // Every client treats this error as "nothing was written, retry".
-            rejection =
-                BatchRejection::new(ErrorCode::NotEnoughReplicas, "the previous batch was rejected; retry both");
-        }
-        if rejection.code.is_retriable() {
-            self.rejected_sequences.record(batch);
-        }
-        rejection
+    if settings.timestamp_type != TimestampType::LogAppendTime {
+        info.timestamp = -1;
     }
+    Ok((info, AcceptedBatch { accepted, size, origin }))
 }
 
 /// Requests the write of a batch that the leader has accepted. A duplicate gets the offsets of the original.

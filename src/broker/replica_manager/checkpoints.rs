@@ -1,29 +1,28 @@
 //! [`HighWatermarkCheckpoints`]: saves the high watermarks at an interval, while any partition is replicated.
 
-use super::Replicas;
-use super::{HostedReplica, State};
+use super::{HostedReplica, Replicas, State};
 use crate::broker::context::Cx;
 use crate::step::Effect;
 use crate::types::{LogId, Millis, Offset};
 
 #[derive(Debug, Default)]
-pub(super) struct HighWatermarkCheckpoints {
+pub(crate) struct HighWatermarkCheckpoints {
     next_at: Option<Millis>,
     /// The last checkpoint, in the order of the logs.
     saved: Vec<(LogId, Offset)>,
 }
 
 impl HighWatermarkCheckpoints {
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(super) fn deadline(&self) -> Option<Millis> {
         self.next_at
     }
 
-    pub fn schedule(&mut self, cx: &Cx<'_, '_>) {
+    pub(super) fn schedule(&mut self, cx: &Cx<'_, '_>) {
         let interval_ms = cx.settings.cluster.replica.high_watermark_checkpoint_interval_ms.max(1);
         self.next_at.get_or_insert(cx.now.saturating_add(interval_ms));
     }
 
-    pub fn run(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas) {
+    pub(super) fn run(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas) {
         self.save(cx, replicas);
         self.next_at = None;
         if !replicas.led().is_empty() || replicas.follows_any() {
@@ -33,7 +32,7 @@ impl HighWatermarkCheckpoints {
 
     /// Checkpoints the high watermarks of replicated partitions if any has changed. A single replica needs none,
     /// because its whole log is committed.
-    pub fn save(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas) {
+    fn save(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas) {
         // After a crash, a log that ends below its checkpoint counts as damaged.
         let durable = |log: LogId, hosted: &HostedReplica| match hosted.open_replica() {
             Some((replica, _)) => replica.durable_high_watermark(),
@@ -53,4 +52,28 @@ impl HighWatermarkCheckpoints {
             cx.out.push(Effect::SaveHighWatermarks { offsets });
         }
     }
+
+    /// At shutdown, checkpoints the high watermarks and writes a producer snapshot at the end of every non-empty log,
+    /// so that the next start need not scan batches. Storage writes it after any append in progress.
+    pub(crate) fn save_at_shutdown(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas) {
+        for (log, hosted) in replicas.all_hosted() {
+            let (start, end, producers) = match &hosted.state {
+                State::Leading(leader) => (leader.start(), leader.end(), leader.producers()),
+                State::Following(follower) => (follower.start(), follower.end(), follower.producers()),
+                State::Opening | State::Offline(_) => continue,
+            };
+            if end > start {
+                let generation = hosted.generation;
+                let bytes = producers.encode();
+                cx.out.push(Effect::SaveProducers { log, generation, offset: end, bytes });
+            }
+        }
+        self.save(cx, replicas);
+    }
+}
+
+/// Gives storage the producer state that it needs for a log's checkpoint.
+pub(crate) fn on_checkpoint_due(cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId, generation: u32) {
+    let hosted = replicas.hosted(log).filter(|hosted| hosted.generation == generation);
+    cx.out.extend(hosted.and_then(|hosted| hosted.checkpoint(false)));
 }

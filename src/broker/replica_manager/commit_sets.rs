@@ -1,23 +1,24 @@
-//! Keeps each local leader's [commit set](crate::meta::commit_set) in line with its ISR and the settings. A change goes to the
-//! controller with the heartbeats, until the partition epoch shows its outcome.
+//! [`CommitSets`]: keeps each local leader's [commit set](crate::meta::commit_set) in line with its ISR and the settings. A
+//! change goes to the controller with the heartbeats, until the partition epoch shows its outcome.
 
-use super::loss::partition_of;
-use super::metadata_delta::effective_min_isr;
-use super::{HostedReplica, ReplicaManager, State};
-use crate::broker::context::{Cx, Event, NodeState};
+use super::flow::Flow;
+use super::partition::{effective_min_isr, partition_of};
+use super::{HostedReplica, Replicas, State};
+use crate::broker::context::NodeState;
 use crate::config::CommitRule;
+use crate::flow::Backlog;
 use crate::meta::commit_set::{CommitSetChange, FinalEnd, FinalEnds};
 use crate::meta::comparison::ReportedStart;
 use crate::meta::controller::selects_page_cache;
 use crate::meta::{NO_LEADER, PartitionImage, directory};
 use crate::planted::Flaw;
 use crate::removal::StartReason;
-use crate::replica::{CommitSet, Durability, ReplicaView, can_spare_sync};
+use crate::replica::{CommitSet, Durability, Moved, ReplicaView, can_spare_sync};
 use crate::types::{LogId, Millis, NodeId, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
-pub(super) struct CommitSets {
+pub(crate) struct CommitSets {
     /// The logs whose set may have to change.
     due: BTreeSet<LogId>,
     /// Proposed changes outlast a reopened log, because the controller may still accept them.
@@ -26,14 +27,117 @@ pub(super) struct CommitSets {
     is_supported: bool,
 }
 
+/// The outcome of reviewing a leader's commit set.
+pub(super) struct Review {
+    pub moved: Moved,
+    /// The next heartbeat has a new change.
+    pub has_proposed: bool,
+}
+
 impl CommitSets {
-    pub fn review(&mut self, log: LogId) {
+    pub(super) fn schedule_review(&mut self, log: LogId) {
         self.due.insert(log);
     }
 
     /// Reviews are due at once.
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(super) fn deadline(&self) -> Option<Millis> {
         if self.due.is_empty() { None } else { Some(Millis::MIN) }
+    }
+
+    /// Call when the brokers or the cluster's default rule have changed.
+    pub(crate) fn schedule_all_reviews(&mut self, state: &NodeState, replicas: &Replicas) {
+        self.is_supported = state.image.supports_commit_sets();
+        self.due.extend(replicas.led());
+    }
+
+    pub(super) fn take_due(&mut self) -> BTreeSet<LogId> {
+        std::mem::take(&mut self.due)
+    }
+
+    /// Gives a leader its current set, and proposes a change if one is needed. `None` if this node does not lead the log.
+    pub(super) fn review(&mut self, state: &NodeState, replicas: &mut Replicas, log: LogId) -> Option<Review> {
+        if self.changes.get(&log).is_some_and(|change| !is_pending(state, change)) {
+            self.changes.remove(&log);
+        }
+
+        let hosted = replicas.hosted_mut(log).filter(|hosted| hosted.leader().is_ok())?;
+        let topic = hosted.name.topic_id;
+        let partition = hosted.name.partition;
+        let known = partition_of(state, hosted)?;
+        let commit_set = self.of(state, log, hosted);
+        let leader = hosted.leader_mut().expect("the role was checked");
+        leader.set_commit_set(commit_set.clone());
+        let moved = leader.recount();
+
+        let is_ending = known.adding.iter().all(|id| known.isr.contains(id));
+        let keeps_elr = known.elr.iter().any(|id| !(is_ending && known.removing.contains(id)));
+        let keeps_elr = keeps_elr || Flaw::SetOfOneKept.is_planted();
+        let change = leader.commit_set_change(keeps_elr).map(|takes_isr| {
+            leader.set_commit_set(CommitSet { is_changing: true, ..commit_set });
+            CommitSetChange { topic, partition, partition_epoch: leader.partition_epoch(), takes_isr }
+        });
+        self.changes.extend(change.map(|change| (log, change)));
+        Some(Review { moved, has_proposed: change.is_some() })
+    }
+
+    /// The changes for the next heartbeat.
+    pub(crate) fn pending_changes(&self, state: &NodeState) -> Vec<CommitSetChange> {
+        self.changes.values().copied().filter(|change| is_pending(state, change)).collect()
+    }
+
+    /// The commit set that a leader of this log must use.
+    pub(super) fn of(&self, state: &NodeState, log: LogId, hosted: &HostedReplica) -> CommitSet {
+        let Some(known) = partition_of(state, hosted) else { return CommitSet::default() };
+        CommitSet {
+            members: state.image.commit_set(hosted.name.topic_id, hosted.name.partition).to_vec(),
+            is_allowed: self.allows_commit_set(state, hosted, known),
+            is_changing: self.changes.get(&log).is_some_and(|change| is_pending(state, change)),
+            last_broker_epoch: state.image.last_broker_epoch(),
+        }
+    }
+
+    fn allows_commit_set(&self, state: &NodeState, hosted: &HostedReplica, known: &PartitionImage) -> bool {
+        // A reassignment cannot end while a replica that it removes is in the set.
+        let is_ending = known.adding.is_empty() && !known.removing.is_empty();
+        self.is_supported
+            && hosted.settings.commit_rule.unwrap_or(state.image.default_commit_rule()) == CommitRule::AllButOne
+            && hosted.durability() == Durability::Disk
+            // An unclean election may take a lone replica that has crashed.
+            && !hosted.settings.unclean_leader_election_enable
+            && !is_ending
+            // Nor may a new replica join it, because a cancellation drops that at once.
+            && !known.adding.iter().any(|id| known.isr.contains(id))
+            && known.isr.iter().all(|id| is_fit_for_commit_set(state, hosted, known, *id))
+    }
+
+    /// Whether the partition commits without this replica's syncs, as long as the other members keep up.
+    fn is_sync_spared(&self, state: &NodeState, hosted: &HostedReplica) -> bool {
+        let members = state.image.commit_set(hosted.name.topic_id, hosted.name.partition);
+        partition_of(state, hosted).is_some_and(|known| {
+            members.contains(&state.node)
+                && members.len() == known.isr.len()
+                && known.isr.iter().all(|id| members.contains(id))
+                && can_spare_sync(members.len(), effective_min_isr(&hosted.settings, Some(known)))
+                && self.allows_commit_set(state, hosted, known)
+        })
+    }
+
+    /// Whether partitions commit without a directory's syncs, and none waits for them.
+    pub(crate) fn are_syncs_spared(&self, state: &NodeState, replicas: &Replicas, flow: &Flow, dir: usize) -> bool {
+        // At the limit, its replicas have left the ISRs.
+        let mut is_any_spared = flow.backlog(dir).is_some_and(Backlog::is_at_limit);
+        for (_, hosted) in replicas.all_hosted().filter(|(_, hosted)| hosted.dir.is_none_or(|own| own == dir)) {
+            let is_spared = self.is_sync_spared(state, hosted);
+            let is_waited_for = match hosted.open_replica() {
+                Some((replica, _)) => !is_spared && replica.synced() < replica.appended(),
+                None => matches!(hosted.state, State::Opening),
+            };
+            if is_waited_for && partition_of(state, hosted).is_some_and(|known| known.isr.contains(&state.node)) {
+                return false;
+            }
+            is_any_spared |= is_spared;
+        }
+        is_any_spared
     }
 }
 
@@ -51,116 +155,27 @@ impl HostedReplica {
     }
 }
 
-impl ReplicaManager {
-    /// Call when the brokers or the cluster's default rule have changed.
-    pub(crate) fn check_all_commit_sets(&mut self, state: &NodeState) {
-        self.commit_sets.is_supported = state.image.supports_commit_sets();
-        self.commit_sets.due.extend(self.replicas.led());
-    }
-
-    /// What a leader of this log has to go by.
-    pub(super) fn commit_set_of(&self, state: &NodeState, log: LogId) -> CommitSet {
-        let hosted = self.replicas.expect(log);
-        let Some(known) = partition_of(state, hosted) else { return CommitSet::default() };
-        CommitSet {
-            members: state.image.commit_set(hosted.name.topic_id, hosted.name.partition).to_vec(),
-            is_allowed: self.allows_commit_set(state, hosted, known),
-            is_changing: self.commit_sets.changes.get(&log).is_some_and(|change| is_pending(state, change)),
-            last_broker_epoch: state.image.last_broker_epoch(),
+/// The ends of the intact logs that an election may have to compare.
+pub(crate) fn final_ends(state: &NodeState, replicas: &Replicas) -> FinalEnds {
+    let mut ends = FinalEnds::new();
+    for (_, hosted) in replicas.all_hosted() {
+        let State::Following(follower) = &hosted.state else { continue };
+        if follower.leader != NO_LEADER || hosted.integrity.is_damaged() || hosted.integrity.loss().is_some() {
+            continue;
+        }
+        // Without a commit set, a replica that is elected counts as having synced all committed records.
+        let key = (hosted.name.topic_id, hosted.name.partition);
+        let is_synced = ReplicaView::Follower(follower).synced() == follower.appended();
+        if is_synced || state.image.commit_set(key.0, key.1).contains(&state.node) {
+            let end = (follower.epochs().of(follower.appended() - 1), follower.appended());
+            let start = hosted.log_start().map(|start| ReportedStart {
+                offset: start.offset(),
+                is_requested: start.reason() == StartReason::Request,
+            });
+            ends.insert(key, FinalEnd { leader_epoch: follower.epoch, end, start });
         }
     }
-
-    fn allows_commit_set(&self, state: &NodeState, hosted: &HostedReplica, known: &PartitionImage) -> bool {
-        // A reassignment cannot end while a replica that it removes is in the set.
-        let is_ending = known.adding.is_empty() && !known.removing.is_empty();
-        self.commit_sets.is_supported
-            && hosted.settings.commit_rule.unwrap_or(state.image.default_commit_rule()) == CommitRule::AllButOne
-            && hosted.durability() == Durability::Disk
-            // An unclean election may take a lone replica that has crashed.
-            && !hosted.settings.unclean_leader_election_enable
-            && !is_ending
-            // Nor may a new replica join it, because a cancellation drops that at once.
-            && !known.adding.iter().any(|id| known.isr.contains(id))
-            && known.isr.iter().all(|id| is_fit_for_commit_set(state, hosted, known, *id))
-    }
-
-    /// Whether the partition commits without this replica's syncs, as long as the other members keep up.
-    pub(super) fn is_sync_spared(&self, state: &NodeState, hosted: &HostedReplica) -> bool {
-        let members = state.image.commit_set(hosted.name.topic_id, hosted.name.partition);
-        partition_of(state, hosted).is_some_and(|known| {
-            members.contains(&state.node)
-                && members.len() == known.isr.len()
-                && known.isr.iter().all(|id| members.contains(id))
-                && can_spare_sync(members.len(), effective_min_isr(&hosted.settings, Some(known)))
-                && self.allows_commit_set(state, hosted, known)
-        })
-    }
-
-    pub(super) fn review_commit_sets(&mut self, cx: &mut Cx<'_, '_>) {
-        let mut has_new_change = false;
-        for log in std::mem::take(&mut self.commit_sets.due) {
-            if self.commit_sets.changes.get(&log).is_some_and(|change| !is_pending(cx.state, change)) {
-                self.commit_sets.changes.remove(&log);
-            }
-            has_new_change |= self.review_commit_set(cx, log);
-        }
-        if has_new_change {
-            cx.emit(Event::HeartbeatDue);
-        }
-    }
-
-    /// Returns whether it has proposed a change. Only a leader does.
-    fn review_commit_set(&mut self, cx: &mut Cx<'_, '_>, log: LogId) -> bool {
-        let Some(hosted) = self.replicas.hosted(log).filter(|hosted| hosted.leader().is_ok()) else { return false };
-        let topic = hosted.name.topic_id;
-        let partition = hosted.name.partition;
-        let Some(known) = partition_of(cx.state, hosted) else { return false };
-        let commit_set = self.commit_set_of(cx.state, log);
-        let leader = self.replicas.expect_mut(log).leader_mut().expect("the role was checked");
-        leader.set_commit_set(commit_set.clone());
-        let moved = leader.recount();
-
-        let is_ending = known.adding.iter().all(|id| known.isr.contains(id));
-        let keeps_elr = known.elr.iter().any(|id| !(is_ending && known.removing.contains(id)));
-        let keeps_elr = keeps_elr || Flaw::SetOfOneKept.is_planted();
-        let change = leader.commit_set_change(keeps_elr).map(|takes_isr| {
-            leader.set_commit_set(CommitSet { is_changing: true, ..commit_set });
-            CommitSetChange { topic, partition, partition_epoch: leader.partition_epoch(), takes_isr }
-        });
-        self.commit_sets.changes.extend(change.map(|change| (log, change)));
-        if moved.high_watermark {
-            self.on_leader_progress(cx, log, moved);
-        }
-        change.is_some()
-    }
-
-    /// The changes for the next heartbeat.
-    pub(crate) fn commit_set_changes(&self, state: &NodeState) -> Vec<CommitSetChange> {
-        self.commit_sets.changes.values().copied().filter(|change| is_pending(state, change)).collect()
-    }
-
-    /// The ends of the intact logs that an election may have to compare.
-    pub(crate) fn final_ends(&self, state: &NodeState) -> FinalEnds {
-        let mut ends = FinalEnds::new();
-        for (_, hosted) in self.replicas.all_hosted() {
-            let State::Following(follower) = &hosted.state else { continue };
-            if follower.leader != NO_LEADER || hosted.integrity.is_damaged() || hosted.integrity.loss().is_some() {
-                continue;
-            }
-            // Without a commit set, a replica that is elected counts as having synced all committed records.
-            let key = (hosted.name.topic_id, hosted.name.partition);
-            let is_synced = ReplicaView::Follower(follower).synced() == follower.appended();
-            if is_synced || state.image.commit_set(key.0, key.1).contains(&state.node) {
-                let end = (follower.epochs().of(follower.appended() - 1), follower.appended());
-                let start = hosted.log_start().map(|start| ReportedStart {
-                    offset: start.offset(),
-                    is_requested: start.reason() == StartReason::Request,
-                });
-                ends.insert(key, FinalEnd { leader_epoch: follower.epoch, end, start });
-            }
-        }
-        ends
-    }
+    ends
 }
 
 /// A member must sync what it reports as synced, and the controller must be able to notice the loss of its disk.

@@ -4,15 +4,14 @@
 //! records after a compaction. Half of the log is then dirty, which starts the next one.
 
 use super::cleanup::request_cleanup;
-use super::{HostedReplica, ReplicaManager};
+use super::{HostedReplica, Replicas};
 use crate::broker::context::{Cx, NodeState};
 use crate::config::key::declared;
-use crate::error::ErrorCode;
 use crate::group::OFFSETS_TOPIC;
 use crate::removal::EarlyRoll;
 use crate::share::SHARE_STATE_TOPIC;
 use crate::txn::STATE_TOPIC;
-use crate::types::{LogId, Partition};
+use crate::types::LogId;
 
 /// Each topic, and the setting that gives it its `segment.bytes`.
 const TOPICS: [(&str, &str); 3] = [
@@ -26,8 +25,6 @@ const DEFAULT_SEGMENT_BYTES: u32 = 100 << 20;
 const USUAL: EarlyRoll = EarlyRoll { bytes_min: 1 << 20, closed_divisor: 1 };
 const NEARLY_FULL: EarlyRoll = EarlyRoll { bytes_min: 64 << 10, closed_divisor: 1 };
 const FULL: EarlyRoll = EarlyRoll { bytes_min: 4 << 10, closed_divisor: 8 };
-/// The space that a compaction needs besides the live records.
-const WORKING_BYTES: u64 = 1 << 20;
 
 /// When a replica's active segment rolls early. `None` if its segment size is the operator's.
 pub(super) fn early_roll(state: &NodeState, hosted: &HostedReplica) -> Option<EarlyRoll> {
@@ -42,59 +39,35 @@ pub(super) fn early_roll(state: &NodeState, hosted: &HostedReplica) -> Option<Ea
     })
 }
 
-impl ReplicaManager {
-    /// The open logs of a topic in one directory.
-    fn logs_in(&self, state: &NodeState, topic: &str, dir: usize) -> impl Iterator<Item = (LogId, &HostedReplica)> {
-        let logs = state.image.topic(topic).into_iter().flat_map(|topic| self.replicas.of_topic(topic.id));
-        let hosted = logs.map(|log| (log, self.replicas.expect(log)));
-        hosted.filter(move |(_, hosted)| hosted.dir == Some(dir) && hosted.open_replica().is_some())
-    }
+/// The open logs of a topic in one directory.
+fn logs_in<'r>(
+    state: &NodeState,
+    replicas: &'r Replicas,
+    topic: &str,
+    dir: usize,
+) -> impl Iterator<Item = (LogId, &'r HostedReplica)> {
+    let logs = state.image.topic(topic).into_iter().flat_map(move |topic| replicas.of_topic(topic.id));
+    let hosted = logs.map(move |log| (log, replicas.expect(log)));
+    hosted.filter(move |(_, hosted)| hosted.dir == Some(dir) && hosted.open_replica().is_some())
+}
 
-    /// On a disk that is nearly full, compaction does not wait for `log.cleaner.backoff.ms`.
-    pub(super) fn compact_coordinator_logs(&self, cx: &mut Cx<'_, '_>, dir: usize) {
-        let state = cx.state;
-        for (log, hosted) in TOPICS.iter().flat_map(|(topic, _)| self.logs_in(state, topic, dir)) {
-            request_cleanup(cx, log, hosted);
-        }
+/// On a disk that is nearly full, compaction does not wait for `log.cleaner.backoff.ms`.
+pub(super) fn compact(cx: &mut Cx<'_, '_>, replicas: &Replicas, dir: usize) {
+    let state = cx.state;
+    for (log, hosted) in TOPICS.iter().flat_map(|(topic, _)| logs_in(state, replicas, topic, dir)) {
+        request_cleanup(cx, log, hosted);
     }
+}
 
-    /// Refuses a commit to a partition of `__consumer_offsets` that would take the part of the reserve that one compaction
-    /// needs. As for a producer, leadership is then handed over if enough replicas remain.
-    pub(crate) fn check_space_for_commit(
-        &mut self,
-        cx: &Cx<'_, '_>,
-        partition: Partition,
-        live_bytes: impl FnOnce() -> usize,
-    ) -> Result<(), ErrorCode> {
-        if !cx.state.dir_health.values().any(|dir| dir.is_full) {
-            return Ok(());
-        }
-        let Some(log) = cx.image.topic(OFFSETS_TOPIC).and_then(|topic| self.replicas.find(topic.id, partition)) else {
-            return Ok(());
-        };
-        let Some(space) = super::space::full_dir(cx, self.replicas.expect(log)).and_then(|health| health.space) else {
-            return Ok(());
-        };
-        // A compaction that needs more cannot be helped by refusing commits.
-        let kept_bytes_max = cx.state.settings.healing.reserve_of(space.total_bytes) / 2;
-        let usable_bytes = space.usable_bytes.saturating_sub(self.full_dirs.internal_bytes());
-        if usable_bytes >= (live_bytes() as u64 + WORKING_BYTES).min(kept_bytes_max) {
-            return Ok(());
-        }
-        self.resignations.failed(cx.now, log);
-        Err(ErrorCode::CoordinatorNotAvailable)
-    }
-
-    /// The hint for a directory of which a coordinator's topic takes more than a third.
-    pub(crate) fn internal_topics_hint(&self, state: &NodeState, dir: usize) -> Option<String> {
-        let total_bytes = state.dir_health.get(&dir)?.space?.total_bytes;
-        let bytes_of = |topic: &str| -> u64 {
-            self.logs_in(state, topic, dir).filter_map(|(log, _)| Some(state.log_sizes.get(log)?.bytes)).sum()
-        };
-        let (topic, _) = TOPICS.iter().find(|(topic, _)| bytes_of(topic) > total_bytes / 3)?;
-        Some(format!(
-            "{topic} takes much of it; add space, or lower that topic's segment.bytes, and check with `kq logs --grep \
+/// The hint for a directory of which a coordinator's topic takes more than a third.
+pub(crate) fn internal_topics_hint(state: &NodeState, replicas: &Replicas, dir: usize) -> Option<String> {
+    let total_bytes = state.dir_health.get(&dir)?.space?.total_bytes;
+    let bytes_of = |topic: &str| -> u64 {
+        logs_in(state, replicas, topic, dir).filter_map(|(log, _)| Some(state.log_sizes.get(log)?.bytes)).sum()
+    };
+    let (topic, _) = TOPICS.iter().find(|(topic, _)| bytes_of(topic) > total_bytes / 3)?;
+    Some(format!(
+        "{topic} takes much of it; add space, or lower that topic's segment.bytes, and check with `kq logs --grep \
              compact` that it is compacted"
-        ))
-    }
+    ))
 }

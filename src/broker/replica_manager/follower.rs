@@ -1,7 +1,8 @@
 //! Follower replicas: applies the leader's fetch responses to the local logs.
 
 use super::flow::AppendOrigin;
-use super::{ReplicaManager, State};
+use super::truncation::{self, Plan};
+use super::{PendingRestart, ReplicaManager, Replicas, State, log_start};
 use crate::broker::context::{Cx, Event};
 use crate::error::ErrorCode;
 use crate::log::Truncation;
@@ -18,11 +19,15 @@ impl ReplicaManager {
         cx: &mut Cx<'_, 'a>,
         log: LogId,
         position: Position,
-        response: FetchPartitionResponse<'a>,
+        mut response: FetchPartitionResponse<'a>,
         leader_start: LogStart,
         is_verified: bool,
     ) {
-        let mut response = self.drop_batches_if_full(cx, log, response);
+        if let Some(until) = self.full_dirs.drop_fetched(cx, &self.replicas, log, response.batches.len()) {
+            response.batches = &[];
+            self.replicas.pause_follower(log, until);
+            self.resignations.failed(cx.now, log);
+        }
         if !response.batches.is_empty()
             && self.replicas.hosted(log).is_some_and(|hosted| hosted.integrity.is_outdated())
         {
@@ -40,7 +45,7 @@ impl ReplicaManager {
         let is_accepted = response.error == ErrorCode::None && response.diverging.is_none();
         let ends_loss = hosted.integrity.is_emptied() && is_accepted && position.offset == follower.end();
         let has_start = response.start >= 0 && position.epoch == epoch;
-        let is_first_answer =
+        let is_first_response =
             has_start && hosted.leader_start.replace((epoch, leader_start)).is_none_or(|(earlier, _)| earlier != epoch);
         if is_accepted {
             response.start = response.start.min(leader_start.agreed());
@@ -68,24 +73,15 @@ impl ReplicaManager {
         }
         self.throttles.charge_healing(cx, self.replicas.expect(log), position.offset, &response);
         let is_committed = self.replicas.expect(log).known_high_watermark() > known;
-        self.follow_log_start(cx, log);
+        log_start::follow_leader(cx, &mut self.replicas, log);
         if ends_loss {
             self.replicas.expect_mut(log).integrity.emptied_log_seen_by_leader();
         }
-        if ends_loss || is_first_answer {
+        if ends_loss || is_first_response {
             self.update_damage_state(cx, log);
         }
         if is_committed {
             cx.emit(Event::FollowerCommitted(log));
-        }
-    }
-
-    /// Takes the report of the leader of `epoch` that every member has synced the records below `offset`.
-    pub(crate) fn set_synced_by_all(&mut self, log: LogId, epoch: Epoch, offset: Offset) {
-        if let Some(State::Following(follower)) = self.replicas.hosted_mut(log).map(|hosted| &mut hosted.state)
-            && follower.epoch == epoch
-        {
-            follower.set_synced_by_all(offset);
         }
     }
 
@@ -135,5 +131,40 @@ impl ReplicaManager {
             epoch,
             batch: bytes,
         }));
+    }
+
+    /// Truncates as the leader asks, unless it lacks committed records that this replica can bring back.
+    fn follow_truncation(&mut self, cx: &mut Cx<'_, '_>, log: LogId, asked: Truncation) {
+        match truncation::plan(cx, log, self.replicas.expect(log), asked) {
+            Plan::Truncate(removal) => {
+                let transition = truncation::truncate(cx, &mut self.replicas, log, asked, removal);
+                self.on_transition(cx, log, transition);
+            }
+            Plan::FetchProducers(pending) => {
+                cx.emit(Event::ProducersNeeded(pending));
+                self.replicas.pause_follower(log, cx.now.saturating_add(FOLLOW_BACKOFF_MS));
+            }
+            Plan::ReportLeader(from) => self.resignations.report_leader(cx, &mut self.replicas, log, from),
+        }
+    }
+
+    /// Continues after [`Event::ProducersNeeded`], with the leader's producer snapshot.
+    pub(crate) fn restart_follower(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        pending: PendingRestart,
+        snapshot: Result<Vec<u8>, ErrorCode>,
+    ) {
+        let transition = truncation::finish_restart(cx, &mut self.replicas, pending, snapshot);
+        self.on_transition(cx, pending.log, transition);
+    }
+}
+
+/// Records the report of the leader of `epoch` that every member has synced the records below `offset`.
+pub(crate) fn set_synced_by_all(replicas: &mut Replicas, log: LogId, epoch: Epoch, offset: Offset) {
+    if let Some(State::Following(follower)) = replicas.hosted_mut(log).map(|hosted| &mut hosted.state)
+        && follower.epoch == epoch
+    {
+        follower.set_synced_by_all(offset);
     }
 }

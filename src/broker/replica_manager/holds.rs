@@ -1,11 +1,12 @@
 //! Keeps the records that a restore to the last restore point needs. It aborts later transactions, so compaction must
 //! not have dropped values in their favour, and Kafka Streams reads its repartition topics again.
 
-use super::{HostedReplica, ReplicaManager};
+use super::{HostedReplica, Replicas};
 use crate::broker::context::NodeState;
 use crate::removal::CommittedLog;
 use crate::types::{LogId, Millis, Offset};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// Deletions wait for a complete restore point for at most this long, and not at all on a disk that is short of space.
 const DELETION_HOLD_MS_MAX: Millis = 3_600_000;
@@ -77,35 +78,34 @@ impl HostedReplica {
     }
 }
 
-impl ReplicaManager {
-    pub(crate) fn hold_for_point(&mut self, now: Millis, log: LogId, max_age_ms: Millis) {
-        // A replica that no longer leads holds nothing. Its successor completes a point of its own.
-        let Some(hosted) = self.replicas.hosted_mut(log) else { return };
-        let Ok(compaction) = hosted.leader().map(|leader| leader.last_stable_offset()) else { return };
-        let holds = &mut hosted.remote.holds;
-        holds.latest = Limits { compaction, deletion: holds.requested_start };
-        holds.began = Some((now, max_age_ms.saturating_mul(2).max(COMPACTION_HOLD_MS_MIN)));
-        holds.is_released.store(false, Relaxed);
-    }
+/// Keeps the records of a restore point that begins now from compaction and DeleteRecords.
+pub(crate) fn hold_for_point(replicas: &mut Replicas, now: Millis, log: LogId, max_age_ms: Millis) {
+    // A replica that no longer leads holds nothing. Its successor completes a point of its own.
+    let Some(hosted) = replicas.hosted_mut(log) else { return };
+    let Ok(compaction) = hosted.leader().map(|leader| leader.last_stable_offset()) else { return };
+    let holds = &mut hosted.remote.holds;
+    holds.latest = Limits { compaction, deletion: holds.requested_start };
+    holds.began = Some((now, max_age_ms.saturating_mul(2).max(COMPACTION_HOLD_MS_MIN)));
+    holds.is_released.store(false, Relaxed);
+}
 
-    pub(crate) fn on_point_complete(&mut self, now: Millis, log: LogId) {
-        if let Some(holds) = self.replicas.hosted_mut(log).map(|hosted| &mut hosted.remote.holds) {
-            holds.complete = holds.latest;
-            holds.deletion_until = Some(now + DELETION_HOLD_MS_MAX);
-        }
+pub(crate) fn on_point_complete(replicas: &mut Replicas, now: Millis, log: LogId) {
+    if let Some(holds) = replicas.hosted_mut(log).map(|hosted| &mut hosted.remote.holds) {
+        holds.complete = holds.latest;
+        holds.deletion_until = Some(now + DELETION_HOLD_MS_MAX);
     }
+}
 
-    /// The log start offset that DeleteRecords may set in place of `start`. Kafka Streams repeats its request.
-    pub(crate) fn limit_deletion(&mut self, state: &NodeState, log: LogId, start: Offset) -> Offset {
-        let hosted = self.replicas.hosted_mut(log).filter(|hosted| hosted.remote.settings.is_backed_up);
-        let Some(hosted) = hosted.filter(|hosted| hosted.name.topic.ends_with(REPARTITION_SUFFIX)) else {
-            return start;
-        };
-        let log_start = hosted.leader().map_or(0, |leader| leader.log_start());
-        let has_space = !hosted.is_short_of_space(state);
-        let holds = &mut hosted.remote.holds;
-        holds.requested_start = start;
-        let is_held = has_space && state.now < *holds.deletion_until.get_or_insert(state.now + DELETION_HOLD_MS_MAX);
-        if is_held { start.min(holds.complete.deletion.max(log_start)) } else { start }
-    }
+/// The log start offset that DeleteRecords may set in place of `start`. Kafka Streams repeats its request.
+pub(crate) fn limit_deletion(state: &NodeState, replicas: &mut Replicas, log: LogId, start: Offset) -> Offset {
+    let hosted = replicas.hosted_mut(log).filter(|hosted| hosted.remote.settings.is_backed_up);
+    let Some(hosted) = hosted.filter(|hosted| hosted.name.topic.ends_with(REPARTITION_SUFFIX)) else {
+        return start;
+    };
+    let log_start = hosted.leader().map_or(0, |leader| leader.log_start());
+    let has_space = !hosted.is_short_of_space(state);
+    let holds = &mut hosted.remote.holds;
+    holds.requested_start = start;
+    let is_held = has_space && state.now < *holds.deletion_until.get_or_insert(state.now + DELETION_HOLD_MS_MAX);
+    if is_held { start.min(holds.complete.deletion.max(log_start)) } else { start }
 }

@@ -1,7 +1,6 @@
 //! [`Integrity`]: what is known about whether a replica's log is whole, and each event that changes that.
 //!
-//! The reactions are in [`damage`](super::damage), [`loss`](super::loss), [`crash`](super::crash) and
-//! [`repair`](super::repair).
+//! The reactions are in [`damage`](super::damage), [`loss`](super::loss) and [`crash`](super::crash).
 
 use crate::event::Opened;
 use crate::health::DamagedRange;

@@ -1,17 +1,17 @@
-//! ISR changes that local leaders propose to the controller, and the handling of its responses (AlterPartition,
+//! [`IsrProposals`]: the ISR changes that local leaders propose to the controller, and its responses (AlterPartition,
 //! KIP-497). Expansion is triggered by a follower's fetch, and shrinking by a periodic check.
 
-use super::Replicas;
-use super::metadata_delta::effective_min_isr;
-use super::{HostedReplica, ReplicaManager};
+use super::partition::effective_min_isr;
+use super::{HostedReplica, Replicas};
 use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
 use crate::broker::fetch::{FollowerFetchSessions, contact_timeout_ms};
 use crate::collections::SmallMap;
 use crate::error::ErrorCode;
 use crate::event::Level;
+use crate::meta::directory::is_online;
 use crate::meta::healing::isr_size_without_slow;
-use crate::meta::{self, BrokerImage, Command, Reply, directory::is_online};
+use crate::meta::{self, BrokerImage, Command, Reply};
 use crate::replica::{IsrChange, Leader, Moved, Refused};
 use crate::types::{Epoch, LogId, Millis, NodeId, Uuid};
 use std::collections::BTreeSet;
@@ -22,9 +22,12 @@ const RETRY_MS: i64 = 50;
 /// their reports, and one of them in the ISR, to replace it.
 const LAST_FOLLOWERS_TIMEOUTS: i64 = 3;
 
-/// Partitions that may need an ISR change.
+/// The current leader epoch, partition epoch and ISR, or an error from the controller or the channel.
+pub(super) type ProposalResult = Result<(Epoch, Epoch, Vec<NodeId>), ErrorCode>;
+
+/// The partitions that may need an ISR change. A log goes from `due` into a request, and back after a failure.
 #[derive(Debug, Default)]
-pub(super) struct IsrProposals {
+pub(crate) struct IsrProposals {
     /// Logs whose ISR must be checked.
     due: BTreeSet<LogId>,
     /// One AlterPartition request is in flight at a time. Proposals made meanwhile go in the next.
@@ -37,17 +40,45 @@ pub(super) struct IsrProposals {
 }
 
 impl IsrProposals {
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(super) fn deadline(&self) -> Option<Millis> {
         [self.retries.first().map(|(at, _)| *at), self.scan_at].into_iter().flatten().min()
     }
 
     /// Schedules ISR checks, because a follower may have caught up or may have to be removed.
-    pub fn check(&mut self, logs: impl IntoIterator<Item = LogId>) {
+    pub(super) fn check(&mut self, logs: impl IntoIterator<Item = LogId>) {
         self.due.extend(logs);
     }
 
+    /// A follower that was fenced or slow may be eligible for the ISR again, but will not resend its position.
+    pub(crate) fn check_all(&mut self, replicas: &Replicas) {
+        self.check(replicas.led().iter().copied());
+    }
+
+    /// Schedules the ISR checks for followers that fetch again. They do not repeat their positions in idle partitions.
+    pub(crate) fn schedule_rejoins(&mut self, image: &meta::Image, replicas: &Replicas, nodes: &[NodeId]) {
+        if nodes.is_empty() {
+            return;
+        }
+        let lacks_one = |hosted: &HostedReplica| {
+            let known = image.partition(hosted.name.topic_id, hosted.name.partition);
+            known.is_some_and(|known| known.replicas.iter().any(|id| nodes.contains(id) && !known.isr.contains(id)))
+        };
+        self.check(replicas.select(lacks_one));
+    }
+
+    /// Records the directories that a follower reports as lagging. Replicas in its other directories may rejoin the ISR.
+    #[inline]
+    pub(crate) fn set_lagging_dirs(&mut self, image: &meta::Image, replicas: &Replicas, node: NodeId, dirs: &[Uuid]) {
+        let known = &mut self.lagging_dirs;
+        if known.get(&node).map_or(&[][..], Vec::as_slice) == dirs || image.broker(node).is_none() {
+            return;
+        }
+        known.insert(node, dirs.to_vec());
+        self.schedule_rejoins(image, replicas, &[node]);
+    }
+
     /// Checks for lagging followers and for proposals that are due for a retry.
-    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas) {
+    pub(super) fn poll(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas) {
         while let Some((_, log)) = self.retries.first().copied().filter(|(at, _)| *at <= cx.now) {
             self.retries.pop_first();
             self.due.insert(log);
@@ -68,15 +99,18 @@ impl IsrProposals {
         self.scan_at = Some(cx.now.saturating_add((lag_max_ms / 2).max(1)));
     }
 
-    /// The ISR changes to propose. Each stays pending until its result is passed to [`ReplicaManager::on_isr_change_result`],
-    /// so the caller must send it or report a failure. `freed` gets the leaders whose high watermark has advanced.
-    fn take_changes(
+    /// The ISR changes to propose. Each stays pending until its result is passed to [`IsrProposals::apply_result`],
+    /// so the caller must [send](IsrProposals::send) it. `advanced` gets the leaders whose high watermark has advanced.
+    pub(super) fn take_changes(
         &mut self,
         cx: &Cx<'_, '_>,
         replicas: &mut Replicas,
         followers: &FollowerFetchSessions,
-        freed: &mut Vec<(LogId, Moved)>,
+        advanced: &mut Vec<(LogId, Moved)>,
     ) -> Vec<(LogId, IsrChange)> {
+        if self.in_flight || cx.status.is_shut_down || cx.status.broker_epoch < 0 {
+            return Vec::new();
+        }
         let due = std::mem::take(&mut self.due);
         let lag_max_ms = cx.settings.cluster.replica.lag_time_max_ms;
         let image = cx.image;
@@ -109,106 +143,21 @@ impl IsrProposals {
             let change = leader.isr_change_from(agreed_start, cx.now, lag_max_ms, &may_join);
             let moved = leader.recount();
             if moved.high_watermark {
-                freed.push((log, moved));
+                advanced.push((log, moved));
             }
             Some((log, change?))
         };
         due.into_iter().filter_map(change).collect()
     }
-}
 
-impl ReplicaManager {
-    /// Schedules the ISR checks for followers that fetch again. They do not repeat their positions in idle partitions.
-    pub(crate) fn schedule_rejoins(&mut self, image: &meta::Image, nodes: &[NodeId]) {
-        if nodes.is_empty() {
-            return;
-        }
-        let lacks_one = |hosted: &HostedReplica| {
-            let known = image.partition(hosted.name.topic_id, hosted.name.partition);
-            known.is_some_and(|known| known.replicas.iter().any(|id| nodes.contains(id) && !known.isr.contains(id)))
-        };
-        self.proposals.check(self.replicas.select(lacks_one));
-    }
-
-    /// Takes the directories that a follower reports as lagging. Those that no longer are may rejoin.
-    #[inline]
-    pub(crate) fn set_lagging_dirs(&mut self, image: &meta::Image, node: NodeId, dirs: &[Uuid]) {
-        let known = &mut self.proposals.lagging_dirs;
-        if known.get(&node).map_or(&[][..], Vec::as_slice) == dirs || image.broker(node).is_none() {
-            return;
-        }
-        known.insert(node, dirs.to_vec());
-        self.schedule_rejoins(image, &[node]);
-    }
-
-    /// Applies the result of a proposal: the current leader epoch, partition epoch and ISR, or an error from the
-    /// controller or the channel. Ignored if the proposal is no longer pending.
-    fn on_isr_change_result(
-        &mut self,
-        cx: &mut Cx<'_, '_>,
-        log: LogId,
-        proposed: &IsrChange,
-        result: Result<(Epoch, Epoch, Vec<NodeId>), ErrorCode>,
-    ) {
-        // The replica may have been removed or deposed since the proposal.
-        let Some(hosted) = self.replicas.hosted_mut(log) else { return };
-        let name = hosted.name.dir_name();
-        let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
-        let known_epoch = known.map_or(-1, |known| known.partition_epoch);
-        let Ok(leader) = hosted.leader_mut() else { return };
-        let moved = match result {
-            // Wait for the metadata record, which follows the configs that the decision was based on: a changed
-            // `min.insync.replicas` may make other replicas eligible to lead.
-            Ok((_, partition_epoch, _)) if partition_epoch > known_epoch => return,
-            Ok((leader_epoch, partition_epoch, isr)) => {
-                // Followers that caught up meanwhile were waiting for this result.
-                self.proposals.due.insert(log);
-                leader.isr_accepted(leader_epoch, partition_epoch, isr)
-            }
-            Err(code) => {
-                // Each such refusal writes a metadata record, which may arrive first and end the proposal.
-                if code == ErrorCode::IneligibleReplica {
-                    let ends = leader.back_off(cx.now, proposed, cx.settings.cluster.broker_session_timeout_ms);
-                    if !ends.is_empty() {
-                        // The rest of the change need not wait.
-                        self.proposals.due.insert(log);
-                    }
-                    self.proposals.retries.extend(ends.into_iter().map(|at| (at, log)));
-                }
-                let (refused, moved) = leader.isr_rejected(proposed, code);
-                match refused {
-                    Refused::Late => {}
-                    Refused::Resend | Refused::Dropped => {
-                        self.proposals.retries.insert((cx.now.saturating_add(RETRY_MS), log));
-                    }
-                    Refused::Waits => {
-                        let message = format!("{name}: the controller rejected an ISR change: {code}");
-                        cx.log(Level::Debug, message);
-                    }
-                }
-                moved
-            }
-        };
-        self.on_leader_progress(cx, log, moved);
-    }
-
-    /// Runs after every step: sends pending proposals.
-    pub fn send_proposals(&mut self, cx: &mut Cx<'_, '_>, followers: &FollowerFetchSessions) {
-        if self.proposals.in_flight || cx.status.is_shut_down || cx.status.broker_epoch < 0 {
-            return;
-        }
-        let mut freed = Vec::new();
-        let proposed = self.proposals.take_changes(cx, &mut self.replicas, followers, &mut freed);
-        for (log, moved) in freed {
-            self.on_leader_progress(cx, log, moved);
-        }
+    pub(super) fn send(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, proposed: Vec<(LogId, IsrChange)>) {
         if proposed.is_empty() {
             return;
         }
         let node = cx.node;
         let own_epoch = cx.status.broker_epoch;
         let part = |(log, change): &(LogId, IsrChange)| {
-            let name = &self.replicas.hosted(*log)?.name;
+            let name = &replicas.hosted(*log)?.name;
             // A leader does not know its own broker epoch.
             let member = |(id, epoch): &(_, _)| (*id, if *id == node { own_epoch } else { *epoch });
             Some(meta::IsrChange {
@@ -222,26 +171,72 @@ impl ReplicaManager {
         };
         let parts = proposed.iter().filter_map(part).collect();
         let command = Command::AlterPartition { broker: node, epoch: own_epoch, parts };
-        self.proposals.in_flight = true;
+        self.in_flight = true;
         cx.send_to_controller(command, ControllerCall::IsrProposals(proposed));
     }
 
-    pub fn on_alter_partition_response(
+    /// Ends the request in flight. Returns a result for each of its `count` proposals.
+    pub(super) fn on_response(&mut self, count: usize, reply: Option<Reply>) -> Vec<ProposalResult> {
+        self.in_flight = false;
+        let results = match reply {
+            Some(Reply::Altered(results)) if results.len() == count => results,
+            Some(Reply::Refused(refusal)) => vec![Err(refusal.code); count],
+            // The outcome is unknown.
+            _ => vec![Err(ErrorCode::RequestTimedOut); count],
+        };
+        let results = results.into_iter();
+        results.map(|result| result.map(|state| (state.leader_epoch, state.partition_epoch, state.isr))).collect()
+    }
+
+    /// Applies the result of a proposal, and returns the leader's progress. `None` if the leader is gone, or has to wait for
+    /// the metadata.
+    pub(super) fn apply_result(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        proposed: Vec<(LogId, IsrChange)>,
-        reply: Option<Reply>,
-    ) {
-        self.proposals.in_flight = false;
-        let results = match reply {
-            Some(Reply::Altered(results)) if results.len() == proposed.len() => results,
-            Some(Reply::Refused(refusal)) => vec![Err(refusal.code); proposed.len()],
-            // The outcome is unknown.
-            _ => vec![Err(ErrorCode::RequestTimedOut); proposed.len()],
+        replicas: &mut Replicas,
+        log: LogId,
+        proposed: &IsrChange,
+        result: ProposalResult,
+    ) -> Option<Moved> {
+        // The replica may have been removed or deposed since the proposal.
+        let hosted = replicas.hosted_mut(log)?;
+        let name = hosted.name.dir_name();
+        let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
+        let known_epoch = known.map_or(-1, |known| known.partition_epoch);
+        let leader = hosted.leader_mut().ok()?;
+        let moved = match result {
+            // Wait for the metadata record, which follows the configs that the decision was based on: a changed
+            // `min.insync.replicas` may make other replicas eligible to lead.
+            Ok((_, partition_epoch, _)) if partition_epoch > known_epoch => return None,
+            Ok((leader_epoch, partition_epoch, isr)) => {
+                // Followers that caught up meanwhile were waiting for this result.
+                self.due.insert(log);
+                leader.isr_accepted(leader_epoch, partition_epoch, isr)
+            }
+            Err(code) => {
+                // Each such refusal writes a metadata record, which may arrive first and end the proposal.
+                if code == ErrorCode::IneligibleReplica {
+                    let ends = leader.back_off(cx.now, proposed, cx.settings.cluster.broker_session_timeout_ms);
+                    if !ends.is_empty() {
+                        // The rest of the change need not wait.
+                        self.due.insert(log);
+                    }
+                    self.retries.extend(ends.into_iter().map(|at| (at, log)));
+                }
+                let (refused, moved) = leader.isr_rejected(proposed, code);
+                match refused {
+                    Refused::Late => {}
+                    Refused::Resend | Refused::Dropped => {
+                        self.retries.insert((cx.now.saturating_add(RETRY_MS), log));
+                    }
+                    Refused::Waits => {
+                        let message = format!("{name}: the controller rejected an ISR change: {code}");
+                        cx.log(Level::Debug, message);
+                    }
+                }
+                moved
+            }
         };
-        for ((log, change), result) in proposed.into_iter().zip(results) {
-            let result = result.map(|state| (state.leader_epoch, state.partition_epoch, state.isr));
-            self.on_isr_change_result(cx, log, &change, result);
-        }
+        Some(moved)
     }
 }

@@ -1,17 +1,18 @@
-//! This node's log directories (KIP-112, KIP-858): which are online, and which directory holds each replica.
+//! [`LogDirs`]: this node's log directories (KIP-112, KIP-858), which of them are online, and which holds each replica.
 //!
 //! The broker reports replica assignments to the controller, and failed directories with the next heartbeat. The
 //! controller then elects new leaders for the affected partitions only. A replica whose directory is missing at startup
 //! stays offline and is not recreated elsewhere, because the directory may come back.
 
-use super::loss::partition_of;
-use super::{ReplicaManager, State};
-use crate::broker::context::{Cx, Event, NodeState};
+use super::integrity::IfMissing;
+use super::partition::partition_of;
+use super::{Replicas, State, damage};
+use crate::broker::context::{Cx, NodeState};
 use crate::broker::continuation::ControllerCall;
 use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
-use crate::event::{Opened, StorageError};
-use crate::meta::{Command, DirectoryAssignment, Reply, directory};
+use crate::event::StorageError;
+use crate::meta::{Command, DirectoryAssignment, PartitionImage, Reply, directory};
 use crate::planted::Flaw;
 use crate::step::Effect;
 use crate::types::{LogId, Millis, Uuid};
@@ -154,7 +155,7 @@ impl LogDirs {
     }
 
     /// Whether a configured directory is unusable, or one that an earlier run had is missing.
-    pub(super) fn is_any_missing(&mut self, cx: &Cx<'_, '_>) -> bool {
+    fn is_any_missing(&mut self, cx: &Cx<'_, '_>) -> bool {
         let previous = cx.image.broker(cx.node).map_or(&[][..], |broker| &broker.log_dirs);
         // A start without the directory has replaced the registration, but the replicas still name it.
         let has_stranded_replica = self.has_stranded_replica.unwrap_or_else(|| {
@@ -170,7 +171,7 @@ impl LogDirs {
 
     /// A missing directory that may hold a log which is not where the metadata has `recorded` it. A log can have moved there
     /// if that directory has served in the last run of the recorded one, or later.
-    pub(super) fn suspected_dir(&self, state: &NodeState, recorded: Uuid) -> Option<Uuid> {
+    fn suspected_dir(&self, state: &NodeState, recorded: Uuid) -> Option<Uuid> {
         let is_unreported = [directory::UNASSIGNED, directory::MIGRATING].contains(&recorded);
         if !is_unreported && !matches!(self.locate(recorded), LogLocation::In(_)) {
             return None;
@@ -192,123 +193,102 @@ impl LogDirs {
             None
         }
     }
-}
 
-impl ReplicaManager {
-    /// Takes a log directory and all its partitions offline.
-    pub fn dir_failed(&mut self, cx: &mut Cx<'_, '_>, dir: usize) {
-        if !self.dirs.offline.insert(dir) {
-            return;
+    /// Decides what to do if a new replica's log is not found.
+    pub(super) fn if_missing(&mut self, cx: &Cx<'_, '_>, known: &PartitionImage, location: LogLocation) -> IfMissing {
+        // A crash can leave the recorded directory out of date, so at startup any missing directory may hold the log.
+        let recorded = known.directory(cx.node);
+        let may_be_missing = self.is_missing(recorded)
+            || (!cx.status.logs_loaded()
+                && (self.is_any_missing(cx) || self.suspected_dir(cx.state, recorded).is_some()));
+        // The controller believes that the replica is intact in an online directory, and may elect it.
+        let may_have_moved = may_be_missing && known.replication_factor() > 1 && matches!(location, LogLocation::In(_));
+        // A sole replica has no other source for its data.
+        let is_lost = recorded == directory::LOST && !self.accepts_lost_logs();
+        if may_have_moved {
+            IfMissing::Fail
+        } else if known.replication_factor() == 1 && (may_be_missing || is_lost) {
+            IfMissing::FailWhileSole
+        } else {
+            IfMissing::Create
         }
-        for log in self.replicas.select(|hosted| hosted.dir == Some(dir)) {
-            self.take_offline(cx, log, offline_dir_error());
-        }
-        cx.emit(Event::HeartbeatDue);
+    }
+
+    /// Takes a directory offline. Returns whether it was online.
+    pub(super) fn mark_failed(&mut self, dir: usize) -> bool {
+        self.offline.insert(dir)
     }
 
     /// Starts moving a log to another directory (KIP-113). Naming its current directory cancels a move in progress.
     ///
     /// # Errors
     /// KAFKA_STORAGE_ERROR if the source or destination directory is offline.
-    pub fn start_log_move(&mut self, cx: &mut Cx<'_, '_>, log: LogId, dir: usize) -> Result<(), ErrorCode> {
-        let hosted = self.replicas.hosted(log).ok_or(ErrorCode::ReplicaNotAvailable)?;
-        if hosted.integrity.loss().is_some()
-            || self.dirs.offline.contains(&dir)
-            || matches!(hosted.state, State::Offline(_))
+    pub(crate) fn start_log_move(
+        &self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &Replicas,
+        log: LogId,
+        dir: usize,
+    ) -> Result<(), ErrorCode> {
+        let hosted = replicas.hosted(log).ok_or(ErrorCode::ReplicaNotAvailable)?;
+        if hosted.integrity.loss().is_some() || self.offline.contains(&dir) || matches!(hosted.state, State::Offline(_))
         {
             return Err(ErrorCode::KafkaStorageError);
         }
         cx.out.push(Effect::CopyToFutureLog { log, generation: hosted.generation, dir });
         Ok(())
     }
+}
 
-    /// The future log has nearly caught up: has it promoted. The partition keeps its state and accepts writes, which
-    /// storage holds while it switches directories.
-    pub fn on_future_log_caught_up(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32, dir: usize) {
-        // The replica may have been removed during the copy.
-        let Some(hosted) = self.replicas.hosted(log) else { return };
-        if let Some(dir) = hosted.dir
-            && hosted.integrity.loss().is_some()
-        {
-            // The evidence of the loss would stay behind, so the move is cancelled.
-            return cx.out.push(Effect::CopyToFutureLog { log, generation: hosted.generation, dir });
-        }
-        if hosted.generation != generation || matches!(hosted.state, State::Opening | State::Offline(_)) {
-            // The log was truncated or reopened meanwhile, so the copy is stale.
-            let generation = hosted.generation;
-            return cx.out.push(Effect::CopyToFutureLog { log, generation, dir });
-        }
-        cx.out.push(Effect::PromoteFutureLog { log, generation });
-    }
-
-    /// Handles the completion of [`Effect::PromoteFutureLog`].
-    pub(super) fn on_future_log_promoted(
-        &mut self,
-        cx: &mut Cx<'_, '_>,
-        log: LogId,
-        result: Result<Opened, StorageError>,
-    ) {
-        if let Ok(opened) = &result {
-            self.replicas.expect_mut(log).dir = Some(opened.dir);
-            if !opened.damaged {
-                return self.queue_dir_assignment(log);
-            }
-        }
-        // The log no longer matches the partition's state.
-        let generation = self.prepare_reopen(log);
-        self.update_role_index(cx, log);
-        self.fail_waiters(cx, log, ErrorCode::KafkaStorageError);
-        match result {
-            Ok(_) => self.request_open(cx, log, generation),
-            Err(fault) => self.opened(cx, log, generation, Err(fault)),
-        }
-    }
-
+/// The assignments of replicas to directories, which the controller must learn.
+impl LogDirs {
     /// Queues a check of the log's directory assignment, after an attempt to open it.
-    pub(super) fn queue_dir_assignment(&mut self, log: LogId) {
-        if !self.dirs.ids.is_empty() {
-            self.dirs.unreported.insert(log);
+    pub(super) fn queue_assignment(&mut self, log: LogId) {
+        if !self.ids.is_empty() {
+            self.unreported.insert(log);
         }
     }
 
     /// Reports directory assignments that differ from the metadata to the controller.
-    pub fn send_dir_assignments(&mut self, cx: &mut Cx<'_, '_>) {
-        if self.dirs.unreported.is_empty() || self.dirs.request_in_flight || cx.now < self.dirs.not_before {
+    pub(crate) fn send_assignments(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas) {
+        if self.unreported.is_empty() || self.request_in_flight || cx.now < self.not_before {
             return;
         }
         // The backoff is over. If nothing can be sent yet, the event that changes that triggers another step.
-        self.dirs.not_before = 0;
+        self.not_before = 0;
         if cx.status.broker_epoch < 0 || !cx.state.is_registered() || cx.status.is_shut_down {
             return;
         }
-        let dirs = &self.dirs;
-        let changed = |log: &LogId| Some((*log, self.changed_dir_assignment(cx, *log)?));
+
+        let changed = |log: &LogId| Some((*log, self.changed_assignment(cx, replicas, *log)?));
         // Resume after the last log reported, so that rejected assignments do not starve the others.
-        let last = LogId(dirs.last_reported);
-        let next = dirs.unreported.range((Excluded(last), Unbounded)).chain(dirs.unreported.range(..=last));
+        let last = LogId(self.last_reported);
+        let next = self.unreported.range((Excluded(last), Unbounded)).chain(self.unreported.range(..=last));
         let next = next.filter_map(changed).take(ASSIGNMENTS_PER_REQUEST_MAX);
-        let (logs, replicas): (Vec<LogId>, Vec<DirectoryAssignment>) = next.unzip();
-        if replicas.is_empty() {
-            self.dirs.unreported.clear();
+        let (logs, assignments): (Vec<LogId>, Vec<DirectoryAssignment>) = next.unzip();
+        if assignments.is_empty() {
+            self.unreported.clear();
             return;
         }
-        self.dirs.request_in_flight = true;
-        self.dirs.not_before = 0;
-        self.dirs.last_reported = logs.last().map_or(0, |log| log.0);
-        let reported: Vec<Uuid> = replicas.iter().map(|assignment| assignment.directory).collect();
-        let command = Command::AssignDirectories { broker: cx.node, epoch: cx.status.broker_epoch, replicas };
+        self.request_in_flight = true;
+        self.not_before = 0;
+        self.last_reported = logs.last().map_or(0, |log| log.0);
+        let reported: Vec<Uuid> = assignments.iter().map(|assignment| assignment.directory).collect();
+        let command =
+            Command::AssignDirectories { broker: cx.node, epoch: cx.status.broker_epoch, replicas: assignments };
         cx.send_to_controller(command, ControllerCall::DirAssignments { logs, dirs: reported });
     }
 
     /// `reported` has the directory that was reported for each of `logs`.
-    pub fn on_dir_assignment_response(
+    pub(crate) fn on_assignment_response(
         &mut self,
         cx: &mut Cx<'_, '_>,
+        replicas: &mut Replicas,
         logs: &[LogId],
         reported: &[Uuid],
         reply: Option<Reply>,
     ) {
-        self.dirs.request_in_flight = false;
+        self.request_in_flight = false;
         match reply {
             // A rejection means that the partition has changed, which queues its log again. Retry only logs that
             // have no leader yet, are damaged, or have moved since.
@@ -316,51 +296,51 @@ impl ReplicaManager {
                 for (at, log) in logs.iter().enumerate() {
                     let is_refused = results.get(at) == Some(&Err(ErrorCode::LeaderNotAvailable));
                     if is_refused {
-                        self.on_damaged_replica_rejected(cx, *log);
+                        damage::on_return_refused(cx, replicas, *log);
                     }
                     let has_moved = self
-                        .changed_dir_assignment(cx, *log)
+                        .changed_assignment(cx, replicas, *log)
                         .is_some_and(|assignment| assignment.directory != reported[at]);
-                    if is_refused || self.replicas.hosted(*log).is_some_and(|hosted| hosted.integrity.is_damaged()) {
-                        self.dirs.not_before = cx.now.saturating_add(RETRY_MS);
+                    if is_refused || replicas.hosted(*log).is_some_and(|hosted| hosted.integrity.is_damaged()) {
+                        self.not_before = cx.now.saturating_add(RETRY_MS);
                     } else if !has_moved {
-                        self.dirs.unreported.remove(log);
+                        self.unreported.remove(log);
                     }
                 }
             }
-            _ => self.dirs.not_before = cx.now.saturating_add(RETRY_MS),
+            _ => self.not_before = cx.now.saturating_add(RETRY_MS),
         }
     }
 
     /// Whether the metadata has yet to name the missing directory that may hold a partition's only log. Until then, the
     /// directories' new epochs must not be reported, because the old ones are the evidence against that directory.
-    pub(crate) fn has_unrecorded_suspect(&self, state: &NodeState) -> bool {
-        self.dirs.unreported.iter().any(|log| self.suspected_dir_of(state, *log).is_some())
+    pub(crate) fn has_unrecorded_suspect(&self, state: &NodeState, replicas: &Replicas) -> bool {
+        self.unreported.iter().any(|log| self.suspected_dir_of(state, replicas, *log).is_some())
     }
 
     /// The missing directory that may hold this partition's only log, unless the metadata names it already.
-    fn suspected_dir_of(&self, state: &NodeState, log: LogId) -> Option<Uuid> {
+    fn suspected_dir_of(&self, state: &NodeState, replicas: &Replicas, log: LogId) -> Option<Uuid> {
         let hosted =
-            self.replicas.hosted(log).filter(|hosted| hosted.dir.is_none() && hosted.integrity.may_be_only_copy())?;
-        self.dirs.suspected_dir(state, partition_of(state, hosted)?.directory(state.node))
+            replicas.hosted(log).filter(|hosted| hosted.dir.is_none() && hosted.integrity.may_be_only_copy())?;
+        self.suspected_dir(state, partition_of(state, hosted)?.directory(state.node))
     }
 
     /// A log's actual directory assignment, if it differs from the metadata.
-    fn changed_dir_assignment(&self, cx: &Cx<'_, '_>, log: LogId) -> Option<DirectoryAssignment> {
-        let hosted = self.replicas.hosted(log)?;
+    fn changed_assignment(&self, cx: &Cx<'_, '_>, replicas: &Replicas, log: LogId) -> Option<DirectoryAssignment> {
+        let hosted = replicas.hosted(log)?;
         let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition)?;
-        let suspected = self.suspected_dir_of(cx.state, log);
+        let suspected = self.suspected_dir_of(cx.state, replicas, log);
         let directory = match (hosted.dir, &hosted.state) {
             _ if hosted.integrity.loss().is_some() => directory::LOST,
-            _ if hosted.integrity.counts_as_lost() && self.has_other_eligible_replica(cx, known) => directory::LOST,
-            (Some(dir), _) => *self.dirs.ids.get(dir)?,
+            _ if hosted.integrity.counts_as_lost() && damage::has_other_eligible_replica(cx, known) => directory::LOST,
+            (Some(dir), _) => *self.ids.get(dir)?,
             // Unless the replica names the missing directory, a later start would create an empty log in place of the only
             // copy.
             (None, State::Offline(fault)) if !fault.passes && suspected.is_some() => suspected?,
             // The log failed to open and has no recorded directory. A recorded one is left unchanged, since it may come
             // back.
             (None, State::Offline(fault)) if !fault.passes && !directory::is_known(known.directory(cx.node)) => {
-                match self.dirs.failed()[..] {
+                match self.failed()[..] {
                     [] => return None,
                     // The replica then returns with that directory. If marked as lost, the last ISR member could never
                     // lead again.
@@ -374,6 +354,31 @@ impl ReplicaManager {
             DirectoryAssignment { topic: hosted.name.topic_id, partition: hosted.name.partition, directory };
         if known.replicas.contains(&cx.node) && known.directory(cx.node) != directory { Some(assignment) } else { None }
     }
+}
+
+/// Promotes a future log that has nearly caught up. The partition keeps its state and accepts writes, which storage
+/// queues while it switches directories.
+pub(crate) fn on_future_log_caught_up(
+    cx: &mut Cx<'_, '_>,
+    replicas: &Replicas,
+    log: LogId,
+    generation: u32,
+    dir: usize,
+) {
+    // The replica may have been removed during the copy.
+    let Some(hosted) = replicas.hosted(log) else { return };
+    if let Some(dir) = hosted.dir
+        && hosted.integrity.loss().is_some()
+    {
+        // The evidence of the loss would stay behind, so the move is cancelled.
+        return cx.out.push(Effect::CopyToFutureLog { log, generation: hosted.generation, dir });
+    }
+    if hosted.generation != generation || matches!(hosted.state, State::Opening | State::Offline(_)) {
+        // The log was truncated or reopened meanwhile, so the copy is stale.
+        let generation = hosted.generation;
+        return cx.out.push(Effect::CopyToFutureLog { log, generation, dir });
+    }
+    cx.out.push(Effect::PromoteFutureLog { log, generation });
 }
 
 /// The error for a replica in an offline log directory.

@@ -1,25 +1,18 @@
 //! Log start offsets that differ between replicas (rule 22). A follower deletes only the records that its leader has
 //! deleted for a reason that applies to all replicas. It keeps the others under its own retention.
 
-use super::{HostedReplica, ReplicaManager, State};
-use crate::broker::context::{Cx, NodeState};
+use super::cleanup::request_cleanup;
+use super::space::full_dir;
+use super::{HostedReplica, Replicas, State};
+use crate::broker::context::{Cx, Event, NodeState};
+use crate::event::StorageError;
 use crate::health::Problem;
 use crate::meta::healing::REPORTED_REPLICAS_MAX;
 use crate::meta::topic_history::ShortenedStart;
 use crate::removal::{LogStart, Retention, StartReason, Trim};
 use crate::step::Effect;
-use crate::types::{LogId, Offset};
+use crate::types::{LogId, Offset, promotion_offset};
 use std::collections::BTreeSet;
-
-/// The logs that have lacked their first records at some time since startup.
-#[derive(Debug, Default)]
-pub(super) struct ShortenedLogs(BTreeSet<LogId>);
-
-impl ShortenedLogs {
-    pub fn forget(&mut self, log: LogId) {
-        self.0.remove(&log);
-    }
-}
 
 impl HostedReplica {
     /// The partition's first offset as this replica has it, if the log is open.
@@ -107,53 +100,108 @@ impl HostedReplica {
     }
 }
 
-impl ReplicaManager {
-    pub(crate) fn set_start_reason(&mut self, log: LogId, start: LogStart) {
-        if let Some(hosted) = self.replicas.hosted_mut(log) {
-            hosted.start_reason = Some(start);
-            if hosted.lost_from().is_some() {
-                self.shortened.0.insert(log);
+/// Advances the log start offset.
+pub(crate) fn trim(cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId, trim: Trim) {
+    let generation = replicas.expect(log).generation;
+    // Save producer state first: a deleted batch may be retried after a power failure.
+    save_producers_below(cx, replicas, log, trim.start());
+    cx.out.push(Effect::Trim { log, generation, trim });
+}
+
+/// Handles the completion of [`Effect::Trim`], or any other change of the log start offset.
+pub(crate) fn on_trimmed(
+    cx: &mut Cx<'_, '_>,
+    replicas: &mut Replicas,
+    log: LogId,
+    generation: u32,
+    result: Result<Offset, StorageError>,
+) {
+    let Some(hosted) = replicas.in_generation(log, generation) else { return };
+    let moved = result.as_ref().ok().copied();
+    match (result, &mut hosted.state) {
+        (Ok(start), State::Leading(leader)) => {
+            leader.trimmed_to(start);
+            hosted.waiters.log_start_advanced(cx, &hosted.state);
+            let is_awaited = hosted.waiters.awaits_log_start();
+            cx.emit(Event::LogStartAdvanced { log, is_awaited });
+        }
+        (Ok(start), State::Following(follower)) => {
+            let before = follower.start();
+            follower.trimmed_to(start);
+            if follower.start() > before {
+                cx.emit(Event::ReplicaChanged(log));
+                // The leader may be waiting for the new start offset.
+                cx.emit(Event::FollowerChanged(log));
             }
         }
+        (Err(_), State::Following(follower)) => follower.trim_failed(),
+        (Err(fault), State::Leading(_)) => hosted.waiters.trim_failed(cx, fault.code),
+        _ => {}
     }
-
-    /// The shortened starts that differ from those in the metadata.
-    pub(crate) fn unrecorded_starts(&self, state: &NodeState) -> Vec<ShortenedStart> {
-        let recorded = state.image.shortened_replicas(state.node);
-        let mut logs: BTreeSet<LogId> =
-            recorded.filter_map(|(topic, partition)| self.replicas.find(topic, partition)).collect();
-        logs.extend(&self.shortened.0);
-
-        let starts = logs.into_iter().filter_map(|log| self.replicas.hosted(log)?.shortened_start());
-        starts.filter(|start| !state.image.has_recorded(state.node, start)).take(REPORTED_REPLICAS_MAX).collect()
-    }
-
-    /// Deletes what the leader has deleted for all replicas, or takes over its reason for records that are gone already.
-    pub(super) fn follow_log_start(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        let hosted = self.replicas.expect_mut(log);
-        // A response with an error has no log start offset.
-        let Some(leader) = hosted.leader_start() else { return };
-        let are_kept = hosted.has_older_records();
-        if are_kept != hosted.start_reason.is_some_and(LogStart::is_before_leader) {
-            cx.out.push(Effect::MarkOlderRecords { log, are_kept });
-        }
-
-        let State::Following(follower) = &mut hosted.state else { unreachable!("only a follower has a leader") };
-        let explained = leader.agreed().min(follower.start());
-        let lacks_reason = hosted.start_reason.is_some_and(|own| own.agreed() < explained);
-        if let Some(start) = follower.trim_due() {
-            self.trim(cx, log, Trim::of_leader(start, leader));
-        } else if lacks_reason {
-            self.trim(cx, log, Trim::of_leader(explained, leader));
+    if let Some(start) = moved {
+        save_producers_below(cx, replicas, log, start);
+        // The segments of a tiered log, or on a full disk, do not wait for the next retention pass.
+        let is_open = |hosted: &&HostedReplica| matches!(hosted.state, State::Leading(_) | State::Following(_));
+        if let Some(hosted) = replicas.hosted(log).filter(is_open)
+            && (hosted.remote.settings.is_tiered || full_dir(cx, hosted).is_some())
+        {
+            request_cleanup(cx, log, hosted);
         }
     }
+}
 
-    pub(crate) fn start_problem(&self, state: &NodeState) -> Option<Problem> {
-        let mut found = self.replicas.all_hosted().filter_map(|(_, hosted)| hosted.describe_start_difference());
-        let (mut cause, hint) = found.next()?;
-        if let others @ 1.. = found.count() {
-            cause += &format!("; {others} more partition(s) differ too");
-        }
-        Some(Problem { node: state.node, kind: "log_start_differs", is_warning: true, cause, hint })
+/// Deletes what the leader has deleted for all replicas, or takes over its reason for records that are gone already.
+pub(super) fn follow_leader(cx: &mut Cx<'_, '_>, replicas: &mut Replicas, log: LogId) {
+    let hosted = replicas.expect_mut(log);
+    // A response with an error has no log start offset.
+    let Some(leader) = hosted.leader_start() else { return };
+    let are_kept = hosted.has_older_records();
+    if are_kept != hosted.start_reason.is_some_and(LogStart::is_before_leader) {
+        cx.out.push(Effect::MarkOlderRecords { log, are_kept });
     }
+
+    let State::Following(follower) = &mut hosted.state else { unreachable!("only a follower has a leader") };
+    let explained = leader.agreed().min(follower.start());
+    let lacks_reason = hosted.start_reason.is_some_and(|own| own.agreed() < explained);
+    if let Some(start) = follower.trim_due() {
+        trim(cx, replicas, log, Trim::of_leader(start, leader));
+    } else if lacks_reason {
+        trim(cx, replicas, log, Trim::of_leader(explained, leader));
+    }
+}
+
+/// Writes a producer snapshot if the records from `start` on are not enough to rebuild the producer state.
+fn save_producers_below(cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId, start: Offset) {
+    let hosted = replicas.expect(log);
+    // A busy log always has an append in progress. Storage writes the snapshot after that.
+    let (end, producers, epochs) = match &hosted.state {
+        State::Leading(leader) => (leader.end(), leader.producers(), leader.epochs()),
+        State::Following(follower) => (follower.end(), follower.producers(), follower.epochs()),
+        State::Opening | State::Offline(_) => return,
+    };
+    // Without the mirrored records, a replay could not tell that an older snapshot has the source's producers.
+    let drops_promotion = promotion_offset(epochs.entries()).is_some_and(|offset| offset <= start);
+    if drops_promotion || producers.have_sent_below(start) {
+        let generation = hosted.generation;
+        cx.out.push(Effect::SaveProducers { log, generation, offset: end, bytes: producers.encode() });
+    }
+}
+
+/// The shortened starts that differ from those in the metadata.
+pub(crate) fn unrecorded_starts(state: &NodeState, replicas: &Replicas) -> Vec<ShortenedStart> {
+    let recorded = state.image.shortened_replicas(state.node);
+    let mut logs: BTreeSet<LogId> = recorded.filter_map(|(topic, partition)| replicas.find(topic, partition)).collect();
+    logs.extend(replicas.shortened());
+
+    let starts = logs.into_iter().filter_map(|log| replicas.hosted(log)?.shortened_start());
+    starts.filter(|start| !state.image.has_recorded(state.node, start)).take(REPORTED_REPLICAS_MAX).collect()
+}
+
+pub(crate) fn start_problem(state: &NodeState, replicas: &Replicas) -> Option<Problem> {
+    let mut found = replicas.all_hosted().filter_map(|(_, hosted)| hosted.describe_start_difference());
+    let (mut cause, hint) = found.next()?;
+    if let others @ 1.. = found.count() {
+        cause += &format!("; {others} more partition(s) differ too");
+    }
+    Some(Problem { node: state.node, kind: "log_start_differs", is_warning: true, cause, hint })
 }

@@ -1,25 +1,22 @@
 //! Applies metadata changes to the local replicas: opens and deletes logs, assigns roles, and updates topic settings.
 
-use super::integrity::{IfMissing, Integrity};
+use super::integrity::Integrity;
 use super::log_dirs::{LogLocation, offline_dir_error};
-use super::{HostedReplica, ReplicaManager, State};
-use crate::broker::PartitionStatus;
+use super::partition::effective_min_isr;
+use super::state::Transition;
+use super::{HostedReplica, ReplicaManager, State, damage, mirrored, tiered};
 use crate::broker::context::{Cx, Event};
-use crate::config::TopicSettings;
+use crate::broker::purgatory::PartitionStatus;
+use crate::config::remote::TopicRemoteSettings;
 use crate::error::ErrorCode;
 use crate::event::{LogName, Opened};
-use crate::meta::{Image, PartitionImage, directory};
+use crate::meta::Image;
+use crate::meta::mirror::State as MirrorState;
 use crate::planted::Flaw;
 use crate::removal::{FormerReplica, Removal, Retention};
 use crate::replica::{Assignment, Durability, Follower, Leader, Moved};
 use crate::step::Effect;
-use crate::types::{LogId, NodeId, Partition, TopicId};
-
-/// The effective `min.insync.replicas` of a partition.
-pub(super) fn effective_min_isr(settings: &TopicSettings, partition: Option<&PartitionImage>) -> usize {
-    let min_isr = usize::try_from(settings.min_insync_replicas).unwrap_or(1);
-    partition.map_or(min_isr, |known| known.effective_min_isr(min_isr))
-}
+use crate::types::{Epoch, LogId, NodeId, Partition, TopicId};
 
 /// Whether this node leads a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,18 +33,23 @@ enum ShouldLead {
 
 impl ReplicaManager {
     /// Reconciles a partition with the image: adds the local replica, changes its role, or removes it.
-    pub fn reconcile_partition(&mut self, cx: &mut Cx<'_, '_>, id: TopicId, partition: Partition) -> Option<LogId> {
+    pub(crate) fn reconcile_partition(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        id: TopicId,
+        partition: Partition,
+    ) -> Option<LogId> {
         let is_assigned = cx.image.partition(id, partition)?.replicas.contains(&cx.node);
         match (self.replicas.find(id, partition), is_assigned) {
             (Some(log), true) => {
                 let has_others = cx.image.partition(id, partition).is_some_and(|known| known.replication_factor() > 1);
                 let hosted = self.replicas.expect_mut(log);
                 if has_others && hosted.integrity.replicated() && matches!(hosted.state, State::Offline(_)) {
-                    self.reopen_offline_log(cx, log);
+                    self.replicas.reopen_offline_log(cx, log);
                 }
                 self.change_role(cx, log);
                 // The recorded directory may predate a later move.
-                self.queue_dir_assignment(log);
+                self.dirs.queue_assignment(log);
             }
             // Records replayed before this process registered may be outdated: a later one may assign the replica back.
             (Some(log), false) if self.startup.is_registered() => {
@@ -61,7 +63,7 @@ impl ReplicaManager {
     }
 
     /// Adds a local replica if the image assigns one to this node. Returns the log it starts to open.
-    pub(super) fn add_replica(&mut self, cx: &mut Cx<'_, '_>, id: TopicId, partition: Partition) -> Option<LogId> {
+    fn add_replica(&mut self, cx: &mut Cx<'_, '_>, id: TopicId, partition: Partition) -> Option<LogId> {
         let topic = cx.image.topic_by_id(id)?;
         let index = usize::try_from(partition).ok()?;
         let known = topic.partitions.get(index).filter(|known| known.replicas.contains(&cx.node))?;
@@ -71,22 +73,7 @@ impl ReplicaManager {
         let settings = cx.state.topic_settings(&topic.name);
         let generation = self.replicas.next_generation();
         let location = self.dirs.locate(known.directory(cx.node));
-        // A crash can leave the recorded directory out of date, so at startup any missing directory may hold the log.
-        let recorded = known.directory(cx.node);
-        let may_be_missing = self.dirs.is_missing(recorded)
-            || (!cx.status.logs_loaded()
-                && (self.dirs.is_any_missing(cx) || self.dirs.suspected_dir(cx.state, recorded).is_some()));
-        // The controller believes that the replica is intact in an online directory, and may elect it.
-        let may_have_moved = may_be_missing && known.replication_factor() > 1 && matches!(location, LogLocation::In(_));
-        // A sole replica has no other source for its data.
-        let is_lost = recorded == directory::LOST && !self.dirs.accepts_lost_logs();
-        let if_missing = if may_have_moved {
-            IfMissing::Fail
-        } else if known.replication_factor() == 1 && (may_be_missing || is_lost) {
-            IfMissing::FailWhileSole
-        } else {
-            IfMissing::Create
-        };
+        let if_missing = self.dirs.if_missing(cx, known, location);
         let mut hosted = HostedReplica::new(name.clone(), generation, settings, lead_after);
         hosted.remote.settings = hosted.settings.remote;
         hosted.is_sole_replica = known.replication_factor() == 1;
@@ -97,14 +84,15 @@ impl ReplicaManager {
             hosted.in_sync_epoch = known.leader_epoch;
         }
         hosted.mirror_state = cx.image.mirror_state(&topic.name);
-        self.pre_leadership_batches.move_to_partition(cx.now, &name, &mut hosted.rejected_producers);
+        self.rejections.move_to_partition(cx.now, &name, &mut hosted.rejected_producers);
         let log = self.replicas.insert(hosted);
         self.traffic.add_topic(id);
         let dir = match location {
             LogLocation::In(dir) => Some(dir),
             LogLocation::Anywhere => None,
             LogLocation::Offline => {
-                self.take_offline(cx, log, offline_dir_error());
+                let transition = self.replicas.take_offline(cx, log, offline_dir_error());
+                self.on_transition(cx, log, transition);
                 return None;
             }
         };
@@ -114,7 +102,7 @@ impl ReplicaManager {
     }
 
     /// Removes replicas that are not assigned to this node, once the image has reached this process's registration.
-    pub fn remove_unassigned_replicas(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn remove_unassigned_replicas(&mut self, cx: &mut Cx<'_, '_>) {
         let is_current = |hosted: &HostedReplica| {
             let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
             known.is_some_and(|known| known.replicas.contains(&cx.node))
@@ -138,24 +126,22 @@ impl ReplicaManager {
         };
         let removal = Removal::of_replica(cx.image, replica).expect("the replica is no longer assigned");
         let was_opening = matches!(hosted.state, State::Opening);
-        self.fail_waiters(cx, log, code);
-        let opening = std::mem::take(&mut self.replicas.expect_mut(log).until_open);
+        self.replicas.fail_waiters(cx, log, code);
+
         self.flow.close(cx.state, self.replicas.expect_mut(log));
-        self.commit_sets.review(log);
-        self.replicas.remove(log);
+        self.commit_sets.schedule_review(log);
+        let mut removed = self.replicas.remove(log);
         self.resignations.forget(log);
-        self.shortened.forget(log);
-        self.update_role_index(cx, log);
-        for (token, index) in opening {
-            cx.complete_part(token, index, PartitionStatus::Failed(code));
-        }
+
+        self.on_role_changed(cx, log);
+        removed.waiters.open_ended(cx, PartitionStatus::Failed(code));
         cx.out.push(Effect::Delete { log, removal });
         if was_opening {
-            self.count_startup_log(cx);
+            self.startup.open_ended(cx);
         }
     }
 
-    pub fn remove_topic_replicas(&mut self, cx: &mut Cx<'_, '_>, id: TopicId) {
+    pub(crate) fn remove_topic_replicas(&mut self, cx: &mut Cx<'_, '_>, id: TopicId) {
         self.traffic.remove_topic(id);
         for log in Vec::from_iter(self.replicas.of_topic(id)) {
             self.remove_replica(cx, log, ErrorCode::UnknownTopicOrPartition);
@@ -164,24 +150,17 @@ impl ReplicaManager {
     }
 
     /// Opens the logs listed in the metadata at startup.
-    pub fn open_logs(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn open_logs(&mut self, cx: &mut Cx<'_, '_>) {
         self.startup.begin_opens();
         for (id, partition) in all_partitions(cx.image) {
             self.add_replica(cx, id, partition);
         }
-        self.count_startup_log(cx);
-    }
-
-    /// Counts one log that startup waits for as opened or failed.
-    pub(super) fn count_startup_log(&mut self, cx: &mut Cx<'_, '_>) {
-        if self.startup.open_ended() {
-            cx.emit(Event::LogsLoaded);
-        }
+        self.startup.open_ended(cx);
     }
 
     /// After a metadata snapshot is installed: makes deposed leaders step down. This comes before the new configs,
     /// which might let them commit records that only they have.
-    pub fn resign_lost_leaderships(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn resign_lost_leaderships(&mut self, cx: &mut Cx<'_, '_>) {
         let leads = |hosted: &HostedReplica| {
             let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
             known.is_some_and(|known| known.leader == cx.node)
@@ -194,54 +173,37 @@ impl ReplicaManager {
         }
     }
 
-    pub fn reconcile_all(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn reconcile_all(&mut self, cx: &mut Cx<'_, '_>) {
         for (id, partition) in all_partitions(cx.image) {
             self.reconcile_partition(cx, id, partition);
         }
         cx.image.topics().for_each(|topic| self.update_mirror_state(cx, &topic.name));
     }
 
-    /// The partition's assignment and leader according to the image, and whether this node should lead.
-    fn role_of(&self, cx: &Cx<'_, '_>, hosted: &HostedReplica) -> (Assignment, NodeId, ShouldLead) {
-        let node = cx.node;
-        let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
-        let min_isr = effective_min_isr(&hosted.settings, known);
-        let Some(known) = known else {
-            // The topic is being deleted.
-            return (Assignment { node, min_isr, ..Assignment::default() }, -1, ShouldLead::No);
-        };
-        let assignment = Assignment {
-            node,
-            leader_epoch: known.leader_epoch,
-            partition_epoch: known.partition_epoch,
-            replicas: known.replicas.clone(),
-            isr: known.isr.clone(),
-            min_isr,
-            proposed: hosted.proposed.clone(),
-        };
-        // A sole replica cannot diverge from any other.
-        let is_intact = !hosted.integrity.is_damaged() || !self.has_other_eligible_replica(cx, known);
-        let is_new_epoch = known.leader_epoch > hosted.lead_after || Flaw::OldEpochResumed.is_planted();
-        let may_lead = hosted.integrity.loss().is_none() && (known.replicas.len() == 1 || (is_new_epoch && is_intact));
-        let leads = match (known.leader == node, may_lead) {
-            (true, true) => ShouldLead::Yes,
-            (true, false) => ShouldLead::AfterEpochBump,
-            (false, _) => ShouldLead::No,
-        };
-        (assignment, known.leader, leads)
+    /// Handles a change in broker registrations. Until this process's own registration appears, leader epochs may
+    /// belong to a previous incarnation. Returns whether it has just appeared.
+    pub(crate) fn brokers_changed(&mut self, cx: &Cx<'_, '_>, has_crashed: bool) -> bool {
+        self.proposals.check_all(&self.replicas);
+        self.commit_sets.schedule_all_reviews(cx.state, &self.replicas);
+        let has_appeared = cx.state.is_registered() && !self.startup.is_registered();
+        if has_appeared {
+            self.startup.registration_replayed(cx, &mut self.replicas, has_crashed);
+        }
+        has_appeared
     }
 
     /// Makes a newly opened log a leader or follower according to the current image.
     pub(super) fn take_role(&mut self, cx: &mut Cx<'_, '_>, log: LogId, mut opened: Opened) {
-        self.accept_loss_if_elected(cx, log);
+        self.losses.accept_if_elected(cx, log, self.replicas.expect_mut(log));
         opened.producers.mark_all_active(cx.now);
         self.flow.close(cx.state, self.replicas.expect_mut(log));
-        let commit_set = self.commit_set_of(cx.state, log);
         let hosted = self.replicas.expect(log);
+        assert!(matches!(hosted.state, State::Opening), "a log is closed before it is opened again");
+        let commit_set = self.commit_sets.of(cx.state, log, hosted);
         let generation = hosted.generation;
         let durability = hosted.durability();
         let known = if hosted.high_watermark >= 0 { hosted.high_watermark } else { opened.high_watermark };
-        let (assignment, leader, leads) = self.role_of(cx, hosted);
+        let (assignment, leader, leads) = role_of(cx, hosted);
         let epoch = assignment.leader_epoch;
         let backoff_until = hosted.backoff_until;
         let is_held = self.replicas.expect_mut(log).hold_for_remote_store(cx, leads == ShouldLead::Yes);
@@ -264,20 +226,20 @@ impl ReplicaManager {
         let hosted = self.replicas.expect_mut(log);
         hosted.state = state;
         hosted.proposed = None;
-        self.update_role_index(cx, log);
+        self.on_role_changed(cx, log);
         self.proposals.check([log]);
         self.forget_source_if_promoted(cx, log, None);
     }
 
     /// Updates a log's role after its partition changes in the image.
     pub(super) fn change_role(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        self.accept_loss_if_elected(cx, log);
+        self.losses.accept_if_elected(cx, log, self.replicas.expect_mut(log));
         let hosted = self.replicas.expect(log);
-        let (assignment, leader, leads) = self.role_of(cx, hosted);
+        let (assignment, leader, leads) = role_of(cx, hosted);
         let epoch = assignment.leader_epoch;
         let registered = self.startup.is_registered();
         let earlier = hosted.role_epoch();
-        let commit_set = self.commit_set_of(cx.state, log);
+        let commit_set = self.commit_sets.of(cx.state, log, hosted);
         let hosted = self.replicas.expect_mut(log);
         if assignment.isr.contains(&cx.node) {
             hosted.in_sync_epoch = epoch;
@@ -305,38 +267,66 @@ impl ReplicaManager {
                 known.set_commit_set(commit_set);
                 let moved = known.assigned(cx.now, &assignment);
                 hosted.state = State::Leading(known);
-                self.update_role_index(cx, log);
+                self.on_role_changed(cx, log);
                 // Pending ISR proposals are void, and a follower waiting to join will not send its position again.
                 self.proposals.check([log]);
                 self.on_leader_progress(cx, log, moved);
             }
             State::Leading(known) => {
                 hosted.state = State::Following(Box::new(Follower::step_down(*known, epoch, leader)));
-                self.update_role_index(cx, log);
-                self.fail_waiters(cx, log, ErrorCode::NotLeaderOrFollower);
+                self.on_transition(cx, log, Transition::Interrupted(ErrorCode::NotLeaderOrFollower));
             }
             State::Following(known) if leads == ShouldLead::Yes && epoch > known.epoch => {
                 hosted.expire_rejected_producers(cx.now);
                 let mut leader = Leader::lead(cx.now, *known, &assignment, commit_set);
                 leader.expect_first(&std::mem::take(&mut hosted.rejected_producers));
                 hosted.state = State::Leading(Box::new(leader));
-                self.update_role_index(cx, log);
+                self.on_role_changed(cx, log);
                 cx.emit(Event::LeaderReady(log));
             }
             State::Following(mut known) => {
                 known.follow(epoch, leader);
                 hosted.state = State::Following(known);
-                self.update_role_index(cx, log);
+                self.on_role_changed(cx, log);
             }
             // The role is assigned once the log is open.
             state @ (State::Opening | State::Offline(_)) => hosted.state = state,
         }
         self.forget_source_if_promoted(cx, log, earlier);
-        self.update_completeness(cx, log);
+        self.startup.update_completeness(cx, self.replicas.expect_mut(log));
         self.update_damage_state(cx, log);
     }
 
-    pub fn reconfigure(&mut self, cx: &mut Cx<'_, '_>, topic: &str) {
+    /// Lets a leader serve whose log has been compared with the remote store.
+    pub(crate) fn release_leader(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        if tiered::end_hold(&mut self.replicas, log) {
+            self.change_role(cx, log);
+        }
+    }
+
+    /// Applies a change of a topic's mirror state. A promotion changes the leader epochs first.
+    pub(crate) fn update_mirror_state(&mut self, cx: &mut Cx<'_, '_>, topic: &str) {
+        let logs =
+            cx.image.topic(topic).map(|topic| Vec::from_iter(self.replicas.of_topic(topic.id))).unwrap_or_default();
+        let state = cx.image.mirror_state(topic);
+        for log in logs {
+            let earlier = std::mem::replace(&mut self.replicas.expect_mut(log).mirror_state, state);
+            mirrored::set_source_start(&mut self.replicas, log, 0);
+            if state.is_none() && earlier.is_some_and(|earlier| earlier >= MirrorState::Mirroring) {
+                self.forget_source_if_promoted(cx, log, None);
+            }
+        }
+    }
+
+    /// `earlier` is the leader epoch of the replica's previous role.
+    fn forget_source_if_promoted(&mut self, cx: &mut Cx<'_, '_>, log: LogId, earlier: Option<Epoch>) {
+        if mirrored::forget_source_if_promoted(cx, log, self.replicas.expect_mut(log), earlier) {
+            self.abort_mirrored_transactions(cx, log, usize::MAX);
+        }
+    }
+
+    /// Applies a topic's changed settings to its replicas.
+    pub(crate) fn reconfigure(&mut self, cx: &mut Cx<'_, '_>, topic: &str) {
         // Settings may precede their topic in the metadata log, or outlast it.
         let Some(id) = cx.image.topic(topic).map(|topic| topic.id) else { return };
         let settings = cx.state.topic_settings(topic);
@@ -354,7 +344,7 @@ impl ReplicaManager {
             }
             hosted.settings = settings.clone();
             self.reconfigure_remote(cx, log, settings.remote);
-            self.commit_sets.review(log);
+            self.commit_sets.schedule_review(log);
             let hosted = self.replicas.expect_mut(log);
             let durability = hosted.durability();
             // Under the new settings the controller considers the replica complete, although it crashed under weaker
@@ -364,7 +354,7 @@ impl ReplicaManager {
                 hosted.integrity.damage_found();
                 self.update_damage_state(cx, log);
             }
-            self.compaction.watch(cx, log, self.replicas.expect(log));
+            self.cleanups.watch(cx, log, self.replicas.expect(log));
             let hosted = self.replicas.expect_mut(log);
             cx.out.push(Effect::Configure { log, config: hosted.log_config(cx.settings.producer_id_expiration_ms) });
             let generation = hosted.generation;
@@ -390,6 +380,48 @@ impl ReplicaManager {
             self.flush_timers.watch(log, self.replicas.expect(log));
         }
     }
+
+    fn reconfigure_remote(&mut self, cx: &mut Cx<'_, '_>, log: LogId, settings: TopicRemoteSettings) {
+        let remote = &mut self.replicas.expect_mut(log).remote;
+        let was_used = std::mem::replace(&mut remote.settings, settings) != TopicRemoteSettings::default();
+        if remote.is_held && !settings.is_tiered {
+            self.release_leader(cx, log);
+        }
+        tiered::update_role(cx, &mut self.replicas, log);
+        if was_used {
+            cx.emit(Event::RemoteRoleChanged(log));
+        }
+    }
+}
+
+/// The partition's assignment and leader according to the image, and whether this node should lead.
+fn role_of(cx: &Cx<'_, '_>, hosted: &HostedReplica) -> (Assignment, NodeId, ShouldLead) {
+    let node = cx.node;
+    let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
+    let min_isr = effective_min_isr(&hosted.settings, known);
+    let Some(known) = known else {
+        // The topic is being deleted.
+        return (Assignment { node, min_isr, ..Assignment::default() }, -1, ShouldLead::No);
+    };
+    let assignment = Assignment {
+        node,
+        leader_epoch: known.leader_epoch,
+        partition_epoch: known.partition_epoch,
+        replicas: known.replicas.clone(),
+        isr: known.isr.clone(),
+        min_isr,
+        proposed: hosted.proposed.clone(),
+    };
+    // A sole replica cannot diverge from any other.
+    let is_intact = !hosted.integrity.is_damaged() || !damage::has_other_eligible_replica(cx, known);
+    let is_new_epoch = known.leader_epoch > hosted.lead_after || Flaw::OldEpochResumed.is_planted();
+    let may_lead = hosted.integrity.loss().is_none() && (known.replicas.len() == 1 || (is_new_epoch && is_intact));
+    let leads = match (known.leader == node, may_lead) {
+        (true, true) => ShouldLead::Yes,
+        (true, false) => ShouldLead::AfterEpochBump,
+        (false, _) => ShouldLead::No,
+    };
+    (assignment, known.leader, leads)
 }
 
 fn all_partitions(image: &Image) -> impl Iterator<Item = (TopicId, Partition)> {

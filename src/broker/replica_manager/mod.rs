@@ -1,92 +1,149 @@
-//! [`ReplicaManager`]: this node's replicas, their leader or follower state, and the operations that wait on them.
+//! [`ReplicaManager`]: owns this node's replicas and the parts that manage them.
+//!
+//! [`Replicas`] is the table of replicas, and every other part has the state of one subject, such as ISR proposals or
+//! handovers. A part may change replicas and read other parts, but never changes another part. It returns what has changed,
+//! such as a [`Transition`] or a leader's progress, and the manager passes that on at once. A subject without state of its
+//! own, such as [`truncation`] or [`transactions`], is a module of functions over the table.
+//!
+//! The manager's methods are the events that concern several parts. Begin with the file for the event:
+//!
+//! | Event | File |
+//! |---|---|
+//! | The metadata adds or removes a replica, or changes its role or its settings | [`metadata_delta`] |
+//! | A producer, a coordinator or a mirror writes | [`writes`] |
+//! | Storage has opened, written or synced a log | [`log_events`] |
+//! | A follower or the controller answers a local leader | [`leader`] |
+//! | A leader answers a local follower | [`follower`] |
+//! | A log is damaged, outdated or has diverged | [`recovery`] |
+//! | A timer is due | This file |
 
-mod admission;
 mod append;
 mod appended_bytes;
-mod checkpoints;
-mod cleanup;
-mod commit_sets;
-mod coordinator_logs;
-mod crash;
-mod damage;
+pub(crate) mod checkpoints;
+pub(crate) mod cleanup;
+pub(crate) mod commit_sets;
+pub(crate) mod coordinator_logs;
+pub(crate) mod crash;
+pub(crate) mod damage;
 mod delayed;
 mod first_batches;
 mod flow;
 mod flush_timers;
 mod follower;
-mod handover;
-mod holds;
+pub(crate) mod handover;
+pub(crate) mod holds;
 mod integrity;
-mod isolation;
 mod isr;
 mod isr_self_removal;
-mod log_dirs;
+mod leader;
+pub(crate) mod log_dirs;
 mod log_events;
-mod log_start;
-mod loss;
+pub(crate) mod log_start;
+pub(crate) mod loss;
 mod metadata_delta;
-mod mirrored;
-mod outdated_dirs;
+pub(crate) mod mirrored;
 mod partition;
-mod pre_leadership;
+mod recovery;
 mod rejected_sequences;
-mod repair;
+mod rejections;
 mod replicas;
-mod replication;
-mod retention;
 mod space;
-mod stall;
 mod startup;
 mod state;
+mod suspension;
 mod throttles;
-mod tiered;
+pub(crate) mod tiered;
 mod traffic;
-mod transactions;
+pub(crate) mod transactions;
 mod truncation;
+mod writes;
 
-pub(crate) use admission::{AppendWait, PassedGates};
 pub use append::{AppendInfo, BatchRejection, validation_rules};
+pub(crate) use delayed::delay_until_all;
 pub use delayed::{Reader, WaitFor};
-pub(crate) use isolation::MetadataContact;
+pub(crate) use flow::{PassedGates, estimate_bytes};
+pub(crate) use follower::set_synced_by_all;
 pub use partition::HostedReplica;
-pub use pre_leadership::TopicRef;
 pub use rejected_sequences::{RejectedSequences, SequenceRange};
+pub use rejections::TopicRef;
 pub use replicas::Replicas;
 pub use state::State;
+pub(crate) use suspension::MetadataContact;
 pub use transactions::{TxnProducer, VerificationGuard};
 pub(crate) use truncation::PendingRestart;
+pub(crate) use writes::AppendWait;
 
-use super::context::Cx;
-use crate::types::Millis;
+use crate::broker::context::Cx;
+use crate::types::{LogId, Millis};
+use checkpoints::HighWatermarkCheckpoints;
+use cleanup::CleanupSchedule;
+use commit_sets::CommitSets;
+use flow::Flow;
+use flush_timers::FlushTimers;
+use handover::Handovers;
+use isr::IsrProposals;
+use isr_self_removal::Resignations;
+use log_dirs::LogDirs;
+use loss::Losses;
+use partition::partition_of;
+use rejections::Rejections;
+use replicas::Role;
+use space::FullDirs;
+use startup::Startup;
+use state::Transition;
 use std::ops::Deref;
+use suspension::Suspensions;
+use throttles::Throttles;
+use traffic::Traffic;
 
-/// Each part keeps its own state. The manager's methods are the transitions of a replica, which concern several parts.
 #[derive(Debug, Default)]
 pub struct ReplicaManager {
     replicas: Replicas,
-    startup: startup::Startup,
-    dirs: log_dirs::LogDirs,
-    outdated_dirs: outdated_dirs::OutdatedDirs,
-    full_dirs: space::FullDirs,
-    shortened: log_start::ShortenedLogs,
 
-    isolation: isolation::Isolation,
-    stalls: stall::Stalls,
-    proposals: isr::IsrProposals,
-    resignations: isr_self_removal::Resignations,
-    commit_sets: commit_sets::CommitSets,
-    handovers: handover::Handovers,
+    // Recovery and the log directories.
+    startup: Startup,
+    losses: Losses,
+    dirs: LogDirs,
+    full_dirs: FullDirs,
 
-    pre_leadership_batches: pre_leadership::PreLeadershipBatches,
-    rejected_sequences: RejectedSequences,
-    traffic: traffic::Traffic,
-    throttles: throttles::Throttles,
-    flow: flow::Flow,
+    // The ISR and leadership.
+    proposals: IsrProposals,
+    commit_sets: CommitSets,
+    resignations: Resignations,
+    handovers: Handovers,
+    suspensions: Suspensions,
 
-    flush_timers: flush_timers::FlushTimers,
-    checkpoints: checkpoints::HighWatermarkCheckpoints,
-    retention: retention::RetentionPass,
-    compaction: cleanup::CompactionChecks,
+    // The path of a record.
+    flow: Flow,
+    throttles: Throttles,
+    traffic: Traffic,
+    rejections: Rejections,
+
+    // Timed work on the logs.
+    flush_timers: FlushTimers,
+    checkpoints: HighWatermarkCheckpoints,
+    cleanups: CleanupSchedule,
+}
+
+/// The parts that other components call directly, borrowed together so that one can be given the table or another part.
+/// Their `pub(crate)` methods change no replica's role, so the manager has nothing to pass on.
+///
+/// `cx!` reads the whole broker, so build the context before borrowing these.
+pub(crate) struct PartsMut<'a> {
+    pub table: &'a mut Replicas,
+    pub losses: &'a mut Losses,
+    pub dirs: &'a mut LogDirs,
+    pub full_dirs: &'a mut FullDirs,
+    pub proposals: &'a mut IsrProposals,
+    pub commit_sets: &'a mut CommitSets,
+    pub resignations: &'a mut Resignations,
+    pub handovers: &'a mut Handovers,
+    pub suspensions: &'a mut Suspensions,
+    pub flow: &'a mut Flow,
+    pub throttles: &'a mut Throttles,
+    pub rejections: &'a mut Rejections,
+    pub checkpoints: &'a mut HighWatermarkCheckpoints,
+    pub cleanups: &'a mut CleanupSchedule,
 }
 
 /// Any component may look replicas up, and one that does nothing else takes only `&Replicas`.
@@ -100,21 +157,16 @@ impl Deref for ReplicaManager {
 }
 
 impl ReplicaManager {
-    pub fn new() -> Self {
-        ReplicaManager::default()
-    }
-
     pub fn deadline(&self) -> Option<Millis> {
         let timers = [
             self.flush_timers.deadline(),
-            self.retention.deadline(),
-            self.compaction.deadline(),
+            self.cleanups.deadline(),
             self.full_dirs.deadline(),
             self.replicas.backoff_deadline(),
             self.checkpoints.deadline(),
             self.proposals.deadline(),
             self.dirs.deadline(),
-            self.outdated_dirs.deadline(),
+            self.losses.deadline(),
             self.flow.deadline(),
             self.commit_sets.deadline(),
             self.handovers.deadline(),
@@ -127,21 +179,16 @@ impl ReplicaManager {
         let now = cx.now;
         let is_due = |deadline: Option<Millis>| deadline.is_some_and(|at| at <= now);
         self.flush_timers.request_due(cx, &mut self.replicas);
-        if is_due(self.retention.deadline()) {
-            self.retention.run(cx, &mut self.replicas);
-        }
-        if is_due(self.compaction.deadline()) {
-            self.compaction.run(cx, &self.replicas, &self.retention);
-        }
+        self.cleanups.tick(cx, &mut self.replicas);
         if is_due(self.full_dirs.deadline()) {
-            self.retry_failed_opens(cx);
+            self.full_dirs.retry_failed_opens(cx, &mut self.replicas);
         }
         self.flow.tick(cx, &mut self.replicas);
         if is_due(self.handovers.deadline()) {
-            self.poll_handovers(cx);
+            self.handovers.poll(cx, &self.replicas, &self.flow);
         }
-        if self.outdated_dirs.has_work() {
-            self.poll_outdated_dirs(cx);
+        if self.losses.has_work() {
+            self.check_outdated_dirs(cx);
         }
         self.replicas.end_backoffs(now);
         if is_due(self.checkpoints.deadline()) {
@@ -153,27 +200,108 @@ impl ReplicaManager {
         }
     }
 
-    pub(crate) fn flow(&self) -> &flow::Flow {
-        &self.flow
+    /// Acts on a part's change to a replica's state.
+    fn on_transition(&mut self, cx: &mut Cx<'_, '_>, log: LogId, transition: Transition) {
+        match transition {
+            Transition::None => {}
+            Transition::Truncating => self.on_role_changed(cx, log),
+            Transition::Interrupted(code) => {
+                self.on_role_changed(cx, log);
+                self.replicas.fail_waiters(cx, log, code);
+            }
+        }
     }
 
-    pub(crate) fn traffic(&self) -> &traffic::Traffic {
-        &self.traffic
+    /// Brings all parts up to date after a replica has changed its role, or has been removed.
+    fn on_role_changed(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        self.replicas.note_change();
+        tiered::update_role(cx, &mut self.replicas, log);
+        self.commit_sets.schedule_review(log);
+        self.throttles.forget_lag(log);
+        self.flow.note_role_change();
+
+        if let Some(hosted) = self.replicas.hosted_mut(log) {
+            if hosted.open_replica().is_none() {
+                self.flow.close(cx.state, hosted);
+            }
+            self.flow.count_committed(cx.state, hosted);
+            if partition_of(cx.state, hosted).is_some_and(|known| known.recovering && known.leader == cx.node) {
+                // A leader from an unclean election may lack records, so its producer state is incomplete too.
+                hosted.producers_complete_from = hosted.producers_complete_from.max(cx.image.next_producer_id());
+            }
+        }
+
+        if self.replicas.index_role(cx, log) != Role::None {
+            self.checkpoints.schedule(cx);
+        }
+    }
+}
+
+/// Access to the parts.
+impl ReplicaManager {
+    /// The table, for the functions that change a replica but no other part.
+    #[inline]
+    pub(crate) fn table_mut(&mut self) -> &mut Replicas {
+        &mut self.replicas
     }
 
-    pub(crate) fn throttles(&self) -> &throttles::Throttles {
-        &self.throttles
+    #[inline]
+    pub(crate) fn parts_mut(&mut self) -> PartsMut<'_> {
+        PartsMut {
+            table: &mut self.replicas,
+            losses: &mut self.losses,
+            dirs: &mut self.dirs,
+            full_dirs: &mut self.full_dirs,
+            proposals: &mut self.proposals,
+            commit_sets: &mut self.commit_sets,
+            resignations: &mut self.resignations,
+            handovers: &mut self.handovers,
+            suspensions: &mut self.suspensions,
+            flow: &mut self.flow,
+            throttles: &mut self.throttles,
+            rejections: &mut self.rejections,
+            checkpoints: &mut self.checkpoints,
+            cleanups: &mut self.cleanups,
+        }
     }
 
-    pub(crate) fn dirs_mut(&mut self) -> &mut log_dirs::LogDirs {
-        &mut self.dirs
+    pub(crate) fn startup(&self) -> &Startup {
+        &self.startup
     }
 
-    pub fn dirs(&self) -> &log_dirs::LogDirs {
+    pub(crate) fn losses(&self) -> &Losses {
+        &self.losses
+    }
+
+    pub(crate) fn dirs(&self) -> &LogDirs {
         &self.dirs
     }
 
-    pub fn stopped_cleanly(&self) -> bool {
-        self.startup.stopped_cleanly()
+    pub(crate) fn commit_sets(&self) -> &CommitSets {
+        &self.commit_sets
+    }
+
+    pub(crate) fn handovers(&self) -> &Handovers {
+        &self.handovers
+    }
+
+    pub(crate) fn suspensions(&self) -> &Suspensions {
+        &self.suspensions
+    }
+
+    pub(crate) fn flow(&self) -> &Flow {
+        &self.flow
+    }
+
+    pub(crate) fn throttles(&self) -> &Throttles {
+        &self.throttles
+    }
+
+    pub(crate) fn traffic(&self) -> &Traffic {
+        &self.traffic
+    }
+
+    pub(crate) fn cleanups(&self) -> &CleanupSchedule {
+        &self.cleanups
     }
 }

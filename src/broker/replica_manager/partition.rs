@@ -1,28 +1,25 @@
 //! A hosted replica: the state of its log, its leader or follower, and the requests waiting on it.
 
 use super::State;
+use super::delayed::Waiters;
 use super::first_batches::{
     DelayedProducers, IN_FLIGHT_WINDOW_MS, have_former_leaders_answered, record_rejected_batch,
 };
 use super::integrity::Integrity;
 use super::tiered::RemoteState;
 use crate::broker::context::NodeState;
-use crate::broker::purgatory::Token;
 use crate::config::TopicSettings;
 use crate::error::ErrorCode;
 use crate::event::LogName;
 use crate::log::{LogCheckpoint, LogConfig};
+use crate::meta::PartitionImage;
 use crate::record::BatchHeader;
 use crate::record::producer::Producers;
 use crate::removal::LogStart;
-use crate::replica::{Durability, IsrChange, Leader};
+use crate::replica::{Durability, Epochs, IsrChange, Leader, ReplicaView};
 use crate::step::Effect;
 use crate::types::{Epoch, Millis, Offset, ProducerId};
-use std::collections::VecDeque;
 use std::sync::Arc;
-
-/// Requests waiting for an offset: the offset, the request's token, and the index of the partition in the request.
-pub type OffsetQueue = VecDeque<(Offset, Token, usize)>;
 
 /// A local replica of a partition.
 #[derive(Debug)]
@@ -39,19 +36,12 @@ pub struct HostedReplica {
     /// The settings changed while the log was not open.
     pub reconfigured: bool,
     pub state: State,
-    pub(crate) suspension: super::stall::Suspension,
-    /// Produce requests with acks=1, waiting for the append to the page cache.
-    pub until_appended: OffsetQueue,
-    /// Produce requests with acks=all, waiting for the high watermark.
-    pub until_committed: OffsetQueue,
-    /// DeleteRecords requests, waiting for the log start offset.
-    pub until_trimmed: OffsetQueue,
+    pub(crate) suspension: super::suspension::Suspension,
+    pub(super) waiters: Waiters,
     /// Idempotent producers that lost a batch to a failed append or because this node was not the leader yet. Kept
     /// until it leads.
     pub rejected_producers: Producers,
     delayed_producers: DelayedProducers,
-    /// Requests waiting for the log to open.
-    pub until_open: Vec<(Token, usize)>,
     pub(crate) appended_bytes: super::appended_bytes::AppendedBytes,
     /// The high watermark before the log was reopened; -1 before the first open.
     pub high_watermark: Offset,
@@ -99,12 +89,9 @@ impl HostedReplica {
             reconfigured: false,
             state: State::Opening,
             suspension: Default::default(),
-            until_appended: VecDeque::new(),
-            until_committed: VecDeque::new(),
-            until_trimmed: VecDeque::new(),
+            waiters: Waiters::default(),
             rejected_producers: Producers::new(),
             delayed_producers: DelayedProducers::default(),
-            until_open: Vec::new(),
             appended_bytes: Default::default(),
             high_watermark: -1,
             lead_after,
@@ -177,6 +164,24 @@ impl HostedReplica {
         self.state.leader_mut()
     }
 
+    /// The replica in either role, if its log is open.
+    pub(crate) fn open_replica(&self) -> Option<(ReplicaView<'_>, &Epochs)> {
+        match &self.state {
+            State::Leading(leader) => Some((ReplicaView::Leader(leader), leader.epochs())),
+            State::Following(follower) => Some((ReplicaView::Follower(follower), follower.epochs())),
+            State::Opening | State::Offline(_) => None,
+        }
+    }
+
+    /// The leader epoch of the replica's role, if its log is open.
+    pub(super) fn role_epoch(&self) -> Option<Epoch> {
+        match &self.state {
+            State::Leading(leader) => Some(leader.epoch),
+            State::Following(follower) => Some(follower.epoch),
+            State::Opening | State::Offline(_) => None,
+        }
+    }
+
     /// The last known high watermark.
     pub fn known_high_watermark(&self) -> Offset {
         self.state.high_watermark().unwrap_or(self.high_watermark)
@@ -215,6 +220,17 @@ impl HostedReplica {
         let flush_ms = if compact { flush_ms.min(delete_retention_ms / 2) } else { flush_ms };
         Durability::of(flush_messages, flush_ms)
     }
+}
+
+/// A replica's partition in the metadata image. `None` while its topic is being deleted.
+pub(super) fn partition_of<'s>(state: &'s NodeState, hosted: &HostedReplica) -> Option<&'s PartitionImage> {
+    state.image.partition(hosted.name.topic_id, hosted.name.partition)
+}
+
+/// The effective `min.insync.replicas` of a partition.
+pub(super) fn effective_min_isr(settings: &TopicSettings, partition: Option<&PartitionImage>) -> usize {
+    let min_isr = usize::try_from(settings.min_insync_replicas).unwrap_or(1);
+    partition.map_or(min_isr, |known| known.effective_min_isr(min_isr))
 }
 
 /// The subset of a topic's settings that the log uses.

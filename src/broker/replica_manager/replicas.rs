@@ -4,11 +4,16 @@
 //! step may [expect](Replicas::expect) it. A completion, a response or a timer may come after the removal, and
 //! is then dropped.
 
+use super::state::Transition;
 use super::{HostedReplica, State};
-use crate::broker::context::NodeState;
+use crate::broker::context::{Cx, Event, NodeState};
 use crate::collections::SmallMap;
 use crate::error::ErrorCode;
+use crate::event::{Level, StorageError};
+use crate::record::producer::Producers;
+use crate::removal::LogStart;
 use crate::replica::{Leader, ReplicaView};
+use crate::step::Effect;
 use crate::types::{Epoch, LogId, Millis, NodeId, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,6 +38,8 @@ pub struct Replicas {
     followed: SmallMap<NodeId, BTreeSet<LogId>>,
     /// When followers in backoff fetch again. The fetcher polls after every step, so these only have to cause a step.
     backoffs: BTreeSet<(Millis, LogId)>,
+    /// The logs that have lacked their first records at some time since startup.
+    shortened: BTreeSet<LogId>,
     last_generation: u32,
     /// Counts the changes of any replica's role or availability.
     version: u64,
@@ -46,6 +53,7 @@ impl Default for Replicas {
             led: BTreeSet::new(),
             followed: SmallMap::new(),
             backoffs: BTreeSet::new(),
+            shortened: BTreeSet::new(),
             last_generation: 0,
             version: 0,
         }
@@ -176,10 +184,7 @@ impl Replicas {
 
             let leader = hosted.leader().ok();
             assert_eq!(self.led.contains(&log), leader.is_some_and(Leader::has_followers), "the role is indexed");
-            if let Some((until, ..)) = hosted.until_committed.front() {
-                let leader = leader.expect("requests wait for a commit only on a leader");
-                assert!(*until > leader.high_watermark(), "a request is answered once its records are committed");
-            }
+            hosted.waiters.check_invariants(leader);
         }
     }
 }
@@ -210,6 +215,10 @@ impl Replicas {
     /// The logs that this node leads, and that have other replicas.
     pub(super) fn led(&self) -> &BTreeSet<LogId> {
         &self.led
+    }
+
+    pub(super) fn shortened(&self) -> &BTreeSet<LogId> {
+        &self.shortened
     }
 
     pub(super) fn follows_any(&self) -> bool {
@@ -244,7 +253,7 @@ impl Replicas {
     }
 }
 
-/// The transitions.
+/// The changes of the table and its indexes.
 impl Replicas {
     pub(super) fn insert(&mut self, hosted: HostedReplica) -> LogId {
         let log = LogId(self.slots.len() as u32);
@@ -256,10 +265,12 @@ impl Replicas {
         log
     }
 
-    pub(super) fn remove(&mut self, log: LogId) {
+    pub(super) fn remove(&mut self, log: LogId) -> Box<HostedReplica> {
         let hosted = self.slots[log.0 as usize].take().expect("the partition is hosted");
         let logs = self.by_topic.get_mut(&hosted.name.topic_id).expect("a hosted partition's topic is listed");
         logs[hosted.name.partition as usize] = None;
+        self.shortened.remove(&log);
+        hosted
     }
 
     /// Call once the replicas of a deleted topic are removed.
@@ -277,7 +288,17 @@ impl Replicas {
         self.version += 1;
     }
 
-    pub(super) fn set_role(&mut self, log: LogId, role: Role) {
+    /// Indexes the current role of a replica, which may have been removed. Wakes the fetcher for a follower.
+    pub(super) fn index_role(&mut self, cx: &mut Cx<'_, '_>, log: LogId) -> Role {
+        let role = match self.hosted(log).map(|hosted| &hosted.state) {
+            Some(State::Leading(leader)) if leader.has_followers() => Role::Leads,
+            Some(State::Following(follower)) if follower.leader >= 0 && follower.leader != cx.node => {
+                cx.emit(Event::FollowerChanged(log));
+                Role::Follows(follower.leader)
+            }
+            _ => Role::None,
+        };
+
         self.followed.retain(|leader, logs| {
             if role != Role::Follows(*leader) {
                 logs.remove(&log);
@@ -292,6 +313,7 @@ impl Replicas {
         } else {
             self.led.remove(&log);
         }
+        role
     }
 
     /// Keeps a follower from fetching before `until`.
@@ -311,5 +333,86 @@ impl Replicas {
         while self.backoff_deadline().is_some_and(|at| at <= now) {
             self.backoffs.pop_first();
         }
+    }
+
+    /// Records storage's report of why a log starts where it does.
+    pub(crate) fn set_start_reason(&mut self, log: LogId, start: LogStart) {
+        if let Some(hosted) = self.hosted_mut(log) {
+            hosted.start_reason = Some(start);
+            if hosted.lost_from().is_some() {
+                self.shortened.insert(log);
+            }
+        }
+    }
+}
+
+/// The transitions that close and reopen a log.
+impl Replicas {
+    /// Prepares a log for reopening and returns its new generation. Producer state is saved for batches still in
+    /// flight.
+    pub(super) fn prepare_reopen(&mut self, log: LogId) -> u32 {
+        self.note_change();
+        let generation = self.next_generation();
+        let hosted = self.expect_mut(log);
+        assert!(hosted.open_replica().is_some(), "only an open log is closed");
+        hosted.generation = generation;
+        hosted.rejected_producers = match hosted.leader() {
+            // A source's producers send nothing here.
+            Ok(leader) if !hosted.is_read_only() => leader.producers().without_transactions(),
+            _ => Producers::default(),
+        };
+        hosted.high_watermark = hosted.known_high_watermark();
+        if let State::Leading(leader) = &hosted.state {
+            // This incarnation was the leader, so it may resume in the same leader epoch.
+            hosted.lead_after = -1;
+            hosted.proposed = leader.proposed().cloned();
+        }
+        hosted.state = State::Opening;
+        generation
+    }
+
+    pub(super) fn request_open(&self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32) {
+        let hosted = self.expect(log);
+        let config = hosted.log_config(cx.settings.producer_id_expiration_ms);
+        let name = hosted.name.clone();
+        let dir = hosted.dir;
+        cx.out.push(Effect::Open {
+            log,
+            generation,
+            name,
+            dir,
+            config,
+            replay: false,
+            must_exist: hosted.integrity.must_exist(),
+        });
+    }
+
+    /// Retries opening an offline log.
+    pub(super) fn reopen_offline_log(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        let generation = self.next_generation();
+        let hosted = self.expect_mut(log);
+        assert!(matches!(hosted.state, State::Offline(_)), "an open log is closed before it is reopened");
+        hosted.generation = generation;
+        hosted.state = State::Opening;
+        self.request_open(cx, log, generation);
+    }
+
+    pub(super) fn take_offline(&mut self, cx: &mut Cx<'_, '_>, log: LogId, fault: StorageError) -> Transition {
+        let hosted = self.expect_mut(log);
+        if matches!(hosted.state, State::Offline(_)) {
+            return Transition::None;
+        }
+        let message = format!("{} is offline: {}", hosted.name.dir_name(), fault.message);
+        cx.log(Level::Error, message);
+        hosted.high_watermark = hosted.known_high_watermark();
+        hosted.state = State::Offline(fault);
+        Transition::Interrupted(ErrorCode::KafkaStorageError)
+    }
+
+    /// Fails the requests that wait for a log's leader.
+    pub(super) fn fail_waiters(&mut self, cx: &mut Cx<'_, '_>, log: LogId, code: ErrorCode) {
+        self.note_change();
+        cx.emit(Event::LeaderLost(log));
+        self.expect_mut(log).waiters.leader_lost(cx, code);
     }
 }

@@ -1,7 +1,13 @@
-//! [`Startup`]: what this process learns of its earlier run, and when.
+//! [`Startup`]: counts the logs that startup waits for, and knows whether the metadata has reached this process's registration.
+//! Until it has, leader epochs and ISRs may describe an earlier run.
+
+use super::integrity::Standing;
+use super::partition::partition_of;
+use super::{HostedReplica, Replicas, State};
+use crate::broker::context::{Cx, Event};
 
 #[derive(Debug, Default)]
-pub(super) struct Startup {
+pub(crate) struct Startup {
     /// The number of logs that startup still waits for.
     pending_opens: Option<usize>,
     has_unclean_log: bool,
@@ -10,39 +16,62 @@ pub(super) struct Startup {
 
 impl Startup {
     /// The count begins at one, so that it cannot reach zero before all logs are requested.
-    pub fn begin_opens(&mut self) {
+    pub(super) fn begin_opens(&mut self) {
         self.pending_opens = Some(1);
     }
 
-    pub fn open_requested(&mut self) {
+    pub(super) fn open_requested(&mut self) {
         if let Some(pending) = &mut self.pending_opens {
             *pending += 1;
         }
     }
 
-    /// Counts a log as opened or failed. Returns whether it was the last one that startup waits for.
-    #[must_use]
-    pub fn open_ended(&mut self) -> bool {
+    /// Counts a log as opened or failed. The last one that startup waits for causes [`Event::LogsLoaded`].
+    pub(super) fn open_ended(&mut self, cx: &mut Cx<'_, '_>) {
         if let Some(pending) = &mut self.pending_opens {
             *pending -= 1;
         }
-        self.pending_opens.take_if(|pending| *pending == 0).is_some()
+        if self.pending_opens.take_if(|pending| *pending == 0).is_some() {
+            cx.emit(Event::LogsLoaded);
+        }
     }
 
-    pub fn unclean_log_found(&mut self) {
+    pub(super) fn unclean_log_found(&mut self) {
         self.has_unclean_log = true;
     }
 
-    pub fn stopped_cleanly(&self) -> bool {
+    pub(crate) fn stopped_cleanly(&self) -> bool {
         !self.has_unclean_log
     }
 
-    pub fn registration_replayed(&mut self) {
+    /// Call when this process has registered. After a crash, even a log that was not found may have had records.
+    pub(super) fn registration_replayed(&mut self, cx: &Cx<'_, '_>, replicas: &mut Replicas, has_crashed: bool) {
         self.is_registered = true;
+        for log in replicas.logs() {
+            let hosted = replicas.expect_mut(log);
+            if has_crashed {
+                hosted.integrity.crashed();
+            }
+            self.update_completeness(cx, hosted);
+        }
+    }
+
+    /// Call after a log is opened or its partition changes.
+    pub(super) fn update_completeness(&self, cx: &Cx<'_, '_>, hosted: &mut HostedReplica) {
+        if self.is_registered()
+            && hosted.integrity.is_unverified()
+            && let Some(known) = partition_of(cx.state, hosted)
+        {
+            hosted.integrity.standing_changed(match hosted.state {
+                State::Leading(_) => Standing::Leader,
+                _ if known.isr.contains(&cx.node) => Standing::InSync,
+                _ => Standing::OutOfSync,
+            });
+        }
     }
 
     /// Whether this process's registration has been replayed, so that later leader epochs belong to it.
-    pub fn is_registered(&self) -> bool {
+    pub(super) fn is_registered(&self) -> bool {
         self.is_registered
     }
 }

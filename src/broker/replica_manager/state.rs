@@ -18,6 +18,18 @@ pub enum State {
     Offline(StorageError),
 }
 
+/// What a part has done to a replica's [`State`]. The replica manager passes that on to the other parts at once, so that
+/// effects and events keep the order of their causes.
+#[must_use]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Transition {
+    None,
+    /// A follower's log is closed for a truncation. Requests wait only for leaders, so none fails.
+    Truncating,
+    /// The log is closed, or its leader has stepped down. The requests that wait for it fail with this code.
+    Interrupted(ErrorCode),
+}
+
 impl State {
     #[inline]
     pub(crate) fn leader(&self) -> Result<&Leader, ErrorCode> {

@@ -4,8 +4,8 @@
 //! has the move, so there is no setting to remove afterwards. Only progress on a replica's backlog is charged to it, so a move
 //! ends however fast its partition is written.
 
-use super::loss::partition_of;
-use super::{HostedReplica, ReplicaManager, State};
+use super::partition::partition_of;
+use super::{HostedReplica, Replicas, State};
 use crate::broker::context::Cx;
 use crate::pacing::RateLimiter;
 use crate::replica::FetchPartitionResponse;
@@ -89,29 +89,32 @@ impl Throttles {
     pub(super) fn forget_lag(&mut self, log: LogId) {
         self.healing.lowest_lags.remove(&log);
     }
-}
 
-impl ReplicaManager {
     /// Forgets the bytes replicated so far, so that they are not charged against a new rate.
-    pub fn reset_throttles(&mut self) {
-        self.throttles.leader = RateLimiter::default();
-        self.throttles.follower = RateLimiter::default();
+    pub(crate) fn reset(&mut self) {
+        self.leader = RateLimiter::default();
+        self.follower = RateLimiter::default();
     }
 
     /// When a follower may be sent more data, and how many bytes at once.
-    pub fn follower_quota(&self, cx: &Cx<'_, '_>, log: LogId, node: NodeId) -> (Millis, u32) {
-        if self.replicas.hosted(log).is_some_and(|hosted| is_leader_throttled(cx, hosted, node)) {
-            (self.throttles.leader.free_at(cx.now), bytes_per_second(cx.settings.cluster.replica.leader_throttled_rate))
+    pub(crate) fn follower_quota(
+        &self,
+        cx: &Cx<'_, '_>,
+        replicas: &Replicas,
+        log: LogId,
+        node: NodeId,
+    ) -> (Millis, u32) {
+        if replicas.hosted(log).is_some_and(|hosted| is_leader_throttled(cx, hosted, node)) {
+            (self.leader.free_at(cx.now), bytes_per_second(cx.settings.cluster.replica.leader_throttled_rate))
         } else {
             (cx.now, u32::MAX)
         }
     }
 
-    /// Counts bytes sent to a follower, and charges them against the leader throttle.
-    pub fn record_bytes_sent(&mut self, cx: &Cx<'_, '_>, log: LogId, node: NodeId, bytes: u64) {
-        self.traffic.count_sent_to_follower(bytes);
-        if self.replicas.hosted(log).is_some_and(|hosted| is_leader_throttled(cx, hosted, node)) {
-            self.throttles.leader.charge(cx.now, cx.settings.cluster.replica.leader_throttled_rate, bytes);
+    /// Charges bytes that were sent to a follower.
+    pub(super) fn charge_leader(&mut self, cx: &Cx<'_, '_>, replicas: &Replicas, log: LogId, node: NodeId, bytes: u64) {
+        if replicas.hosted(log).is_some_and(|hosted| is_leader_throttled(cx, hosted, node)) {
+            self.leader.charge(cx.now, cx.settings.cluster.replica.leader_throttled_rate, bytes);
         }
     }
 }

@@ -1,8 +1,7 @@
-//! Counts the bytes and records that the local replicas receive and send.
+//! [`Traffic`]: counts the bytes and records that the local replicas receive and send.
 
-use super::ReplicaManager;
 use crate::replica::Accepted;
-use crate::types::{LogId, TopicId};
+use crate::types::TopicId;
 use std::collections::BTreeMap;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -40,6 +39,12 @@ impl Traffic {
         self.replication_bytes_out += bytes;
     }
 
+    pub(super) fn count_consumed(&mut self, topic: TopicId, bytes: u64) {
+        let traffic = self.topics.get_mut(&topic).expect("a hosted topic is counted");
+        traffic.bytes_out += bytes;
+        self.consumed_bytes += bytes;
+    }
+
     pub(super) fn add_topic(&mut self, topic: TopicId) {
         self.topics.entry(topic).or_default();
     }
@@ -61,17 +66,5 @@ impl Traffic {
     /// Record bytes fetched from leaders, and sent to followers.
     pub fn replication_bytes(&self) -> (u64, u64) {
         (self.replication_bytes_in, self.replication_bytes_out)
-    }
-}
-
-impl ReplicaManager {
-    /// Counts record bytes in a response to a consumer. The replica may have been removed during the read.
-    pub(crate) fn count_consumed(&mut self, log: LogId, bytes: u64) {
-        if let Some(hosted) = self.replicas.hosted_mut(log) {
-            hosted.flow.has_consumers = true;
-            let traffic = self.traffic.topics.get_mut(&hosted.name.topic_id).expect("a hosted topic is counted");
-            traffic.bytes_out += bytes;
-            self.traffic.consumed_bytes += bytes;
-        }
     }
 }

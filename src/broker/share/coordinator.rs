@@ -7,6 +7,7 @@ use crate::broker::coordinator::{
     CoordinatorRuntime, NO_TOKEN, SEGMENT_BYTES_MIN, Shard, ShardMemory, ShardRead, Write,
 };
 use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, map};
+use crate::broker::replica_manager::log_start;
 use crate::broker::{Cx, ReplicaManager, Replicas, create_internal_topic};
 use crate::config::BrokerSettings;
 use crate::config::key::declared;
@@ -354,7 +355,7 @@ impl ShareCoordinator {
         let synced = [Some(latest), earlier].into_iter().flatten().find(|it| it.snapshots_end <= synced_end);
         let trim = synced.and_then(|it| Trim::of_snapshot(it.below, synced_end));
         if let Some(trim) = trim.filter(|trim| trim.start() > leader.start()) {
-            replicas.trim(cx, log, trim);
+            log_start::trim(cx, replicas, log, trim);
         }
     }
 

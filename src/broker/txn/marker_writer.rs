@@ -1,6 +1,7 @@
 //! Writes transaction markers to the partitions that this broker leads.
 
 use crate::broker::purgatory::{Callback, PartitionStatus, map};
+use crate::broker::replica_manager::delay_until_all;
 use crate::broker::{Cx, GroupCoordinator, ReplicaManager, WaitFor};
 use crate::error::ErrorCode;
 use crate::group::OFFSETS_TOPIC;
@@ -54,5 +55,5 @@ pub fn write_markers(
     if waits.is_empty() {
         return cx.complete(operation, Vec::new());
     }
-    replicas.delay_until_all(cx, waits.into_iter(), cx.now.saturating_add(COMMIT_TIMEOUT_MS), operation);
+    delay_until_all(cx, replicas.table_mut(), waits.into_iter(), cx.now.saturating_add(COMMIT_TIMEOUT_MS), operation);
 }

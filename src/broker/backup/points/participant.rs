@@ -7,6 +7,7 @@ use crate::broker::backup::offsets::{self, OffsetUploader};
 use crate::broker::backup::{BackupResult, Parts, Task, is_due};
 use crate::broker::context::Event;
 use crate::broker::continuation::to_backups;
+use crate::broker::replica_manager::holds;
 use crate::broker::{Callback, Cx, Pool};
 use crate::meta::Reply;
 use crate::meta::backup::retention_configs;
@@ -188,7 +189,7 @@ impl Part {
         if order.point != self.report.point {
             parts.txns.hold_commits(0);
             for log in self.logs.iter().filter(|_| order.last_point == self.report.point) {
-                parts.replicas.on_point_complete(cx.now, *log);
+                holds::on_point_complete(parts.replicas.table_mut(), cx.now, *log);
             }
             *self = Part {
                 report: Report { point: order.point, ..Report::default() },
@@ -256,7 +257,9 @@ impl Part {
             Phase::Prepare => {
                 self.report.leaders = leaders;
                 self.logs = led().map(|(log, ..)| log).collect();
-                self.logs.iter().for_each(|log| parts.replicas.hold_for_point(cx.now, *log, max_age_ms));
+                for log in &self.logs {
+                    holds::hold_for_point(parts.replicas.table_mut(), cx.now, *log, max_age_ms);
+                }
             }
             Phase::Hold => {
                 parts

@@ -7,8 +7,9 @@ mod problems;
 mod waits;
 mod watch;
 
-use super::Replicas;
-use super::{HostedReplica, ReplicaManager, State};
+use super::log_dirs::LogDirs;
+use super::space::is_internal;
+use super::{AppendWait, HostedReplica, Replicas, State};
 use crate::broker::context::{Cx, NodeState};
 use crate::broker::purgatory::{PartitionStatus, Token};
 use crate::collections::SmallMap;
@@ -40,6 +41,10 @@ pub(crate) enum Gate {
     Pace(NodeId),
     Window(usize),
 }
+
+/// The gates that a request has passed or waited at. It waits at none of them again.
+#[derive(Debug, Default)]
+pub(crate) struct PassedGates(Vec<Gate>);
 
 /// One log's share of the bytes that its directory's flow control counts.
 #[derive(Debug, Default)]
@@ -104,7 +109,37 @@ impl Flow {
         self.has_role_changes = true;
     }
 
-    pub(super) fn must_wait(&mut self, state: &NodeState, gate: Gate, conn: ConnId, bytes: u64) -> bool {
+    /// The first gate at which a request has to queue. `batches` has the log and the size of each of its batches.
+    pub(crate) fn find_wait(
+        &mut self,
+        state: &NodeState,
+        replicas: &Replicas,
+        conn: ConnId,
+        batches: &[(LogId, u64)],
+        passed: &mut PassedGates,
+    ) -> Option<AppendWait> {
+        let mut by_gate: SmallMap<Gate, u64> = SmallMap::new();
+        for &(log, bytes) in batches {
+            if let Some(hosted) =
+                replicas.hosted(log).filter(|hosted| hosted.leader().is_ok() && !hosted.is_suspended())
+                && !is_internal(state, hosted)
+            {
+                hosted.gates().for_each(|gate| *by_gate.get_or_insert_default(gate) += bytes);
+            }
+        }
+        for (gate, bytes) in by_gate {
+            if passed.0.contains(&gate) {
+                continue;
+            }
+            passed.0.push(gate);
+            if self.must_wait(state, gate, conn, bytes) {
+                return Some(AppendWait::Turn { gate, bytes, logs: batches.iter().map(|(log, _)| *log).collect() });
+            }
+        }
+        None
+    }
+
+    fn must_wait(&mut self, state: &NodeState, gate: Gate, conn: ConnId, bytes: u64) -> bool {
         match gate {
             Gate::Pace(node) => self.paces.get_or_insert_default(node).must_wait(state.now, conn, bytes, &state.tuning),
             Gate::Window(dir) => self.dir(dir).must_wait(conn, bytes, &state.tuning),
@@ -314,29 +349,27 @@ impl Flow {
         self.dirs.get(dir).map(|dir| &dir.backlog)
     }
 
+    /// The ids of the directories whose backlog is at its limit.
+    pub(crate) fn lagging_dirs(&self, log_dirs: &LogDirs) -> Vec<Uuid> {
+        let lagging = self.dirs.iter().enumerate().filter(|(_, dir)| dir.backlog.is_at_limit());
+        lagging.filter_map(|(index, _)| log_dirs.id_if_online(index)).collect()
+    }
+
     /// Whether a follower's directory has room for more records that are not synced.
     pub(crate) fn may_fetch_ahead(&self, state: &NodeState, hosted: &HostedReplica) -> bool {
         self.backlog(hosted.flow.dir).is_none_or(|backlog| !backlog.is_full(&state.tuning))
     }
 }
 
-impl ReplicaManager {
-    /// The ids of the directories whose backlog is at its limit.
-    pub(crate) fn lagging_dirs(&self) -> Vec<Uuid> {
-        let lagging = self.flow.dirs.iter().enumerate().filter(|(_, dir)| dir.backlog.is_at_limit());
-        lagging.filter_map(|(index, _)| self.dirs().id_if_online(index)).collect()
-    }
-
-    /// The approximate size of this many records of a log, or 0 if nothing is known of them.
-    pub(crate) fn estimate_bytes(&self, state: &NodeState, log: LogId, records: Offset) -> u64 {
-        let Some(hosted) = self.replicas.hosted(log) else { return 0 };
-        let whole_log = || {
-            let (replica, _) = hosted.open_replica()?;
-            Some((state.log_sizes.get(log)?.bytes, replica.end().abs_diff(replica.start())))
-        };
-        let sample = Some(hosted.flow.last_append).filter(|(_, count)| *count > 0).or_else(whole_log);
-        sample.map_or(0, |sample| bytes_of(records, sample))
-    }
+/// The approximate size of this many records of a log, or 0 if nothing is known of them.
+pub(crate) fn estimate_bytes(state: &NodeState, replicas: &Replicas, log: LogId, records: Offset) -> u64 {
+    let Some(hosted) = replicas.hosted(log) else { return 0 };
+    let whole_log = || {
+        let (replica, _) = hosted.open_replica()?;
+        Some((state.log_sizes.get(log)?.bytes, replica.end().abs_diff(replica.start())))
+    };
+    let sample = Some(hosted.flow.last_append).filter(|(_, count)| *count > 0).or_else(whole_log);
+    sample.map_or(0, |sample| bytes_of(records, sample))
 }
 
 /// Estimates the size of `records` records from the average size in a sample of `bytes` and `count` records.

@@ -2,19 +2,17 @@
 
 use super::Flow;
 use crate::broker::context::NodeState;
-use crate::broker::replica_manager::{HostedReplica, ReplicaManager};
+use crate::broker::replica_manager::{HostedReplica, Replicas};
 use crate::health::Problem;
 
-impl ReplicaManager {
+impl Flow {
     /// Names the first partition whose commits have stalled, or else the first that waits for several disks.
-    pub(crate) fn waiting_writes_problem(&self, state: &NodeState) -> Option<Problem> {
-        let watched = || self.flow.watch.logs.iter().filter_map(|log| self.replicas.hosted(*log));
+    pub(crate) fn waiting_writes_problem(&self, state: &NodeState, replicas: &Replicas) -> Option<Problem> {
+        let watched = || self.watch.logs.iter().filter_map(|log| replicas.hosted(*log));
         let stalled = watched().find_map(|hosted| stalled_writes(state, hosted));
         stalled.or_else(|| watched().find_map(|hosted| delayed_writes(state, hosted)))
     }
-}
 
-impl Flow {
     /// The early warning of a backlog that approaches a limit.
     pub(crate) fn backlog_warning(&self, state: &NodeState, dir: usize, path: &str) -> Option<Problem> {
         let backlog = self.backlog(dir)?;

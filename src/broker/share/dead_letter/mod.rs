@@ -11,6 +11,7 @@ use crate::broker::NodeState;
 use crate::broker::context::Event;
 use crate::broker::continuation::{ControllerCall, StorageCall};
 use crate::broker::peer_queue::{PeerCall, PeerQueue};
+use crate::broker::replica_manager::delay_until_all;
 use crate::broker::{Callback, Cx, PartitionStatus, ReadFailure, ReadResult, ReplicaManager, WaitFor, map};
 use crate::change_log::Change;
 use crate::config::key::declared;
@@ -357,7 +358,7 @@ impl DeadLetterWriter {
             return self.fail(cx, *job, ShareError::new(ErrorCode::LeaderNotAvailable, message));
         };
         // The broker has built the batch, so its records need no validation.
-        let end = match replicas.append_produced(cx, log, -1, Some(bytes.into()), Some(Ok(None))) {
+        let end = match replicas.append_produced(cx, log, -1, Some(bytes.into()), Some(Ok(None)), None) {
             Ok(info) => info.end,
             Err(rejection) => {
                 return self.fail(cx, *job, ShareError { code: rejection.code, message: rejection.message });
@@ -370,7 +371,7 @@ impl DeadLetterWriter {
             Some(PartitionStatus::Open) | None => Err(ShareError::from(ErrorCode::RequestTimedOut)),
         });
         let deadline = cx.now.saturating_add(Millis::from(DEAD_LETTER_TIMEOUT_MS));
-        replicas.delay_until_all(cx, std::iter::once((log, WaitFor::Committed(end))), deadline, operation);
+        delay_until_all(cx, replicas.table_mut(), std::iter::once((log, WaitFor::Committed(end))), deadline, operation);
     }
 
     fn succeed(&mut self, cx: &mut Cx<'_, '_>, job: DeadLetterJob) {
