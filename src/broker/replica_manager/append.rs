@@ -96,7 +96,7 @@ pub(super) fn check_writable(
         return Err(Unwritable::Other(BatchRejection::new(ErrorCode::PolicyViolation, message)));
     }
     if let Some(bytes) = batch {
-        hosted.record_pre_leadership_batch(cx.now, bytes);
+        hosted.producer_gaps.record_pre_leadership_batch(cx.now, &hosted.state, bytes);
     }
 
     let leader = hosted.leader().map_err(|code| Unwritable::Other(code.into()))?;
@@ -175,7 +175,7 @@ pub(super) fn append_produced<'a>(
     }
     // Ids that were never allocated skip the check: Kafka accepts any sequence from an unknown producer.
     if header.producer_id < next_producer_id
-        && let Some(code) = hosted.check_first_batch_order(cx.state, &header)
+        && let Some(code) = hosted.producer_gaps.check_order(cx.state, &hosted.state, &header)
     {
         return Err(code.into());
     }

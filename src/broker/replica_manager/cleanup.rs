@@ -120,7 +120,7 @@ impl RetentionPass {
                 self.next_at = Some(cx.now.saturating_add(STEP_PAUSE_MS));
                 return;
             }
-            if hosted.remove_idle_producers(cx.now, expire_ms) {
+            if hosted.producer_gaps.expire_idle(&mut hosted.state, cx.now, expire_ms) {
                 cx.out.extend(hosted.checkpoint(true));
             }
             if self.postponed_until.is_none() {
@@ -220,7 +220,7 @@ pub(super) fn request_cleanup(cx: &mut Cx<'_, '_>, log: LogId, hosted: &HostedRe
         cleanup = cleanup.sparing_tombstones(hosted.synced_by_all(cx.state));
     }
     if hosted.has_copied_size_limit(cx.image) {
-        cleanup = cleanup.sparing_by_size(hosted.source_start);
+        cleanup = cleanup.sparing_by_size(hosted.starts.source());
     }
     cleanup = cleanup.rolling_early(super::coordinator_logs::early_roll(cx.state, hosted));
     cx.out.push(Effect::Retain { log, generation: hosted.generation, cleanup, tombstones });

@@ -55,7 +55,7 @@ impl HostedReplica {
         match leader.producers().check(batch) {
             Ok(SequenceCheck::New) => {
                 let last_offset = leader.producers().get(batch.producer_id).map_or(-1, |known| known.last_offset());
-                batch.producer_id < self.producers_complete_from
+                self.producer_gaps.may_lack(batch.producer_id)
                     && findings.state_gap_end.is_some_and(|end| last_offset < end)
             }
             Ok(SequenceCheck::Duplicate { .. } | SequenceCheck::Past { .. }) => false,

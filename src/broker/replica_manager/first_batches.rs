@@ -1,4 +1,8 @@
-//! Keeps a producer's later batches from overtaking its first one around a change of leader, or a lack of memory.
+//! [`ProducerGaps`]: what the producer state of a replica's log may lack.
+//!
+//! A leader accepts any sequence from a producer that it does not know. So the replica remembers for which producers that
+//! would be wrong, and keeps their later batches from overtaking the first one after a change of leader, a failed append or
+//! a lack of memory.
 
 use super::State;
 use crate::broker::NodeState;
@@ -19,20 +23,127 @@ const FIRST_BATCH_WAIT_MS: Millis = 35_000;
 /// The time for a retry alone, once no former leader can have the batch. The clients' longest default back-off is 1 s.
 const FIRST_BATCH_RETRY_MS: Millis = 2_000;
 
+#[derive(Debug)]
+pub(super) struct ProducerGaps {
+    /// Producer state is complete for ids from this one up: such a producer has written nothing if it is unknown here.
+    /// Ids are allocated in order, and no higher one had been allocated when the log was opened.
+    complete_from: ProducerId,
+    /// Idempotent producers that lost a batch to a failed append or because this node was not the leader yet. Kept
+    /// until it leads.
+    rejected: Producers,
+    delayed: DelayedProducers,
+    /// During a truncation, the producers of the records that the log has deleted. Their snapshot may be truncated too.
+    kept: Option<Box<Producers>>,
+}
+
+impl Default for ProducerGaps {
+    fn default() -> Self {
+        ProducerGaps {
+            complete_from: ProducerId::MAX,
+            rejected: Producers::new(),
+            delayed: DelayedProducers::default(),
+            kept: None,
+        }
+    }
+}
+
+/// Which producers the state may lack.
+impl ProducerGaps {
+    /// Whether a producer may have written batches that the producer state lacks.
+    pub fn may_lack(&self, producer: ProducerId) -> bool {
+        producer < self.complete_from
+    }
+
+    /// `has_gap`: the state could not be rebuilt from all batches, because some are damaged.
+    pub fn log_opened(&mut self, next_producer_id: ProducerId, has_gap: bool) {
+        if self.complete_from == ProducerId::MAX || has_gap {
+            self.complete_from = next_producer_id;
+        }
+    }
+
+    /// The log may lack batches of any existing producer.
+    pub fn batches_missed(&mut self, next_producer_id: ProducerId) {
+        self.complete_from = self.complete_from.max(next_producer_id);
+    }
+
+    /// `kept` are the producers to restore afterwards. `loses_batches`: the log will lack batches that nobody sends again.
+    pub fn truncation_begun(&mut self, kept: Option<Box<Producers>>, loses_batches: bool) {
+        self.kept = kept;
+        if loses_batches {
+            self.complete_from = ProducerId::MAX;
+        }
+    }
+
+    pub fn take_kept(&mut self) -> Option<Box<Producers>> {
+        self.kept.take()
+    }
+
+    /// Expires the producers that have been idle for `expire_ms`, and returns whether there were any.
+    pub fn expire_idle(&mut self, replica: &mut State, now: Millis, expire_ms: i64) -> bool {
+        replica.expire_producers(now, expire_ms, &mut self.complete_from)
+    }
+}
+
+/// The order of a producer's first batches.
+impl ProducerGaps {
+    /// The error for a batch that may have overtaken its producer's first batch, which is probably still in flight to
+    /// the previous leader. The producer then retries in order.
+    pub fn check_order(&mut self, state: &NodeState, replica: &State, batch: &BatchHeader) -> Option<ErrorCode> {
+        let leader = replica.leader().ok()?;
+        let is_answered = || have_former_leaders_answered(state, leader);
+        self.delayed.check(state.now, batch, leader, self.complete_from, is_answered)
+    }
+
+    /// Records a producer's first batch that is rejected because this node is not the leader yet, so that later in-flight
+    /// batches are not accepted ahead of it after the election.
+    pub fn record_pre_leadership_batch(&mut self, now: Millis, replica: &State, batch: &[u8]) {
+        // Bytes that are no batch name no producer.
+        let Ok(header) = BatchHeader::peek(batch) else { return };
+        if header.base_sequence != 0 || !matches!(replica, State::Opening | State::Following(_)) {
+            return;
+        }
+        if self.rejected.len() >= REJECTED_PRODUCERS_MAX {
+            self.expire_rejected(now);
+        }
+        if self.rejected.len() < REJECTED_PRODUCERS_MAX {
+            self.rejected.apply_rejected(&header, now);
+        }
+    }
+
+    /// A batch was rejected while there was no memory to remember its producer.
+    pub fn rejected_without_memory(&mut self, now: Millis) {
+        self.delayed.refused_at = Some(now);
+    }
+
+    /// Replaces the producers whose first batches the next leader must wait for.
+    pub fn set_rejected(&mut self, rejected: Producers) {
+        self.rejected = rejected;
+    }
+
+    /// Forgets the rejected batches whose successors can no longer be in flight.
+    pub fn expire_rejected(&mut self, now: Millis) {
+        self.rejected.expire(now, IN_FLIGHT_WINDOW_MS);
+    }
+
+    pub fn take_rejected(&mut self) -> Producers {
+        std::mem::take(&mut self.rejected)
+    }
+}
+
 /// Producers held back because their first batch may still be in flight: the lowest rejected sequence, and the time until
 /// which all of their later batches are rejected.
 #[derive(Debug, Default)]
-pub(crate) struct DelayedProducers {
+struct DelayedProducers {
     held: BTreeMap<ProducerId, (i32, Millis)>,
     /// When a batch was last rejected while there was no memory to remember its producer.
-    pub refused_at: Option<Millis>,
+    refused_at: Option<Millis>,
 }
 
 impl DelayedProducers {
     /// The error for a batch that may have overtaken its producer's first batch, which is probably still in flight to
     /// the previous leader. The producer then retries in order. The leader knows all producers from `complete_from` up.
     /// `is_answered` is [`have_former_leaders_answered`].
-    pub fn check(
+    fn check(
         &mut self,
         now: Millis,
         batch: &BatchHeader,
@@ -75,25 +186,9 @@ impl DelayedProducers {
 
 /// Whether no broker can still hold a request from its time as the leader. Each replica must have stopped cleanly, or follow this
 /// leader, which it does only after it has failed its waiting requests. A lost broker's clients wait even after its restart.
-pub(super) fn have_former_leaders_answered(state: &NodeState, leader: &Leader) -> bool {
+fn have_former_leaders_answered(state: &NodeState, leader: &Leader) -> bool {
     let since = state.now.saturating_sub(IN_FLIGHT_WINDOW_MS + FIRST_BATCH_WAIT_MS);
     let is_stopped = |node: NodeId| state.image.broker(node).is_none_or(|broker| broker.fenced);
     !state.departures.has_unclean_since(since)
         && leader.fetch_states().all(|(node, has_fetched)| has_fetched || is_stopped(node))
-}
-
-/// Records a producer's first batch that is rejected because this node is not the leader yet, so that later in-flight
-/// batches are not accepted ahead of it after the election.
-pub(crate) fn record_rejected_batch(rejected: &mut Producers, state: &State, now: Millis, batch: &[u8]) {
-    // Bytes that are no batch name no producer.
-    let Ok(header) = BatchHeader::peek(batch) else { return };
-    if header.base_sequence != 0 || !matches!(state, State::Opening | State::Following(_)) {
-        return;
-    }
-    if rejected.len() >= REJECTED_PRODUCERS_MAX {
-        rejected.expire(now, IN_FLIGHT_WINDOW_MS);
-    }
-    if rejected.len() < REJECTED_PRODUCERS_MAX {
-        rejected.apply_rejected(&header, now);
-    }
 }

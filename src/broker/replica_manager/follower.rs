@@ -45,8 +45,7 @@ impl ReplicaManager {
         let is_accepted = response.error == ErrorCode::None && response.diverging.is_none();
         let ends_loss = hosted.integrity.is_emptied() && is_accepted && position.offset == follower.end();
         let has_start = response.start >= 0 && position.epoch == epoch;
-        let is_first_response =
-            has_start && hosted.leader_start.replace((epoch, leader_start)).is_none_or(|(earlier, _)| earlier != epoch);
+        let is_first_response = has_start && hosted.starts.leader_reported(epoch, leader_start);
         if is_accepted {
             response.start = response.start.min(leader_start.agreed());
         }
@@ -113,7 +112,7 @@ impl ReplicaManager {
         let State::Following(follower) = &mut hosted.state else { unreachable!("the role was checked") };
         if follower.take_missed() {
             // The skipped range may have held batches of any existing producer.
-            hosted.producers_complete_from = hosted.producers_complete_from.max(next_producer_id);
+            hosted.producer_gaps.batches_missed(next_producer_id);
         }
         let generation = hosted.generation;
         if new_epoch {

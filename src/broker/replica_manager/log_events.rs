@@ -14,7 +14,7 @@ use crate::planted::Flaw;
 use crate::record::producer::Producers;
 use crate::replica::{FOLLOW_BACKOFF_MS, Moved};
 use crate::step::Effect;
-use crate::types::{LogId, Offset, ProducerId};
+use crate::types::{LogId, Offset};
 
 impl ReplicaManager {
     /// Handles the completion of [`Effect::Open`], [`Effect::Truncate`], [`Effect::Restart`] or [`Effect::PromoteFutureLog`].
@@ -25,7 +25,6 @@ impl ReplicaManager {
         generation: u32,
         result: Result<Opened, StorageError>,
     ) {
-        let issued = cx.image.next_producer_id();
         let Some(hosted) = self.replicas.in_generation(log, generation) else { return };
         match hosted.state {
             State::Leading(_) | State::Following(_) => return self.on_future_log_promoted(cx, log, result),
@@ -35,17 +34,15 @@ impl ReplicaManager {
         }
         let status = match result {
             Ok(mut opened) => {
-                if hosted.kept_producers.take().is_some_and(|kept| opened.producers.restore_newer(*kept)) {
+                if hosted.producer_gaps.take_kept().is_some_and(|kept| opened.producers.restore_newer(*kept)) {
                     let offset = opened.end;
                     let bytes = opened.producers.encode();
                     cx.out.push(Effect::SaveProducers { log, generation, offset, bytes });
                 }
-                opened.producers.expect_first(&std::mem::take(&mut hosted.rejected_producers));
+                opened.producers.expect_first(&hosted.producer_gaps.take_rejected());
                 hosted.dir = Some(opened.dir);
                 let findings = hosted.integrity.opened(generation, &opened, hosted.durability());
-                if hosted.producers_complete_from == ProducerId::MAX || findings.state_gap_end.is_some() {
-                    hosted.producers_complete_from = issued;
-                }
+                hosted.producer_gaps.log_opened(cx.image.next_producer_id(), findings.state_gap_end.is_some());
                 if !opened.unclean && !cx.status.logs_loaded() && !is_internal(cx.state, hosted) {
                     let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
                     hosted.stopped_in_epoch =

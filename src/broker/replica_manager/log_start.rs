@@ -11,14 +11,44 @@ use crate::meta::healing::REPORTED_REPLICAS_MAX;
 use crate::meta::topic_history::ShortenedStart;
 use crate::removal::{LogStart, Retention, StartReason, Trim};
 use crate::step::Effect;
-use crate::types::{LogId, Offset, promotion_offset};
+use crate::types::{Epoch, LogId, Offset, promotion_offset};
 use std::collections::BTreeSet;
+
+/// The log start offsets that a replica knows: its own, its leader's and that of a mirror's source.
+#[derive(Debug, Default)]
+pub(super) struct LogStarts {
+    /// Why the local log starts where it does, once storage has reported that.
+    own: Option<LogStart>,
+    /// From the last fetch response, with its leader epoch.
+    leader: Option<(Epoch, LogStart)>,
+    /// As far as this broker has seen it as the leader.
+    source: Offset,
+}
+
+impl LogStarts {
+    pub fn source(&self) -> Offset {
+        self.source
+    }
+
+    pub fn storage_reported(&mut self, start: LogStart) {
+        self.own = Some(start);
+    }
+
+    /// Returns whether this is the first report in the leader epoch.
+    pub fn leader_reported(&mut self, epoch: Epoch, start: LogStart) -> bool {
+        self.leader.replace((epoch, start)).is_none_or(|(earlier, _)| earlier != epoch)
+    }
+
+    pub fn source_reported(&mut self, offset: Offset) {
+        self.source = offset;
+    }
+}
 
 impl HostedReplica {
     /// The partition's first offset as this replica has it, if the log is open.
     pub(crate) fn log_start(&self) -> Option<LogStart> {
         let offset = self.open_replica()?.0.log_start();
-        Some(match self.start_reason {
+        Some(match self.starts.own {
             _ if self.remote.settings.is_tiered => LogStart::new(offset, StartReason::Source),
             Some(known) => known.found_at(offset),
             None => LogStart::new(offset, StartReason::EarlierRelease),
@@ -28,20 +58,20 @@ impl HostedReplica {
     /// The log start offset of the current leader, once that has answered a fetch.
     pub(super) fn leader_start(&self) -> Option<LogStart> {
         let State::Following(follower) = &self.state else { return None };
-        self.leader_start.filter(|(epoch, _)| *epoch == follower.epoch).map(|(_, start)| start)
+        self.starts.leader.filter(|(epoch, _)| *epoch == follower.epoch).map(|(_, start)| start)
     }
 
     /// Whether this replica keeps records that its last leader has lacked.
     pub(super) fn has_older_records(&self) -> bool {
         match self.leader_start().zip(self.log_start()) {
             Some((leader, own)) => !leader.lacked_from(own.offset()).is_empty(),
-            None => self.start_reason.is_some_and(LogStart::is_before_leader),
+            None => self.starts.own.is_some_and(LogStart::is_before_leader),
         }
     }
 
     /// The first of the offsets that have left the local log for no reason that applies to all replicas.
     pub(crate) fn lost_from(&self) -> Option<Offset> {
-        let lost = self.start_reason?.lacked_from(0);
+        let lost = self.starts.own?.lacked_from(0);
         if lost.is_empty() { None } else { Some(lost.start) }
     }
 
@@ -156,13 +186,13 @@ pub(super) fn follow_leader(cx: &mut Cx<'_, '_>, replicas: &mut Replicas, log: L
     // A response with an error has no log start offset.
     let Some(leader) = hosted.leader_start() else { return };
     let are_kept = hosted.has_older_records();
-    if are_kept != hosted.start_reason.is_some_and(LogStart::is_before_leader) {
+    if are_kept != hosted.starts.own.is_some_and(LogStart::is_before_leader) {
         cx.out.push(Effect::MarkOlderRecords { log, are_kept });
     }
 
     let State::Following(follower) = &mut hosted.state else { unreachable!("only a follower has a leader") };
     let explained = leader.agreed().min(follower.start());
-    let lacks_reason = hosted.start_reason.is_some_and(|own| own.agreed() < explained);
+    let lacks_reason = hosted.starts.own.is_some_and(|own| own.agreed() < explained);
     if let Some(start) = follower.trim_due() {
         trim(cx, replicas, log, Trim::of_leader(start, leader));
     } else if lacks_reason {

@@ -84,7 +84,7 @@ impl ReplicaManager {
             hosted.in_sync_epoch = known.leader_epoch;
         }
         hosted.mirror_state = cx.image.mirror_state(&topic.name);
-        self.rejections.move_to_partition(cx.now, &name, &mut hosted.rejected_producers);
+        hosted.producer_gaps.set_rejected(self.rejections.take_unhosted(cx.now, &name));
         let log = self.replicas.insert(hosted);
         self.traffic.add_topic(id);
         let dir = match location {
@@ -277,9 +277,9 @@ impl ReplicaManager {
                 self.on_transition(cx, log, Transition::Interrupted(ErrorCode::NotLeaderOrFollower));
             }
             State::Following(known) if leads == ShouldLead::Yes && epoch > known.epoch => {
-                hosted.expire_rejected_producers(cx.now);
+                hosted.producer_gaps.expire_rejected(cx.now);
                 let mut leader = Leader::lead(cx.now, *known, &assignment, commit_set);
-                leader.expect_first(&std::mem::take(&mut hosted.rejected_producers));
+                leader.expect_first(&hosted.producer_gaps.take_rejected());
                 hosted.state = State::Leading(Box::new(leader));
                 self.on_role_changed(cx, log);
                 cx.emit(Event::LeaderReady(log));

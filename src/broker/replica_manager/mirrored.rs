@@ -38,7 +38,7 @@ impl HostedReplica {
 
 /// Records the log start offset of a mirrored partition's source.
 pub(crate) fn set_source_start(replicas: &mut Replicas, log: LogId, offset: Offset) {
-    replicas.expect_mut(log).source_start = offset;
+    replicas.expect_mut(log).starts.source_reported(offset);
 }
 
 /// Makes a read-only leader a follower of itself, which is the role in which a log is truncated.

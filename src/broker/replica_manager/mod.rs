@@ -227,7 +227,7 @@ impl ReplicaManager {
             self.flow.count_committed(cx.state, hosted);
             if partition_of(cx.state, hosted).is_some_and(|known| known.recovering && known.leader == cx.node) {
                 // A leader from an unclean election may lack records, so its producer state is incomplete too.
-                hosted.producers_complete_from = hosted.producers_complete_from.max(cx.image.next_producer_id());
+                hosted.producer_gaps.batches_missed(cx.image.next_producer_id());
             }
         }
 

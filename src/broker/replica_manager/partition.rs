@@ -2,10 +2,9 @@
 
 use super::State;
 use super::delayed::Waiters;
-use super::first_batches::{
-    DelayedProducers, IN_FLIGHT_WINDOW_MS, have_former_leaders_answered, record_rejected_batch,
-};
+use super::first_batches::ProducerGaps;
 use super::integrity::Integrity;
+use super::log_start::LogStarts;
 use super::tiered::RemoteState;
 use crate::broker::context::NodeState;
 use crate::config::TopicSettings;
@@ -13,12 +12,9 @@ use crate::error::ErrorCode;
 use crate::event::LogName;
 use crate::log::{LogCheckpoint, LogConfig};
 use crate::meta::PartitionImage;
-use crate::record::BatchHeader;
-use crate::record::producer::Producers;
-use crate::removal::LogStart;
 use crate::replica::{Durability, Epochs, IsrChange, Leader, ReplicaView};
 use crate::step::Effect;
-use crate::types::{Epoch, Millis, Offset, ProducerId};
+use crate::types::{Epoch, Millis, Offset};
 use std::sync::Arc;
 
 /// A local replica of a partition.
@@ -38,10 +34,8 @@ pub struct HostedReplica {
     pub state: State,
     pub(crate) suspension: super::suspension::Suspension,
     pub(super) waiters: Waiters,
-    /// Idempotent producers that lost a batch to a failed append or because this node was not the leader yet. Kept
-    /// until it leads.
-    pub rejected_producers: Producers,
-    delayed_producers: DelayedProducers,
+    pub(super) producer_gaps: ProducerGaps,
+    pub(super) starts: LogStarts,
     pub(crate) appended_bytes: super::appended_bytes::AppendedBytes,
     /// The high watermark before the log was reopened; -1 before the first open.
     pub high_watermark: Offset,
@@ -56,24 +50,13 @@ pub struct HostedReplica {
     pub backoff_until: Millis,
     /// Fetched batches to append after a full truncation, and the leader epoch they arrived in.
     pub stash: Option<(Epoch, Vec<u8>)>,
-    /// During a truncation, the producers of the records that the log has deleted. Their snapshot may be truncated too.
-    pub(super) kept_producers: Option<Box<Producers>>,
-    /// Producer state is complete for ids from this one up: such a producer has written nothing if it is unknown here.
-    /// Ids are allocated in order, and no higher one had been allocated when the log was opened.
-    pub producers_complete_from: ProducerId,
     /// The state of the topic, while a mirror keeps it read-only.
     pub(super) mirror_state: Option<crate::meta::mirror::State>,
-    /// The log start offset of a mirrored partition's source, as far as this broker has seen it as the leader.
-    pub(super) source_start: Offset,
     pub(crate) remote: RemoteState,
     /// The last leader epoch in which this node led, if it stopped cleanly without a successor, as it does when a whole
     /// cluster stops. Records up to that epoch may have been acknowledged although no other replica has them.
     pub(super) stopped_in_epoch: Option<Epoch>,
     pub(super) flow: super::flow::LogFlow,
-    /// Why the local log starts where it does, once storage has said so.
-    pub(super) start_reason: Option<LogStart>,
-    /// From the last fetch response, with its leader epoch.
-    pub(super) leader_start: Option<(Epoch, LogStart)>,
     /// The last leader epoch in which the replica was seen in the ISR, or -1.
     pub(super) in_sync_epoch: Epoch,
 }
@@ -90,8 +73,8 @@ impl HostedReplica {
             state: State::Opening,
             suspension: Default::default(),
             waiters: Waiters::default(),
-            rejected_producers: Producers::new(),
-            delayed_producers: DelayedProducers::default(),
+            producer_gaps: ProducerGaps::default(),
+            starts: LogStarts::default(),
             appended_bytes: Default::default(),
             high_watermark: -1,
             lead_after,
@@ -99,40 +82,22 @@ impl HostedReplica {
             proposed: None,
             backoff_until: Millis::MIN,
             stash: None,
-            kept_producers: None,
-            producers_complete_from: ProducerId::MAX,
             mirror_state: None,
             is_sole_replica: false,
-            source_start: 0,
             remote: RemoteState::default(),
             stopped_in_epoch: None,
             flow: Default::default(),
-            start_reason: None,
-            leader_start: None,
             in_sync_epoch: -1,
         }
-    }
-
-    /// The error for a batch that may have overtaken its producer's first batch, which is probably still in flight to
-    /// the previous leader. The producer then retries in order.
-    pub fn check_first_batch_order(&mut self, state: &NodeState, batch: &BatchHeader) -> Option<ErrorCode> {
-        let leader = self.state.leader().ok()?;
-        let is_answered = || have_former_leaders_answered(state, leader);
-        self.delayed_producers.check(state.now, batch, leader, self.producers_complete_from, is_answered)
     }
 
     /// Keeps a producer's later batches from overtaking one that the leader has rejected. Remembering the producer takes memory.
     pub(super) fn record_retriable_rejection(&mut self, state: &NodeState, batch: &[u8]) {
         if state.memory.refuses_first_batches() {
-            self.delayed_producers.refused_at = Some(state.now);
+            self.producer_gaps.rejected_without_memory(state.now);
         } else if let Ok(leader) = self.leader_mut() {
             leader.record_retriable_rejection(state.now, batch);
         }
-    }
-
-    /// Expires producers that have been idle for `expire_ms`, and returns whether there were any.
-    pub(super) fn remove_idle_producers(&mut self, now: Millis, expire_ms: i64) -> bool {
-        self.state.expire_producers(now, expire_ms, &mut self.producers_complete_from)
     }
 
     /// The effect that takes a checkpoint at the end of the log, if that is open.
@@ -190,17 +155,6 @@ impl HostedReplica {
     /// When the next time-based flush is due.
     pub fn flush_deadline(&self) -> Option<Millis> {
         self.state.flush_deadline()
-    }
-
-    /// Records a producer's first batch that is rejected because this node is not the leader yet, so that later
-    /// in-flight batches are not accepted ahead of it after the election.
-    pub fn record_pre_leadership_batch(&mut self, now: Millis, batch: &[u8]) {
-        record_rejected_batch(&mut self.rejected_producers, &self.state, now, batch);
-    }
-
-    /// Expires rejected batches whose successors can no longer be in flight.
-    pub fn expire_rejected_producers(&mut self, now: Millis) {
-        self.rejected_producers.expire(now, IN_FLIGHT_WINDOW_MS);
     }
 
     /// The log's settings. The retention of a tiered log is left to the remote log manager.

@@ -68,9 +68,10 @@ impl Rejections {
         self.unhosted.push_back((now, topic, partition, header));
     }
 
-    /// Moves the entries for a newly hosted partition into the producers whose first batch it must expect.
-    pub(super) fn move_to_partition(&mut self, now: Millis, name: &LogName, rejected_producers: &mut Producers) {
+    /// The producers whose first batch a newly hosted partition must expect.
+    pub(super) fn take_unhosted(&mut self, now: Millis, name: &LogName) -> Producers {
         self.expire(now);
+        let mut rejected_producers = Producers::new();
         self.unhosted.retain(|(at, topic, partition, header)| {
             let is_match = *partition == name.partition
                 && match topic {
@@ -82,6 +83,7 @@ impl Rejections {
             }
             !is_match
         });
+        rejected_producers
     }
 
     fn expire(&mut self, now: Millis) {

@@ -338,7 +338,7 @@ impl Replicas {
     /// Records storage's report of why a log starts where it does.
     pub(crate) fn set_start_reason(&mut self, log: LogId, start: LogStart) {
         if let Some(hosted) = self.hosted_mut(log) {
-            hosted.start_reason = Some(start);
+            hosted.starts.storage_reported(start);
             if hosted.lost_from().is_some() {
                 self.shortened.insert(log);
             }
@@ -356,11 +356,12 @@ impl Replicas {
         let hosted = self.expect_mut(log);
         assert!(hosted.open_replica().is_some(), "only an open log is closed");
         hosted.generation = generation;
-        hosted.rejected_producers = match hosted.leader() {
+        let in_flight = match hosted.leader() {
             // A source's producers send nothing here.
             Ok(leader) if !hosted.is_read_only() => leader.producers().without_transactions(),
             _ => Producers::default(),
         };
+        hosted.producer_gaps.set_rejected(in_flight);
         hosted.high_watermark = hosted.known_high_watermark();
         if let State::Leading(leader) = &hosted.state {
             // This incarnation was the leader, so it may resume in the same leader epoch.

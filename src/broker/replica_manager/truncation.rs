@@ -10,7 +10,7 @@ use crate::log::{LogSeed, Truncation};
 use crate::record::producer::Producers;
 use crate::removal::{IncompleteLeader, Removal, ReplicaHistory, Tail};
 use crate::step::Effect;
-use crate::types::{Epoch, LogId, NodeId, Offset, ProducerId};
+use crate::types::{Epoch, LogId, NodeId, Offset};
 
 /// A follower that starts again at `start`, once its leader has sent the producers of the earlier records. As a leader, it
 /// would otherwise append a retry of one of them as a new record.
@@ -166,18 +166,16 @@ pub(super) fn close_follower(cx: &Cx<'_, '_>, replicas: &mut Replicas, log: LogI
         let line = line.field("topic", &hosted.name.topic).field("partition", hosted.name.partition);
         line.field("from", end).field("to", to).field("high_watermark", high_watermark).field("leader", leader)
     });
-    hosted.expire_rejected_producers(cx.now);
-    hosted.remove_idle_producers(cx.now, expire_ms);
+    hosted.producer_gaps.expire_rejected(cx.now);
+    hosted.producer_gaps.expire_idle(&mut hosted.state, cx.now, expire_ms);
     let keeps_producers = matches!(truncation, Truncation::From(_)) && start > 0 && hosted.mirror_state.is_none();
-    hosted.kept_producers = match hosted.open_replica() {
+    let kept = match hosted.open_replica() {
         Some((replica, _)) if keeps_producers => Some(Box::new(replica.producers().below(start))),
         _ => None,
     };
-    if matches!(truncation, Truncation::All(_)) || retained_end < high_watermark {
-        // Producer state becomes incomplete: this replica never saw the batches below the leader's start offset,
-        // and producers do not resend committed batches.
-        hosted.producers_complete_from = ProducerId::MAX;
-    }
+    // This replica never saw the batches below the leader's start offset, and producers do not resend committed batches.
+    let loses_batches = matches!(truncation, Truncation::All(_)) || retained_end < high_watermark;
+    hosted.producer_gaps.truncation_begun(kept, loses_batches);
     hosted.generation = generation;
     hosted.high_watermark = high_watermark.min(to);
     hosted.state = State::Opening;
