@@ -45,6 +45,7 @@ fn run(
             }
             controller.on_health_report(now, id, 1, report);
         }
+        super::offer_partitions(controller, TOPIC);
     }
     let partition = controller.state().partition(TOPIC, 0).unwrap();
     (partition.leader, partition.leader_epoch, partition.isr.len())

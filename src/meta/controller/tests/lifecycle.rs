@@ -38,7 +38,7 @@ fn a_broker_is_fenced_until_it_has_replayed_its_registration() {
 fn a_broker_without_heartbeats_is_fenced_and_its_leaderships_move_to_the_isr() {
     check(
         "brokers 1 2 3; create t 1,2,3 2,3,1 3,1,2; wait 8000; beat 2; beat 3; wait 1000; \
-         show t-0; beat 1; show t-0; elect preferred t-0; propose t-0 2,3,1; elect preferred t-0; show t-0",
+         show t-0; beat 1; show t-0; elect preferred t-0; propose t-0 2,3,1; elect preferred t-0; offer t; show t-0",
         expect![[r#"
             > create t 1,2,3 2,3,1 3,1,2
             topic t

@@ -6,7 +6,8 @@ use expect_test::expect;
 #[test]
 fn rule_18_a_reassignment_adds_replicas_and_completes_when_they_are_in_sync() {
     check(
-        "brokers 1 2 3 4; create t 1,2; move t-0 3,4; moving; propose t-0 1,2,3; propose t-0 1,2,3,4; show t-0; moving",
+        "brokers 1 2 3 4; create t 1,2; move t-0 3,4; moving; propose t-0 1,2,3; propose t-0 1,2,3,4; offer t; \
+         show t-0; moving",
         expect![[r#"
             > create t 1,2
             topic t
@@ -35,7 +36,7 @@ fn rule_18_a_reassignment_adds_replicas_and_completes_when_they_are_in_sync() {
 #[test]
 fn rule_18_a_reassignment_can_be_cancelled() {
     check(
-        "brokers 1 2 3; create t 1,2; move t-0 2,3; propose t-0 1,2,3; show t-0; \
+        "brokers 1 2 3; create t 1,2; move t-0 2,3; propose t-0 1,2,3; offer t; show t-0; \
          brokers 1 2 3 4; create u 1,2; move u-0 3,4; propose u-0 1,2,3; move u-0 back; show u-0; move u-0 back",
         expect![[r#"
             > create t 1,2
@@ -231,7 +232,7 @@ fn a_reassignment_is_not_cancelled_if_only_an_added_replica_is_complete() {
 fn a_new_target_immediately_drops_replicas_that_only_the_old_target_added() {
     check(
         "brokers 1 2 3 4; create t 1,2; move t-0 3,2; propose t-0 1,2; move t-0 4,2; show t-0; moving; \
-         propose t-0 1,2,4; show t-0",
+         propose t-0 1,2,4; offer t; show t-0",
         expect![[r#"
             > create t 1,2
             topic t

@@ -205,6 +205,11 @@ impl ScriptRunner {
                 let factor_change = if has("same-factor") { FactorChange::Forbidden } else { FactorChange::Allowed };
                 self.run(Command::Reassign { partitions, factor_change });
             }
+            "offer" => {
+                let topic = self.image.topic(words[0]).expect("the topic").id;
+                super::offer_partitions(&mut self.controller, topic);
+                self.commit();
+            }
             "moving" => self.run(Command::ListReassignments(None)),
             other => panic!("unknown command {other}"),
         }
