@@ -1,20 +1,19 @@
 //! AlterShareGroupOffsets (91), v0. Sets the start offsets of an empty share group (KIP-932).
 
-pub(crate) mod mirrored;
+pub(crate) use crate::broker::procedures::mirrored_shares as mirrored;
 
-use super::share_groups::{StateResults, UNKNOWN_PARTITION_MESSAGE, ensure_enabled, initialize};
+use super::share_state::UNKNOWN_PARTITION_MESSAGE;
 use super::{Api, Context};
-use crate::broker::{Broker, Callback, ReplyTo, cx, respond, then};
+use crate::broker::procedures::share_groups::{Alteration, Batches, StateResults};
+use crate::broker::{Broker, ReplyTo, respond};
 use crate::error::ErrorCode;
-use crate::group::share::{Command, CommandResult, Reply, TopicPartition};
 use crate::group::{GroupId, Refusal};
 use crate::message;
 use crate::meta::feature;
 use crate::step::Effect;
-use crate::types::{Offset, TopicId, Uuid};
+use crate::types::{TopicId, Uuid};
 use crate::wire::Str;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 pub enum AlterShareGroupOffsets {}
 
@@ -97,43 +96,30 @@ pub(super) fn handle(
         let topic_name = topic.topic_name.into_owned().into();
         responses.push(AlterShareGroupOffsetsResponseTopic { topic_name, topic_id, partitions });
     }
-    let answer = respond(move |_, result: Result<StateResults, Refusal>, out| {
-        let results = match result {
-            Ok(results) => results,
-            Err(refusal) => return refuse(to, refusal, out),
-        };
-        for topic in &mut responses {
-            for partition in &mut topic.partitions {
-                if let Some(Err(error)) = results.get(&(topic.topic_id, partition.partition_index)) {
-                    partition.error_code = error.code.code();
-                    partition.error_message = error.message.clone().map(Into::into);
-                }
-            }
-        }
-        to.reply(&AlterShareGroupOffsetsResponse { responses, ..Default::default() }, out);
-    });
     let group = GroupId::from(&*request.group_id);
-    let next = then(move |broker, enabled: Result<(), Refusal>, out| match enabled {
-        Ok(()) => alter(broker, group, start_offsets, answer, out),
-        Err(refusal) => refuse(to, refusal, out),
-    });
-    ensure_enabled(broker, next, out);
+    let operation = respond(move |_, result, out| send_response(to, responses, result, out));
+    Alteration { group, batches: Batches::new(), operation }.start(broker, start_offsets, out);
 }
 
-fn alter(
-    broker: &mut Broker,
-    group: GroupId,
-    start_offsets: BTreeMap<TopicPartition, Offset>,
-    operation: Callback<Result<StateResults, Refusal>>,
+fn send_response(
+    to: ReplyTo,
+    mut responses: Vec<AlterShareGroupOffsetsResponseTopic<'static>>,
+    result: Result<StateResults, Refusal>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let id = Arc::clone(&group);
-    let next = then(move |broker, result: CommandResult, out| match result {
-        Ok(Reply::Initialize(initialization)) => initialize(broker, id, initialization, operation, out),
-        Ok(other) => unreachable!("the reply to AlterOffsets is {other:?}"),
-        Err(refusal) => operation.complete(broker, Err(refusal), out),
-    });
-    broker.groups.submit(cx!(broker, out), &mut broker.replicas, &group, Command::AlterOffsets(start_offsets), next);
+    let results = match result {
+        Ok(results) => results,
+        Err(refusal) => return refuse(to, refusal, out),
+    };
+    for topic in &mut responses {
+        for partition in &mut topic.partitions {
+            if let Some(Err(error)) = results.get(&(topic.topic_id, partition.partition_index)) {
+                partition.error_code = error.code.code();
+                partition.error_message = error.message.clone().map(Into::into);
+            }
+        }
+    }
+    to.reply(&AlterShareGroupOffsetsResponse { responses, ..Default::default() }, out);
 }
 
 fn refuse(to: ReplyTo, refusal: Refusal, out: &mut Vec<Effect<'_>>) {

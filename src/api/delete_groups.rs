@@ -1,10 +1,10 @@
 //! DeleteGroups (42), v0–v3. Deletes empty groups and their offsets (KIP-229), or the state of their
 //! share-partitions (KIP-932). v3 adds an error message for each group.
 
-use super::share_groups::{Deletions, delete_state};
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, Callback, cx, fan_out, respond, then};
-use crate::group::{CoordinatorResult, GroupCommand, GroupId, Refusal};
+use crate::broker::procedures::share_groups::delete_share_group;
+use crate::broker::{Broker, cx, fan_out, respond};
+use crate::group::{CoordinatorResult, GroupCommand};
 use crate::message;
 use crate::step::Effect;
 use crate::wire::Str;
@@ -66,27 +66,4 @@ pub(super) fn handle(
             broker.groups.submit(cx!(broker, out), &mut broker.replicas, &group, GroupCommand::Delete, part);
         }
     }
-}
-
-/// Deletes the state first. If that fails the group is kept, because it is the only list of its share-partitions.
-fn delete_share_group(
-    broker: &mut Broker,
-    group: String,
-    operation: Callback<CoordinatorResult>,
-    out: &mut Vec<Effect<'_>>,
-) {
-    let id = GroupId::from(group.as_str());
-    let delete = then(move |broker, result: Result<Deletions, Refusal>, out| {
-        let failure = match result {
-            Ok(deletions) => deletions.into_values().flatten().next().map(|error| error.code),
-            Err(refusal) => Some(refusal.code),
-        };
-        match failure {
-            Some(code) => operation.complete(broker, Err(code), out),
-            None => {
-                broker.groups.submit(cx!(broker, out), &mut broker.replicas, &group, GroupCommand::Delete, operation)
-            }
-        }
-    });
-    delete_state(broker, id, None, delete, out);
 }

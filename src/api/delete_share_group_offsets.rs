@@ -1,7 +1,8 @@
 //! DeleteShareGroupOffsets (92), v0. Deletes the state that an empty share group has for some topics (KIP-932).
 
-use super::share_groups::{Deletions, UNKNOWN_PARTITION_MESSAGE, delete_state};
+use super::share_state::UNKNOWN_PARTITION_MESSAGE;
 use super::{Api, Context, dedup_names};
+use crate::broker::procedures::share_groups::{Deletions, delete_state};
 use crate::broker::{Broker, ReplyTo, respond};
 use crate::error::ErrorCode;
 use crate::group::{GroupId, Refusal};

@@ -2,9 +2,9 @@
 //!
 //! v1 adds the lag (KIP-1226).
 
-use super::share_groups::{StateResults, call_share_coordinator};
-use super::share_summaries::check_against_logs;
 use super::{Api, Context};
+use crate::broker::procedures::share_groups::{StateResults, call_share_coordinator};
+use crate::broker::procedures::share_summaries::check_against_logs;
 use crate::broker::{Broker, Callback, PartitionEnds, cx, fan_out, map, respond, then};
 use crate::error::ErrorCode;
 use crate::group::consumer::Partitions;
@@ -139,29 +139,37 @@ fn without_offsets(
 /// Reads the offsets of all initialized partitions. As in Kafka, a missing group has none.
 fn read_all_offsets(broker: &mut Broker, group: GroupId, operation: Callback<GroupOffsets>, out: &mut Vec<Effect<'_>>) {
     let id = Arc::clone(&group);
-    let read = then(move |broker, result: CommandResult, out| {
-        let initialized = match result {
-            Ok(Reply::Partitions(initialized)) => initialized,
-            Ok(other) => unreachable!("the reply to ListPartitions is {other:?}"),
-            Err(refusal) if refusal.code == ErrorCode::GroupIdNotFound => Partitions::new(),
-            Err(refusal) => return operation.complete(broker, Err(refusal), out),
-        };
-        let mut topics = Topics::new();
-        for (topic_id, partitions) in initialized {
-            if let Some(topic) = broker.state.image.topic_by_id(topic_id) {
-                topics.push(without_offsets(topic.name.clone(), topic_id, partitions.into_iter().collect()));
-            }
+    let next = then(move |broker, result, out| read_listed_offsets(broker, &id, result, operation, out));
+    broker.groups.submit(cx!(broker, out), &mut broker.replicas, &group, Command::ListPartitions, next);
+}
+
+fn read_listed_offsets(
+    broker: &mut Broker,
+    group: &GroupId,
+    result: CommandResult,
+    operation: Callback<GroupOffsets>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let initialized = match result {
+        Ok(Reply::Partitions(initialized)) => initialized,
+        Ok(other) => unreachable!("the reply to ListPartitions is {other:?}"),
+        Err(refusal) if refusal.code == ErrorCode::GroupIdNotFound => Partitions::new(),
+        Err(refusal) => return operation.complete(broker, Err(refusal), out),
+    };
+    let mut topics = Topics::new();
+    for (topic_id, partitions) in initialized {
+        if let Some(topic) = broker.state.image.topic_by_id(topic_id) {
+            topics.push(without_offsets(topic.name.clone(), topic_id, partitions.into_iter().collect()));
         }
-        read_offsets(broker, &id, topics, operation, out);
-    });
-    broker.groups.submit(cx!(broker, out), &mut broker.replicas, &group, Command::ListPartitions, read);
+    }
+    read_offsets(broker, group, topics, operation, out);
 }
 
 /// Fills in `topics` from the share coordinator's summaries and the partitions' end offsets.
 fn read_offsets(
     broker: &mut Broker,
     group: &GroupId,
-    mut topics: Topics,
+    topics: Topics,
     operation: Callback<GroupOffsets>,
     out: &mut Vec<Effect<'_>>,
 ) {
@@ -177,30 +185,44 @@ fn read_offsets(
             }
         }
     }
-    let read_ends = then(move |broker, summaries: StateResults, out| {
-        let started = summaries.iter().filter(|(_, result)| matches!(result, Ok(state) if state.start_offset >= 0));
-        let partitions = started.map(|(key, _)| *key).collect();
-        let finish = map(operation, move |ends: PartitionEnds| {
-            for topic in &mut topics {
-                for partition in &mut topic.partitions {
-                    let key = (topic.topic_id, partition.partition_index);
-                    if let Some(summary) = summaries.get(&key) {
-                        fill(partition, summary, ends.get(&key).copied());
-                    }
-                }
+    let next = then(move |broker, summaries, out| check_summaries(broker, topics, summaries, operation, out));
+    call_share_coordinator(broker, group, commands, next, out);
+}
+
+fn check_summaries(
+    broker: &mut Broker,
+    topics: Topics,
+    summaries: StateResults,
+    operation: Callback<GroupOffsets>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let next = then(move |broker, checked, out| read_end_offsets(broker, topics, checked, operation, out));
+    check_against_logs(broker, summaries, next, out);
+}
+
+fn read_end_offsets(
+    broker: &mut Broker,
+    topics: Topics,
+    summaries: StateResults,
+    operation: Callback<GroupOffsets>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let started = summaries.iter().filter(|(_, result)| matches!(result, Ok(state) if state.start_offset >= 0));
+    let partitions = started.map(|(key, _)| *key).collect();
+    let finish = map(operation, move |ends: PartitionEnds| Ok(with_offsets(topics, &summaries, &ends)));
+    broker.end_offset_waiters.request(cx!(broker, out), &broker.replicas, &mut broker.end_offsets, partitions, finish);
+}
+
+fn with_offsets(mut topics: Topics, summaries: &StateResults, ends: &PartitionEnds) -> Topics {
+    for topic in &mut topics {
+        for partition in &mut topic.partitions {
+            let key = (topic.topic_id, partition.partition_index);
+            if let Some(summary) = summaries.get(&key) {
+                fill(partition, summary, ends.get(&key).copied());
             }
-            Ok(topics)
-        });
-        broker.end_offset_waiters.request(
-            cx!(broker, out),
-            &broker.replicas,
-            &mut broker.end_offsets,
-            partitions,
-            finish,
-        );
-    });
-    let check = then(move |broker, summaries, out| check_against_logs(broker, summaries, read_ends, out));
-    call_share_coordinator(broker, group, commands, check, out);
+        }
+    }
+    topics
 }
 
 fn fill(partition: &mut DescribeShareGroupOffsetsResponsePartition<'_>, summary: &StateResult, end: Option<Offset>) {

@@ -1,18 +1,16 @@
 //! ImportShareState (16031, kq only), v0. Like AlterShareGroupOffsets, but also sets the states of the records after the
 //! start offsets, as a backup has them.
 
-use super::share_groups::{StateResults, ensure_enabled, first_error, initialize_with_batches};
 use super::{Api, Context};
-use crate::broker::{Broker, cx, respond, then};
+use crate::broker::procedures::share_groups::{Alteration, StateResults, first_error};
+use crate::broker::{Broker, ReplyTo, respond};
 use crate::error::ErrorCode;
-use crate::group::share::{Command, CommandResult, Reply};
 use crate::group::{GroupId, Refusal};
 use crate::message;
 use crate::share::state::{clip, from_text};
 use crate::step::Effect;
 use crate::wire::Str;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 pub enum ImportShareState {}
 
@@ -56,47 +54,28 @@ pub(super) fn handle(
 ) {
     let to = cx.to;
     let image = &broker.state.image;
-    let answer = move |code: ErrorCode, out: &mut Vec<Effect<'_>>| {
-        to.reply(&ImportShareStateResponse { error_code: code.code() }, out);
-    };
     if request.group_id.is_empty() {
-        return answer(ErrorCode::InvalidGroupId, out);
+        return send_response(to, ErrorCode::InvalidGroupId, out);
     }
     let mut start_offsets = BTreeMap::new();
     let mut batches = BTreeMap::new();
     for part in &request.partitions {
         let topic = image.topic(&part.topic).filter(|topic| image.partition(topic.id, part.partition_index).is_some());
-        let Some(topic) = topic else { return answer(ErrorCode::UnknownTopicOrPartition, out) };
+        let Some(topic) = topic else { return send_response(to, ErrorCode::UnknownTopicOrPartition, out) };
         let Some(states) = from_text(&part.states).filter(|_| part.start_offset >= 0) else {
-            return answer(ErrorCode::InvalidRequest, out);
+            return send_response(to, ErrorCode::InvalidRequest, out);
         };
         start_offsets.insert((topic.id, part.partition_index), part.start_offset);
         batches.insert((topic.id, part.partition_index), clip(&states, part.end_offset));
     }
-    let done = respond(move |_, result: Result<StateResults, Refusal>, out| {
-        let result = result.map_err(|refusal| refusal.code).and_then(|results| first_error(&results));
-        answer(result.err().unwrap_or(ErrorCode::None), out);
-    });
     let group = GroupId::from(&*request.group_id);
-    let id = Arc::clone(&group);
-    let write = then(move |broker, result: CommandResult, out| match result {
-        Ok(Reply::Initialize(initialization)) => {
-            initialize_with_batches(broker, id, (initialization, batches), done, out)
-        }
-        Ok(other) => unreachable!("the reply to AlterOffsets is {other:?}"),
-        Err(refusal) => done.complete(broker, Err(refusal), out),
+    let operation = respond(move |_, result: Result<StateResults, Refusal>, out| {
+        let result = result.map_err(|refusal| refusal.code).and_then(|results| first_error(&results));
+        send_response(to, result.err().unwrap_or(ErrorCode::None), out);
     });
-    let alter = then(move |broker, enabled: Result<(), Refusal>, out| match enabled {
-        Ok(()) => {
-            broker.groups.submit(
-                cx!(broker, out),
-                &mut broker.replicas,
-                &group,
-                Command::AlterOffsets(start_offsets),
-                write,
-            );
-        }
-        Err(refusal) => answer(refusal.code, out),
-    });
-    ensure_enabled(broker, alter, out);
+    Alteration { group, batches, operation }.start(broker, start_offsets, out);
+}
+
+fn send_response(to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
+    to.reply(&ImportShareStateResponse { error_code: code.code() }, out);
 }

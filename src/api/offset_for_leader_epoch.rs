@@ -5,6 +5,7 @@
 //! In kq, a follower also answers its own leader, without an offset, to confirm that it is in the leader's epoch.
 
 use super::{Api, Context};
+use crate::broker::procedures::epoch_end::epoch_end;
 use crate::broker::{Broker, EpochEnd};
 use crate::error::ErrorCode;
 use crate::message;
@@ -93,22 +94,9 @@ fn is_from_leader(broker: &Broker, sender: NodeId, topic: &str, wanted: &OffsetF
 
 pub(super) fn epoch_end_offset(broker: &Broker, topic: &str, wanted: &OffsetForLeaderPartition) -> EpochEndOffset {
     let answer = EpochEndOffset { partition: wanted.partition, ..Default::default() };
-    let log = broker.cache().log_of_name(topic, wanted.partition);
-    match log.and_then(|log| broker.replicas.leader_at(log, wanted.current_leader_epoch)) {
+    match epoch_end(broker, topic, wanted.partition, wanted.current_leader_epoch, wanted.leader_epoch) {
+        Ok(Some((leader_epoch, end_offset))) => EpochEndOffset { leader_epoch, end_offset, ..answer },
+        Ok(None) => answer,
         Err(code) => EpochEndOffset { error_code: code.code(), ..answer },
-        // The current epoch ends at the log end offset, even if it has no records yet.
-        Ok(leader) if wanted.leader_epoch == leader.epoch => {
-            EpochEndOffset { leader_epoch: leader.epoch, end_offset: leader.end(), ..answer }
-        }
-        Ok(leader) if (0..leader.epoch).contains(&wanted.leader_epoch) => {
-            let (leader_epoch, end_offset) =
-                leader.epochs().end_of(wanted.leader_epoch, leader.end()).unwrap_or_else(|| {
-                    // The epoch's records have been deleted, so it ends where the earliest remaining epoch starts.
-                    let first = leader.epochs().entries().first().map_or(leader.end(), |(_, first)| *first);
-                    (wanted.leader_epoch, first)
-                });
-            EpochEndOffset { leader_epoch, end_offset, ..answer }
-        }
-        Ok(_) => answer,
     }
 }

@@ -1,7 +1,7 @@
 //! ShareGroupHeartbeat (76), v1. Joins, maintains, updates or ends membership in a share group (KIP-932).
 
-use super::share_groups::{StateResults, ensure_enabled, initialize};
 use super::{Api, Context};
+use crate::broker::procedures::share_groups::{StateResults, ensure_enabled, initialize};
 use crate::broker::{Broker, ReplyTo, cx, respond, then};
 use crate::error::ErrorCode;
 use crate::group::share::{Command, CommandResult, Heartbeat, Reply, Settings, check_heartbeat};

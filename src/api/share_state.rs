@@ -7,6 +7,9 @@ use crate::types::{Partition, TopicId};
 use crate::wire::Str;
 use std::sync::Arc;
 
+/// Kafka's message for UNKNOWN_TOPIC_OR_PARTITION, which its tools print.
+pub(super) const UNKNOWN_PARTITION_MESSAGE: &str = "This server does not host this topic-partition.";
+
 /// One value for each partition, in the order and grouping of the request.
 pub(super) type Topics<T> = Vec<(TopicId, Vec<(Partition, T)>)>;
 

@@ -29,6 +29,7 @@ mod metadata_log;
 mod metrics;
 mod mirror_inbox;
 mod peer_queue;
+pub(crate) mod procedures;
 mod publish;
 mod purgatory;
 mod reader_turns;

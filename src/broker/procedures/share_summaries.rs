@@ -3,7 +3,7 @@
 //! A partition's leader cuts the stored state of lost records only when it next serves the group. Until then, the state
 //! refers to the log of an earlier leader, and holds only as far as that leader's epoch reaches in the present log.
 
-use super::offset_for_leader_epoch::{OffsetForLeaderPartition, epoch_end_offset};
+use super::epoch_end::epoch_end;
 use super::share_groups::StateResults;
 use crate::broker::{Broker, Callback, EpochEnd, EpochQuery, fan_out, map};
 use crate::error::ErrorCode;
@@ -15,9 +15,9 @@ use crate::step::Effect;
 use crate::types::NodeId;
 
 /// `operation` gets the summaries as the partitions' leaders will leave them.
-pub(super) fn check_against_logs(
+pub(crate) fn check_against_logs(
     broker: &mut Broker,
-    mut summaries: StateResults,
+    summaries: StateResults,
     operation: Callback<StateResults>,
     out: &mut Vec<Effect<'_>>,
 ) {
@@ -29,12 +29,7 @@ pub(super) fn check_against_logs(
         return operation.complete(broker, summaries, out);
     }
 
-    let cut_all = map(operation, move |ends: Vec<EpochEnd>| {
-        for (key, end) in keys.into_iter().zip(ends) {
-            summaries.entry(key).and_modify(|summary| cut(summary, end));
-        }
-        summaries
-    });
+    let cut_all = map(operation, move |ends| cut_each(summaries, keys, ends));
     for (part, (leader, query)) in fan_out(queries.len(), cut_all).zip(queries) {
         if leader == broker.state.node {
             let end = ask_own_log(broker, &query);
@@ -56,12 +51,15 @@ fn query(image: &Image, (topic, partition): TopicPartition, state: &ShareState) 
 }
 
 fn ask_own_log(broker: &Broker, query: &EpochQuery) -> EpochEnd {
-    let wanted = OffsetForLeaderPartition {
-        partition: query.partition,
-        current_leader_epoch: query.current_epoch,
-        leader_epoch: query.epoch,
-    };
-    epoch_end_offset(broker, &query.topic, &wanted).to_result()
+    let end = epoch_end(broker, &query.topic, query.partition, query.current_epoch, query.epoch)?;
+    Ok(end.map_or(-1, |(_, offset)| offset))
+}
+
+fn cut_each(mut summaries: StateResults, keys: Vec<TopicPartition>, ends: Vec<EpochEnd>) -> StateResults {
+    for (key, end) in keys.into_iter().zip(ends) {
+        summaries.entry(key).and_modify(|summary| cut(summary, end));
+    }
+    summaries
 }
 
 fn cut(summary: &mut StateResult, end: EpochEnd) {

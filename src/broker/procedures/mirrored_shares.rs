@@ -1,10 +1,10 @@
 //! A mirror's changes to a share group's state: reads the stored one, and alters the partitions that must change.
 
-use crate::api::share_groups::{StateResults, call_share_coordinator, first_error, initialize_with_batches};
+use super::share_groups::{Alteration, StateResults, call_share_coordinator, first_error};
 use crate::broker::{Broker, Callback, Cx, ShareCoordinator, cx, map, then};
 use crate::collections::CollectMap;
 use crate::error::ErrorCode;
-use crate::group::share::{Command, CommandResult, MirrorWrite, Reply, TopicPartition};
+use crate::group::share::{Command, MirrorWrite, TopicPartition};
 use crate::group::{GroupId, Refusal};
 use crate::share::state::clip;
 use crate::share::{ShareError, ShareState, StateBatch, StateCommand};
@@ -56,40 +56,62 @@ pub(crate) fn write_positions(
     positions: BTreeMap<TopicPartition, Position>,
     done: Done,
 ) {
-    let read = then(move |broker, enabled: Result<(), ShareError>, out| match enabled {
-        Ok(()) => {
-            let initialized = positions.iter().filter(|(_, position)| position.is_initialized);
-            let commands = initialized.map(|(key, _)| (*key, StateCommand::Summary)).collect_map();
-            let id = Arc::clone(&group);
-            let next = then(move |broker, stored: StateResults, out| match first_error(&stored) {
-                Ok(()) => {
-                    let changes = changes(broker, write, &positions, &stored);
-                    let write =
-                        if positions.values().any(|position| position.is_forced) { MirrorWrite::Clamp } else { write };
-                    alter(broker, id, write, changes, done, out);
-                }
-                Err(code) => done.complete(broker, Err(code), out),
-            });
-            let next = if matches!(write, MirrorWrite::Clamp) { with_batches(Arc::clone(&group), next) } else { next };
-            call_share_coordinator(broker, &group, commands, next, out);
-        }
-        Err(error) if error.code == ErrorCode::UnsupportedVersion => done.complete(broker, Ok(()), out),
-        Err(error) => done.complete(broker, Err(error.code), out),
-    });
-    ShareCoordinator::ensure_topic(cx, read);
+    let update = Update { group, write, positions, done };
+    ShareCoordinator::ensure_topic(cx, then(move |broker, enabled, out| update.read_summaries(broker, enabled, out)));
 }
 
-/// Reads the batches of the share-partitions whose summaries it gets.
-fn with_batches(group: GroupId, operation: Callback<StateResults>) -> Callback<StateResults> {
-    then(move |broker, summaries: StateResults, out| {
-        if first_error(&summaries).is_err() {
-            return operation.complete(broker, summaries, out);
+/// What the steps of [`write_positions`] share.
+struct Update {
+    group: GroupId,
+    write: MirrorWrite,
+    positions: BTreeMap<TopicPartition, Position>,
+    done: Done,
+}
+
+impl Update {
+    fn read_summaries(self, broker: &mut Broker, enabled: Result<(), ShareError>, out: &mut Vec<Effect<'_>>) {
+        if let Err(error) = enabled {
+            let result = if error.code == ErrorCode::UnsupportedVersion { Ok(()) } else { Err(error.code) };
+            return self.done.complete(broker, result, out);
+        }
+        let initialized = self.positions.iter().filter(|(_, position)| position.is_initialized);
+        let commands = initialized.map(|(key, _)| (*key, StateCommand::Summary)).collect_map();
+        let group = Arc::clone(&self.group);
+        let next = then(move |broker, summaries, out| self.read_batches(broker, summaries, out));
+        call_share_coordinator(broker, &group, commands, next, out);
+    }
+
+    /// Only a clamp needs the stored batches.
+    fn read_batches(self, broker: &mut Broker, summaries: StateResults, out: &mut Vec<Effect<'_>>) {
+        if !matches!(self.write, MirrorWrite::Clamp) || first_error(&summaries).is_err() {
+            return self.alter(broker, summaries, out);
         }
         let stored =
             summaries.into_iter().filter_map(|(key, state)| Some((key, state.ok().filter(|it| it.start_offset >= 0)?)));
         let reads = stored.map(|(key, state)| (key, StateCommand::Read { leader_epoch: state.leader_epoch }));
-        call_share_coordinator(broker, &group, reads.collect_map(), operation, out);
-    })
+        let group = Arc::clone(&self.group);
+        let next = then(move |broker, stored, out| self.alter(broker, stored, out));
+        call_share_coordinator(broker, &group, reads.collect_map(), next, out);
+    }
+
+    fn alter(self, broker: &mut Broker, stored: StateResults, out: &mut Vec<Effect<'_>>) {
+        let Update { group, write, positions, done } = self;
+        if let Err(code) = first_error(&stored) {
+            return done.complete(broker, Err(code), out);
+        }
+        let changes = changes(broker, write, &positions, &stored);
+        if changes.is_empty() {
+            return done.complete(broker, Ok(()), out);
+        }
+        let write = if positions.values().any(|position| position.is_forced) { MirrorWrite::Clamp } else { write };
+        let (start_offsets, batches) =
+            changes.into_iter().map(|(key, (offset, batches))| ((key, offset), (key, batches))).unzip();
+        let operation = map(done, |result: Result<StateResults, Refusal>| match result {
+            Ok(results) => first_error(&results),
+            Err(refusal) => Err(refusal.code),
+        });
+        Alteration { group, batches, operation }.submit(broker, Command::AlterMirrored(write, start_offsets), out);
+    }
 }
 
 fn changes(
@@ -109,34 +131,6 @@ fn changes(
         }
     }
     changes
-}
-
-fn alter(
-    broker: &mut Broker,
-    group: GroupId,
-    write: MirrorWrite,
-    changes: BTreeMap<TopicPartition, (Offset, Vec<StateBatch>)>,
-    done: Done,
-    out: &mut Vec<Effect<'_>>,
-) {
-    if changes.is_empty() {
-        return done.complete(broker, Ok(()), out);
-    }
-    let done = map(done, |result: Result<StateResults, Refusal>| match result {
-        Ok(results) => first_error(&results),
-        Err(refusal) => Err(refusal.code),
-    });
-    let id = Arc::clone(&group);
-    let (changes, batches) =
-        changes.into_iter().map(|(key, (offset, batches))| ((key, offset), (key, batches))).unzip();
-    let next = then(move |broker, result: CommandResult, out| match result {
-        Ok(Reply::Initialize(initialization)) => {
-            initialize_with_batches(broker, id, (initialization, batches), done, out)
-        }
-        Ok(other) => unreachable!("the reply to AlterMirrored is {other:?}"),
-        Err(refusal) => done.complete(broker, Err(refusal), out),
-    });
-    broker.groups.submit(cx!(broker, out), &mut broker.replicas, &group, Command::AlterMirrored(write, changes), next);
 }
 
 #[cfg(test)]
