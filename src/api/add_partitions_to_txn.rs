@@ -7,7 +7,7 @@ use super::metadata::is_internal;
 use super::old_errors::error_for;
 use super::txn_partitions::PartitionResults;
 use super::{Api, Context, REQUEST_PARTITIONS_MAX, required_fields};
-use crate::broker::{Broker, Callback, cx, fan_out, map, respond};
+use crate::broker::{Broker, Callback, ReplyTo, cx, fan_out, map, respond};
 use crate::error::ErrorCode;
 use crate::group::OFFSETS_TOPIC;
 use crate::message;
@@ -97,20 +97,22 @@ pub(super) fn handle(
     if transactions.is_empty() {
         return to.reply(&AddPartitionsToTxnResponse::default(), out);
     }
-    let then = move |_: &Broker, results: Vec<AddPartitionsToTxnResult<'static>>, out: &mut Vec<Effect<'_>>| {
-        let response = match to.version {
-            BATCHED_FROM.. => AddPartitionsToTxnResponse { results_by_transaction: results, ..Default::default() },
-            _ => AddPartitionsToTxnResponse {
-                results_by_topic_v3_and_below: results.into_iter().flat_map(|result| result.topic_results).collect(),
-                ..Default::default()
-            },
-        };
-        to.reply(&response, out);
-    };
     let mut budget = REQUEST_PARTITIONS_MAX;
-    for (part, transaction) in fan_out(transactions.len(), respond(then)).zip(transactions) {
+    let send = respond(move |_, results, out| send_response(to, results, out));
+    for (part, transaction) in fan_out(transactions.len(), send).zip(transactions) {
         add(broker, to.version, transaction, &mut budget, part, out);
     }
+}
+
+fn send_response(to: ReplyTo, results: Vec<AddPartitionsToTxnResult<'static>>, out: &mut Vec<Effect<'_>>) {
+    let response = match to.version {
+        BATCHED_FROM.. => AddPartitionsToTxnResponse { results_by_transaction: results, ..Default::default() },
+        _ => AddPartitionsToTxnResponse {
+            results_by_topic_v3_and_below: results.into_iter().flat_map(|result| result.topic_results).collect(),
+            ..Default::default()
+        },
+    };
+    to.reply(&response, out);
 }
 
 /// Adds or verifies the partitions of one transaction, all or none.

@@ -3,7 +3,7 @@
 //! The response is sent once the change is committed and known locally, even if a v1 request allows an earlier one.
 
 use super::{Api, Context, ServedBy, required_fields};
-use crate::broker::{Broker, VoterChange, cx, respond};
+use crate::broker::{Broker, ReplyTo, VoterChange, cx, respond};
 use crate::error::ErrorCode;
 use crate::message;
 use crate::meta::{Refusal, Reply};
@@ -59,12 +59,8 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;
-    let answer = move |_: &Broker, result: Result<(), Refusal>, out: &mut Vec<Effect<'_>>| {
-        let (error_code, error_message) = error_fields(result);
-        to.reply(&AddRaftVoterResponse { error_code, error_message, ..Default::default() }, out);
-    };
     if let Some(refusal) = check_cluster_id(broker, request.cluster_id.as_deref()) {
-        return answer(broker, Err(refusal), out);
+        return send_response(to, Err(refusal), out);
     }
     let name = broker.state.settings.cluster.controller_listeners.first().map(|listener| listener.name.as_str());
     let listener =
@@ -72,7 +68,7 @@ pub(super) fn handle(
     let Some(listener) = listener else {
         let name = name.unwrap_or("CONTROLLER");
         let message = format!("Add voter request didn't include the default listener: {name}");
-        return answer(broker, Err(Refusal::new(ErrorCode::InvalidRequest, message)), out);
+        return send_response(to, Err(Refusal::new(ErrorCode::InvalidRequest, message)), out);
     };
     let address = (!listener.host.is_empty() && listener.port > 0).then(|| (listener.host.to_string(), listener.port));
     let change = VoterChange::Add { id: request.voter_id, directory: request.voter_directory_id, address };
@@ -81,10 +77,13 @@ pub(super) fn handle(
         request.voter_id,
         request.voter_directory_id.to_text()
     );
-    let then = move |broker: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        answer(broker, result_of(reply, late), out);
-    };
-    broker.metadata.change_voters(cx!(broker, out), change, i64::from(request.timeout_ms), respond(then));
+    let send = respond(move |_, reply, out| send_response(to, result_of(reply, late), out));
+    broker.metadata.change_voters(cx!(broker, out), change, i64::from(request.timeout_ms), send);
+}
+
+fn send_response(to: ReplyTo, result: Result<(), Refusal>, out: &mut Vec<Effect<'_>>) {
+    let (error_code, error_message) = error_fields(result);
+    to.reply(&AddRaftVoterResponse { error_code, error_message, ..Default::default() }, out);
 }
 
 /// Converts the reply to a voter change into a result. `late` is the message for a timeout.

@@ -1,7 +1,7 @@
 //! AllocateProducerIds (67), v0. A broker gets a block of producer ids from the active controller (KIP-730).
 
 use super::{Api, Context, ServedBy};
-use crate::broker::{Broker, respond};
+use crate::broker::{Broker, ReplyTo, respond};
 use crate::message;
 use crate::meta::{Command, PRODUCER_ID_BLOCK, Refusal, Reply};
 use crate::step::Effect;
@@ -42,17 +42,19 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;
-    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        let response = match reply {
-            Some(Reply::ProducerIds(first)) => AllocateProducerIdsResponse {
-                producer_id_start: first,
-                producer_id_len: PRODUCER_ID_BLOCK as i32,
-                ..Default::default()
-            },
-            other => AllocateProducerIdsResponse { error_code: Refusal::of(other).code.code(), ..Default::default() },
-        };
-        to.reply(&response, out);
-    };
     let command = Command::AllocateProducerIds { broker: request.broker_id, epoch: request.broker_epoch };
-    broker.command(command, respond(then), out);
+    let send = respond(move |_, reply, out| send_response(to, reply, out));
+    broker.command(command, send, out);
+}
+
+fn send_response(to: ReplyTo, reply: Option<Reply>, out: &mut Vec<Effect<'_>>) {
+    let response = match reply {
+        Some(Reply::ProducerIds(first)) => AllocateProducerIdsResponse {
+            producer_id_start: first,
+            producer_id_len: PRODUCER_ID_BLOCK as i32,
+            ..Default::default()
+        },
+        other => AllocateProducerIdsResponse { error_code: Refusal::of(other).code.code(), ..Default::default() },
+    };
+    to.reply(&response, out);
 }

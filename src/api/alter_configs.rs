@@ -4,7 +4,7 @@
 
 use super::incremental_alter_configs::{Change, alter};
 use super::{Api, Context, ServedBy};
-use crate::broker::Broker;
+use crate::broker::{Broker, ReplyTo};
 use crate::config::Op;
 use crate::message;
 use crate::meta::{DryRun, Refusal};
@@ -71,17 +71,18 @@ pub(super) fn handle(
     });
     let dry_run = if request.validate_only { DryRun::Yes } else { DryRun::No };
     let to = cx.to;
-    let then = move |_: &Broker, results: Vec<(Change, Result<(), Refusal>)>, out: &mut Vec<Effect<'_>>| {
-        let responses = results.into_iter().map(|(change, result)| {
-            let (error_code, error_message) = Change::answer(result);
-            AlterConfigsResourceResponse {
-                error_code,
-                error_message: error_message.map(Into::into),
-                resource_type: change.kind,
-                resource_name: change.name.into(),
-            }
-        });
-        to.reply(&AlterConfigsResponse { responses: responses.collect(), ..Default::default() }, out);
-    };
-    alter(broker, cx, changes.collect(), dry_run, then, out);
+    alter(broker, cx, changes.collect(), dry_run, move |_, results, out| send_response(to, results, out), out);
+}
+
+fn send_response(to: ReplyTo, results: Vec<(Change, Result<(), Refusal>)>, out: &mut Vec<Effect<'_>>) {
+    let responses = results.into_iter().map(|(change, result)| {
+        let (error_code, error_message) = Change::answer(result);
+        AlterConfigsResourceResponse {
+            error_code,
+            error_message: error_message.map(Into::into),
+            resource_type: change.kind,
+            resource_name: change.name.into(),
+        }
+    });
+    to.reply(&AlterConfigsResponse { responses: responses.collect(), ..Default::default() }, out);
 }

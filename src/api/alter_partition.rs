@@ -3,7 +3,7 @@
 //! v3 adds each member's broker epoch (KIP-903).
 
 use super::{Api, Context, ServedBy};
-use crate::broker::{Broker, respond};
+use crate::broker::{Broker, ReplyTo, respond};
 use crate::message;
 use crate::meta::{Command, IsrChange, Refusal, Reply};
 use crate::step::Effect;
@@ -75,22 +75,24 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: AlterPartiti
         requested.push((topic.topic_id, topic.partitions.iter().map(|part| part.partition_index).collect()));
         parts.extend(topic.partitions.into_iter().map(|part| proposal(topic.topic_id, part)));
     }
-    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        let response = match reply {
-            Some(Reply::Altered(results)) => {
-                let mut results = results.into_iter();
-                let topics = requested.into_iter().map(|(topic_id, partitions)| TopicResult {
-                    topic_id,
-                    partitions: partitions.into_iter().zip(&mut results).map(partition_result).collect(),
-                });
-                AlterPartitionResponse { topics: topics.collect(), ..Default::default() }
-            }
-            other => AlterPartitionResponse { error_code: Refusal::of(other).code.code(), ..Default::default() },
-        };
-        to.reply(&response, out);
-    };
     let command = Command::AlterPartition { broker: request.broker_id, epoch: request.broker_epoch, parts };
-    broker.command(command, respond(then), out);
+    let send = respond(move |_, reply, out| send_response(to, requested, reply, out));
+    broker.command(command, send, out);
+}
+
+fn send_response(to: ReplyTo, requested: Vec<(Uuid, Vec<Partition>)>, reply: Option<Reply>, out: &mut Vec<Effect<'_>>) {
+    let response = match reply {
+        Some(Reply::Altered(results)) => {
+            let mut results = results.into_iter();
+            let topics = requested.into_iter().map(|(topic_id, partitions)| TopicResult {
+                topic_id,
+                partitions: partitions.into_iter().zip(&mut results).map(partition_result).collect(),
+            });
+            AlterPartitionResponse { topics: topics.collect(), ..Default::default() }
+        }
+        other => AlterPartitionResponse { error_code: Refusal::of(other).code.code(), ..Default::default() },
+    };
+    to.reply(&response, out);
 }
 
 fn proposal(topic: Uuid, part: PartitionData) -> IsrChange {

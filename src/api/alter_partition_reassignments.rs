@@ -3,7 +3,7 @@
 //! v1 can forbid changes to the replication factor (KIP-860).
 
 use super::{Api, Context, ServedBy, required_fields};
-use crate::broker::{Broker, respond};
+use crate::broker::{Broker, ReplyTo, respond};
 use crate::error::ErrorCode;
 use crate::message;
 use crate::meta::{Command, FactorChange, Reassignment, Refusal, Reply, TOPIC_NAME_BYTES_MAX};
@@ -79,40 +79,39 @@ pub(super) fn handle(
             replicas: part.replicas,
         }));
     }
-    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        let mut response = AlterPartitionReassignmentsResponse {
-            allow_replication_factor_change: allowed,
-            error_message: None,
-            ..Default::default()
-        };
-        match reply {
-            Some(Reply::Reassigned(results)) => {
-                for (topic, partition_index, result) in results {
-                    let (code, message) = match result {
-                        Ok(()) => (ErrorCode::None, None),
-                        Err(refusal) => (refusal.code, Some(refusal.message.into())),
-                    };
-                    let part = ReassignablePartitionResponse {
-                        partition_index,
-                        error_code: code.code(),
-                        error_message: message,
-                    };
-                    match response.responses.last_mut() {
-                        Some(last) if last.name == topic => last.partitions.push(part),
-                        _ => response
-                            .responses
-                            .push(ReassignableTopicResponse { name: topic.into(), partitions: vec![part] }),
-                    }
+    let factor_change = if allowed { FactorChange::Allowed } else { FactorChange::Forbidden };
+    let send = respond(move |_, reply, out| send_response(to, allowed, reply, out));
+    broker.command(Command::Reassign { partitions, factor_change }, send, out);
+}
+
+fn send_response(to: ReplyTo, allowed: bool, reply: Option<Reply>, out: &mut Vec<Effect<'_>>) {
+    let mut response = AlterPartitionReassignmentsResponse {
+        allow_replication_factor_change: allowed,
+        error_message: None,
+        ..Default::default()
+    };
+    match reply {
+        Some(Reply::Reassigned(results)) => {
+            for (topic, partition_index, result) in results {
+                let (code, message) = match result {
+                    Ok(()) => (ErrorCode::None, None),
+                    Err(refusal) => (refusal.code, Some(refusal.message.into())),
+                };
+                let part =
+                    ReassignablePartitionResponse { partition_index, error_code: code.code(), error_message: message };
+                match response.responses.last_mut() {
+                    Some(last) if last.name == topic => last.partitions.push(part),
+                    _ => response
+                        .responses
+                        .push(ReassignableTopicResponse { name: topic.into(), partitions: vec![part] }),
                 }
             }
-            other => {
-                let Refusal { code, message } = Refusal::of(other);
-                response.error_code = code.code();
-                response.error_message = Some(message.into());
-            }
         }
-        to.reply(&response, out);
-    };
-    let factor_change = if allowed { FactorChange::Allowed } else { FactorChange::Forbidden };
-    broker.command(Command::Reassign { partitions, factor_change }, respond(then), out);
+        other => {
+            let Refusal { code, message } = Refusal::of(other);
+            response.error_code = code.code();
+            response.error_message = Some(message.into());
+        }
+    }
+    to.reply(&response, out);
 }

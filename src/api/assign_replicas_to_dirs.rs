@@ -2,7 +2,7 @@
 //! (KIP-858), so that the controller knows which replicas a directory failure affects.
 
 use super::{Api, Context, ServedBy};
-use crate::broker::{Broker, respond};
+use crate::broker::{Broker, ReplyTo, respond};
 use crate::error::ErrorCode;
 use crate::message;
 use crate::meta::{Command, DirectoryAssignment, Refusal, Reply};
@@ -120,17 +120,19 @@ pub(super) fn handle(
     }
     let to = cx.to;
     let requested = replicas.clone();
-    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        let response = match reply {
-            Some(Reply::Assigned(results)) => {
-                AssignReplicasToDirsResponse { directories: directories(&requested, &results), ..Default::default() }
-            }
-            other => AssignReplicasToDirsResponse { error_code: Refusal::of(other).code.code(), ..Default::default() },
-        };
-        to.reply(&response, out);
-    };
     let command = Command::AssignDirectories { broker: request.broker_id, epoch: request.broker_epoch, replicas };
-    broker.command(command, respond(then), out);
+    let send = respond(move |_, reply, out| send_response(to, requested, reply, out));
+    broker.command(command, send, out);
+}
+
+fn send_response(to: ReplyTo, requested: Vec<DirectoryAssignment>, reply: Option<Reply>, out: &mut Vec<Effect<'_>>) {
+    let response = match reply {
+        Some(Reply::Assigned(results)) => {
+            AssignReplicasToDirsResponse { directories: directories(&requested, &results), ..Default::default() }
+        }
+        other => AssignReplicasToDirsResponse { error_code: Refusal::of(other).code.code(), ..Default::default() },
+    };
+    to.reply(&response, out);
 }
 
 fn directories(replicas: &[DirectoryAssignment], results: &[Result<(), ErrorCode>]) -> Vec<DirectoryResult> {

@@ -3,7 +3,7 @@
 //! v2 adds log directories (KIP-858), and v3 the broker epoch of the last clean shutdown (KIP-966).
 
 use super::{Api, Context, ServedBy};
-use crate::broker::{Broker, respond};
+use crate::broker::{Broker, ReplyTo, respond};
 use crate::error::ErrorCode;
 use crate::message;
 use crate::meta::{Command, Refusal, Registration, Reply};
@@ -83,17 +83,17 @@ pub(super) fn handle(
         features: request.features.into_iter().map(feature).collect(),
     };
     broker.connections.mark_broker_connection(to.conn, request.broker_id);
-    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        let response = match reply {
-            Some(Reply::Registered { epoch }) => {
-                BrokerRegistrationResponse { broker_epoch: epoch, ..Default::default() }
-            }
-            other => {
-                let error_code = Refusal::of(other).code.code();
-                BrokerRegistrationResponse { error_code, ..Default::default() }
-            }
-        };
-        to.reply(&response, out);
+    let send = respond(move |_, reply, out| send_response(to, reply, out));
+    broker.command(Command::RegisterBroker(registration), send, out);
+}
+
+fn send_response(to: ReplyTo, reply: Option<Reply>, out: &mut Vec<Effect<'_>>) {
+    let response = match reply {
+        Some(Reply::Registered { epoch }) => BrokerRegistrationResponse { broker_epoch: epoch, ..Default::default() },
+        other => {
+            let error_code = Refusal::of(other).code.code();
+            BrokerRegistrationResponse { error_code, ..Default::default() }
+        }
     };
-    broker.command(Command::RegisterBroker(registration), respond(then), out);
+    to.reply(&response, out);
 }

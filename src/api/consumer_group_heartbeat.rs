@@ -90,38 +90,33 @@ pub(super) fn handle(
         client_id: cx.client_id.to_owned(),
         client_host: cx.client_host(),
     };
-    let then = move |_broker: &Broker, result: CoordinatorResult, out: &mut Vec<Effect<'_>>| {
-        let reply = match result {
-            Ok(GroupReply::Consuming(reply)) => reply,
-            Ok(GroupReply::Refused(refusal)) => return refuse(to, refusal, out),
-            other => return refuse(to, code_of(&other).into(), out),
-        };
-        let assignment = reply.assignment.map(|assigned| {
-            let topic = |(topic_id, partitions): (Uuid, BTreeSet<i32>)| TopicPartitions {
-                topic_id,
-                partitions: partitions.into_iter().collect(),
-            };
-            Assignment { topic_partitions: assigned.into_iter().map(topic).collect() }
-        });
-        let response = ConsumerGroupHeartbeatResponse {
-            member_id: Some(reply.member_id.into()),
-            member_epoch: reply.member_epoch,
-            heartbeat_interval_ms: reply.heartbeat_interval_ms,
-            assignment,
-            ..Default::default()
-        };
-        to.reply(&response, out);
-    };
     let command = GroupCommand::Consume(Box::new(heartbeat), to.version);
     let caller = broker.security.caller(to.conn, to.slot, cx.peer);
-    broker.groups.submit_as(
-        cx!(broker, out),
-        &mut broker.replicas,
-        Some(&caller),
-        &request.group_id,
-        command,
-        respond(then),
-    );
+    let send = respond(move |_, result, out| send_response(to, result, out));
+    broker.groups.submit_as(cx!(broker, out), &mut broker.replicas, Some(&caller), &request.group_id, command, send);
+}
+
+fn send_response(to: ReplyTo, result: CoordinatorResult, out: &mut Vec<Effect<'_>>) {
+    let reply = match result {
+        Ok(GroupReply::Consuming(reply)) => reply,
+        Ok(GroupReply::Refused(refusal)) => return refuse(to, refusal, out),
+        other => return refuse(to, code_of(&other).into(), out),
+    };
+    let assignment = reply.assignment.map(|assigned| {
+        let topic = |(topic_id, partitions): (Uuid, BTreeSet<i32>)| TopicPartitions {
+            topic_id,
+            partitions: partitions.into_iter().collect(),
+        };
+        Assignment { topic_partitions: assigned.into_iter().map(topic).collect() }
+    });
+    let response = ConsumerGroupHeartbeatResponse {
+        member_id: Some(reply.member_id.into()),
+        member_epoch: reply.member_epoch,
+        heartbeat_interval_ms: reply.heartbeat_interval_ms,
+        assignment,
+        ..Default::default()
+    };
+    to.reply(&response, out);
 }
 
 fn by_id(topics: Vec<TopicPartitions>) -> Partitions {

@@ -4,7 +4,7 @@
 
 use super::metadata::is_internal;
 use super::{Api, Context, ServedBy, throttle};
-use crate::broker::{Broker, respond};
+use crate::broker::{Broker, ReplyTo, respond};
 use crate::error::ErrorCode;
 use crate::message;
 use crate::meta::{Command, DryRun, MorePartitions, Refusal, Reply};
@@ -83,22 +83,31 @@ pub(super) fn handle(
     let (topics, throttled) = throttle::admit_new_partitions(broker, cx.to, topics, dry_run);
     let names: Vec<String> = topics.iter().map(|more| more.topic.clone()).collect();
     let to = cx.to;
-    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        let results = match reply {
-            Some(Reply::Partitions(results)) => results,
-            other => {
-                let refusal = Refusal::of(other);
-                names.into_iter().map(|name| (name, Err(refusal.clone()))).collect()
-            }
-        };
-        let results = results.into_iter().chain(refused).chain(throttled).map(|(name, result)| {
-            let (code, message) = match result {
-                Ok(()) => (ErrorCode::None, None),
-                Err(refusal) => (refusal.code, Some(refusal.message.into())),
-            };
-            CreatePartitionsTopicResult { name: name.into(), error_code: code.code(), error_message: message }
-        });
-        to.reply(&CreatePartitionsResponse { results: results.collect(), ..Default::default() }, out);
+    let send = respond(move |_, reply, out| send_response(to, names, refused, throttled, reply, out));
+    broker.command(Command::CreatePartitions { topics, dry_run }, send, out);
+}
+
+fn send_response(
+    to: ReplyTo,
+    names: Vec<String>,
+    refused: Vec<(String, Result<(), Refusal>)>,
+    throttled: Vec<(String, Result<(), Refusal>)>,
+    reply: Option<Reply>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let results = match reply {
+        Some(Reply::Partitions(results)) => results,
+        other => {
+            let refusal = Refusal::of(other);
+            names.into_iter().map(|name| (name, Err(refusal.clone()))).collect()
+        }
     };
-    broker.command(Command::CreatePartitions { topics, dry_run }, respond(then), out);
+    let results = results.into_iter().chain(refused).chain(throttled).map(|(name, result)| {
+        let (code, message) = match result {
+            Ok(()) => (ErrorCode::None, None),
+            Err(refusal) => (refusal.code, Some(refusal.message.into())),
+        };
+        CreatePartitionsTopicResult { name: name.into(), error_code: code.code(), error_message: message }
+    });
+    to.reply(&CreatePartitionsResponse { results: results.collect(), ..Default::default() }, out);
 }

@@ -3,7 +3,7 @@
 //! The response includes the configs from v5 (KIP-525) and the topic id from v7 (KIP-516).
 
 use super::{Api, Context, ServedBy, required_fields, throttle};
-use crate::broker::{Broker, respond};
+use crate::broker::{Broker, ReplyTo, respond};
 use crate::collections::CollectMap;
 use crate::config::{self, Described};
 use crate::message;
@@ -103,22 +103,31 @@ pub(super) fn handle(
     let (topics, throttled) = throttle::admit_new_topics(broker, to, topics, dry_run);
     let requested_configs: BTreeMap<String, Vec<(String, Option<String>)>> =
         topics.iter().map(|topic| (topic.name.clone(), topic.configs.clone())).collect_map();
-    let then = move |broker: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        let results = match reply {
-            Some(Reply::Topics(results)) => results,
-            other => {
-                let refusal = Refusal::of(other);
-                requested_configs.keys().map(|name| (name.clone(), Err(refusal.clone()))).collect()
-            }
-        };
-        let topics = results
-            .into_iter()
-            .chain(throttled)
-            .map(|(name, result)| topic_result(broker, &requested_configs, name, result))
-            .collect();
-        to.reply(&CreateTopicsResponse { topics, ..Default::default() }, out);
+    let send = respond(move |broker, reply, out| send_response(broker, to, requested_configs, throttled, reply, out));
+    broker.command(Command::CreateTopics { topics, dry_run }, send, out);
+}
+
+fn send_response(
+    broker: &Broker,
+    to: ReplyTo,
+    requested_configs: BTreeMap<String, Vec<(String, Option<String>)>>,
+    throttled: Vec<(String, Result<Created, Refusal>)>,
+    reply: Option<Reply>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let results = match reply {
+        Some(Reply::Topics(results)) => results,
+        other => {
+            let refusal = Refusal::of(other);
+            requested_configs.keys().map(|name| (name.clone(), Err(refusal.clone()))).collect()
+        }
     };
-    broker.command(Command::CreateTopics { topics, dry_run }, respond(then), out);
+    let topics = results
+        .into_iter()
+        .chain(throttled)
+        .map(|(name, result)| topic_result(broker, &requested_configs, name, result))
+        .collect();
+    to.reply(&CreateTopicsResponse { topics, ..Default::default() }, out);
 }
 
 fn topic_result(

@@ -3,7 +3,7 @@
 
 use super::{Api, Context, code_of};
 use crate::broker::procedures::share_groups::delete_share_group;
-use crate::broker::{Broker, cx, fan_out, respond};
+use crate::broker::{Broker, ReplyTo, cx, fan_out, respond};
 use crate::group::{CoordinatorResult, GroupCommand};
 use crate::message;
 use crate::step::Effect;
@@ -51,19 +51,21 @@ pub(super) fn handle(
         return to.reply(&DeleteGroupsResponse::default(), out);
     }
     let groups = names.clone();
-    let answer = move |_: &Broker, results: Vec<CoordinatorResult>, out: &mut Vec<Effect<'_>>| {
-        let results = names.into_iter().zip(&results).map(|(name, result)| DeletableGroupResult {
-            group_id: name.into(),
-            error_code: code_of(result).code(),
-            error_message: None,
-        });
-        to.reply(&DeleteGroupsResponse { results: results.collect(), ..Default::default() }, out);
-    };
-    for (part, group) in fan_out(groups.len(), respond(answer)).zip(groups) {
+    let send = respond(move |_, results, out| send_response(to, names, results, out));
+    for (part, group) in fan_out(groups.len(), send).zip(groups) {
         if broker.groups.is_share_group(&broker.state.image, &group) {
             delete_share_group(broker, group, part, out);
         } else {
             broker.groups.submit(cx!(broker, out), &mut broker.replicas, &group, GroupCommand::Delete, part);
         }
     }
+}
+
+fn send_response(to: ReplyTo, names: Vec<String>, results: Vec<CoordinatorResult>, out: &mut Vec<Effect<'_>>) {
+    let results = names.into_iter().zip(&results).map(|(name, result)| DeletableGroupResult {
+        group_id: name.into(),
+        error_code: code_of(result).code(),
+        error_message: None,
+    });
+    to.reply(&DeleteGroupsResponse { results: results.collect(), ..Default::default() }, out);
 }

@@ -6,7 +6,7 @@ mod repeat;
 
 use super::old_errors::error_for;
 use super::{Api, Context, ServedBy, required_fields, throttle};
-use crate::broker::{Broker, respond};
+use crate::broker::{Broker, ReplyTo, respond};
 use crate::config::key::declared;
 use crate::error::ErrorCode;
 use crate::message;
@@ -120,26 +120,34 @@ pub(super) fn handle(
     }
     let names: Vec<(Uuid, String)> =
         ids.iter().filter_map(|id| Some((*id, broker.state.image.topic_by_id(*id)?.name.clone()))).collect();
-    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        let results = match reply {
-            Some(Reply::Deleted(results)) => results,
-            other => {
-                let refusal = Refusal::of(other);
-                names.iter().map(|(id, _)| (*id, Err(refusal.clone()))).collect()
-            }
-        };
-        for (id, result) in results {
-            let name = names.iter().find(|(known, _)| *known == id).map(|(_, name)| name.clone());
-            responses.push(match result {
-                Ok(name) => {
-                    DeletableTopicResult { name: Some(name.into()), topic_id: id, error_code: 0, error_message: None }
-                }
-                Err(refusal) => refused(name, id, refusal),
-            });
+    let send = respond(move |_, reply, out| send_response(to, names, responses, reply, out));
+    broker.command(Command::DeleteTopics(ids), send, out);
+}
+
+fn send_response(
+    to: ReplyTo,
+    names: Vec<(Uuid, String)>,
+    mut responses: Vec<DeletableTopicResult<'static>>,
+    reply: Option<Reply>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let results = match reply {
+        Some(Reply::Deleted(results)) => results,
+        other => {
+            let refusal = Refusal::of(other);
+            names.iter().map(|(id, _)| (*id, Err(refusal.clone()))).collect()
         }
-        to.reply(&DeleteTopicsResponse { responses, ..Default::default() }, out);
     };
-    broker.command(Command::DeleteTopics(ids), respond(then), out);
+    for (id, result) in results {
+        let name = names.iter().find(|(known, _)| *known == id).map(|(_, name)| name.clone());
+        responses.push(match result {
+            Ok(name) => {
+                DeletableTopicResult { name: Some(name.into()), topic_id: id, error_code: 0, error_message: None }
+            }
+            Err(refusal) => refused(name, id, refusal),
+        });
+    }
+    to.reply(&DeleteTopicsResponse { responses, ..Default::default() }, out);
 }
 
 /// The bytes that a broker appends to a request when it forwards it again, unless the request is already a repeat.

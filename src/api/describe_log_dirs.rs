@@ -3,7 +3,7 @@
 //! v4 adds total and usable bytes (KIP-827), and v5 whether a directory is cordoned (KIP-1066).
 
 use super::{Api, Context};
-use crate::broker::{Broker, respond};
+use crate::broker::{Broker, ReplyTo, respond};
 use crate::error::ErrorCode;
 use crate::event::{DirUse, QueryResult, StorageQuery};
 use crate::message;
@@ -76,19 +76,27 @@ pub(super) fn handle(
         wanted
     });
     let to = cx.to;
-    let then = move |broker: &Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>| {
-        let response = match answer {
-            QueryResult::Dirs(dirs) => {
-                let listed =
-                    dirs.into_iter().enumerate().filter(|(index, _)| broker.replicas.dirs().is_for_partitions(*index));
-                let results = listed.map(|(_, dir)| describe(broker, dir, &wanted)).collect();
-                DescribeLogDirsResponse { results, ..Default::default() }
-            }
-            _ => DescribeLogDirsResponse { error_code: ErrorCode::UnknownServerError.code(), ..Default::default() },
-        };
-        to.reply(&response, out);
+    let send = respond(move |broker, answer, out| send_response(broker, to, wanted, answer, out));
+    broker.query_storage(StorageQuery::Dirs, send, out);
+}
+
+fn send_response(
+    broker: &Broker,
+    to: ReplyTo,
+    wanted: PartitionFilter,
+    answer: QueryResult,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let response = match answer {
+        QueryResult::Dirs(dirs) => {
+            let listed =
+                dirs.into_iter().enumerate().filter(|(index, _)| broker.replicas.dirs().is_for_partitions(*index));
+            let results = listed.map(|(_, dir)| describe(broker, dir, &wanted)).collect();
+            DescribeLogDirsResponse { results, ..Default::default() }
+        }
+        _ => DescribeLogDirsResponse { error_code: ErrorCode::UnknownServerError.code(), ..Default::default() },
     };
-    broker.query_storage(StorageQuery::Dirs, respond(then), out);
+    to.reply(&response, out);
 }
 
 fn describe(broker: &Broker, dir: DirUse, wanted: &PartitionFilter) -> DescribeLogDirsResult<'static> {

@@ -5,7 +5,7 @@
 use super::{Api, Context};
 use crate::broker::procedures::share_groups::{StateResults, call_share_coordinator};
 use crate::broker::procedures::share_summaries::check_against_logs;
-use crate::broker::{Broker, Callback, PartitionEnds, cx, fan_out, map, respond, then};
+use crate::broker::{Broker, Callback, PartitionEnds, ReplyTo, cx, fan_out, map, respond, then};
 use crate::error::ErrorCode;
 use crate::group::consumer::Partitions;
 use crate::group::share::{Command, CommandResult, Reply};
@@ -85,20 +85,7 @@ pub(super) fn handle(
         return to.reply(&DescribeShareGroupOffsetsResponse::default(), out);
     }
     let names: Vec<String> = request.groups.iter().map(|group| group.group_id.to_string()).collect();
-    let answer = respond(move |_, results: Vec<GroupOffsets>, out| {
-        let groups = names.into_iter().zip(results).map(|(name, result)| {
-            let group = DescribeShareGroupOffsetsResponseGroup { group_id: name.into(), ..Default::default() };
-            match result {
-                Ok(topics) => DescribeShareGroupOffsetsResponseGroup { topics, ..group },
-                Err(Refusal { code, message }) => DescribeShareGroupOffsetsResponseGroup {
-                    error_code: code.code(),
-                    error_message: message.map(Into::into),
-                    ..group
-                },
-            }
-        });
-        to.reply(&DescribeShareGroupOffsetsResponse { groups: groups.collect(), ..Default::default() }, out);
-    });
+    let answer = respond(move |_, results, out| send_response(to, names, results, out));
     let mut listed = BTreeSet::new();
     for (part, group) in fan_out(request.groups.len(), answer).zip(request.groups) {
         let id = GroupId::from(&*group.group_id);
@@ -121,6 +108,21 @@ pub(super) fn handle(
             part.complete(broker, Err(refusal), out);
         }
     }
+}
+
+fn send_response(to: ReplyTo, names: Vec<String>, results: Vec<GroupOffsets>, out: &mut Vec<Effect<'_>>) {
+    let groups = names.into_iter().zip(results).map(|(name, result)| {
+        let group = DescribeShareGroupOffsetsResponseGroup { group_id: name.into(), ..Default::default() };
+        match result {
+            Ok(topics) => DescribeShareGroupOffsetsResponseGroup { topics, ..group },
+            Err(Refusal { code, message }) => DescribeShareGroupOffsetsResponseGroup {
+                error_code: code.code(),
+                error_message: message.map(Into::into),
+                ..group
+            },
+        }
+    });
+    to.reply(&DescribeShareGroupOffsetsResponse { groups: groups.collect(), ..Default::default() }, out);
 }
 
 fn without_offsets(

@@ -5,7 +5,7 @@
 
 use super::old_errors::error_for;
 use super::{Api, Context, refusal_of, submit_txn};
-use crate::broker::{Broker, respond};
+use crate::broker::{Broker, ReplyTo, respond};
 use crate::message;
 use crate::step::Effect;
 use crate::txn::{Command, Protocol, Reply};
@@ -52,17 +52,19 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: EndTxnReques
         commit: request.committed,
         protocol: if to.version >= PROTOCOL_V2_FROM { Protocol::V2 } else { Protocol::V1 },
     };
-    let then = move |_: &Broker, reply: Reply, out: &mut Vec<Effect<'_>>| {
-        let response = match reply {
-            Reply::Producer { id, epoch } => {
-                EndTxnResponse { producer_id: id, producer_epoch: epoch, ..Default::default() }
-            }
-            other => {
-                let error_code = error_for::<EndTxn>(to.version, refusal_of(&other)).code();
-                EndTxnResponse { error_code, ..Default::default() }
-            }
-        };
-        to.reply(&response, out);
+    let send = respond(move |_, reply, out| send_response(to, reply, out));
+    submit_txn(broker, &request.transactional_id, command, send, out);
+}
+
+fn send_response(to: ReplyTo, reply: Reply, out: &mut Vec<Effect<'_>>) {
+    let response = match reply {
+        Reply::Producer { id, epoch } => {
+            EndTxnResponse { producer_id: id, producer_epoch: epoch, ..Default::default() }
+        }
+        other => {
+            let error_code = error_for::<EndTxn>(to.version, refusal_of(&other)).code();
+            EndTxnResponse { error_code, ..Default::default() }
+        }
     };
-    submit_txn(broker, &request.transactional_id, command, respond(then), out);
+    to.reply(&response, out);
 }

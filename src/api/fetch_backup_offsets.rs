@@ -3,7 +3,7 @@
 use super::restore_backup::error_fields;
 use super::{Api, Context};
 use crate::broker::backup::{self, BackupRequest, GroupOffset};
-use crate::broker::{Broker, cx, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::message;
 use crate::meta::Refusal;
 use crate::step::Effect;
@@ -54,23 +54,25 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;
-    let reply = move |_: &Broker, result: Result<backup::StoredOffsets, Refusal>, out: &mut Vec<Effect<'_>>| {
-        let (error_code, error_message) = error_fields(result.as_ref().err());
-        let backup::StoredOffsets { committed, share, damaged } = result.unwrap_or_default();
-        let convert = |is_share_group: bool| {
-            move |stored: GroupOffset| BackupOffset {
-                group_id: stored.group.into(),
-                is_share_group,
-                topic_id: stored.topic_id,
-                partition_index: stored.partition,
-                offset: stored.offset,
-                metadata: stored.metadata.into(),
-            }
-        };
-        let offsets = committed.into_iter().map(convert(false)).chain(share.into_iter().map(convert(true))).collect();
-        let warnings = damaged.into_iter().map(Into::into).collect();
-        to.reply(&FetchBackupOffsetsResponse { error_code, error_message, offsets, warnings }, out);
-    };
-    let read = BackupRequest::ReadOffsets(request.backup_id, request.topic_ids, respond(reply));
+    let send = respond(move |_, result, out| send_response(to, result, out));
+    let read = BackupRequest::ReadOffsets(request.backup_id, request.topic_ids, send);
     broker.backups.serve(cx!(broker, out), read);
+}
+
+fn send_response(to: ReplyTo, result: Result<backup::StoredOffsets, Refusal>, out: &mut Vec<Effect<'_>>) {
+    let (error_code, error_message) = error_fields(result.as_ref().err());
+    let backup::StoredOffsets { committed, share, damaged } = result.unwrap_or_default();
+    let convert = |is_share_group: bool| {
+        move |stored: GroupOffset| BackupOffset {
+            group_id: stored.group.into(),
+            is_share_group,
+            topic_id: stored.topic_id,
+            partition_index: stored.partition,
+            offset: stored.offset,
+            metadata: stored.metadata.into(),
+        }
+    };
+    let offsets = committed.into_iter().map(convert(false)).chain(share.into_iter().map(convert(true))).collect();
+    let warnings = damaged.into_iter().map(Into::into).collect();
+    to.reply(&FetchBackupOffsetsResponse { error_code, error_message, offsets, warnings }, out);
 }

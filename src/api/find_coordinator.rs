@@ -94,24 +94,33 @@ pub(super) fn handle(
         let one = |key| Coordinator { error_message: Some(message.into()), ..error_coordinator(key, code) };
         return send_response(to, keys.into_iter().map(one).collect(), out);
     }
-    let then = move |broker: &Broker, (), out: &mut Vec<Effect<'_>>| {
-        let live_brokers = broker.cache().live_brokers(listener);
-        let is_enabled = key_type == GROUP || broker.state.image.feature_level(feature::TRANSACTION.name).is_some();
-        let one = |key: String| match coordinator(broker, key_type, &key, &live_brokers) {
-            Some(broker) => found(key, broker),
-            None if is_enabled => error_coordinator(key, ErrorCode::CoordinatorNotAvailable),
-            None => Coordinator {
-                error_message: Some(NOT_ENABLED.into()),
-                ..error_coordinator(key, ErrorCode::CoordinatorNotAvailable)
-            },
-        };
-        send_response(to, keys.into_iter().map(one).collect(), out);
-    };
+    let send = respond(move |broker, (), out| send_coordinators(broker, to, listener, key_type, keys, out));
     // The first request creates the coordinator's topic.
     match key_type {
-        GROUP => GroupCoordinator::ensure_topic(cx!(broker, out), respond(then)),
-        _ => TxnCoordinator::enable(cx!(broker, out), respond(then)),
+        GROUP => GroupCoordinator::ensure_topic(cx!(broker, out), send),
+        _ => TxnCoordinator::enable(cx!(broker, out), send),
     }
+}
+
+fn send_coordinators(
+    broker: &Broker,
+    to: ReplyTo,
+    listener: usize,
+    key_type: i8,
+    keys: Vec<String>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let live_brokers = broker.cache().live_brokers(listener);
+    let is_enabled = key_type == GROUP || broker.state.image.feature_level(feature::TRANSACTION.name).is_some();
+    let one = |key: String| match coordinator(broker, key_type, &key, &live_brokers) {
+        Some(broker) => found(key, broker),
+        None if is_enabled => error_coordinator(key, ErrorCode::CoordinatorNotAvailable),
+        None => Coordinator {
+            error_message: Some(NOT_ENABLED.into()),
+            ..error_coordinator(key, ErrorCode::CoordinatorNotAvailable)
+        },
+    };
+    send_response(to, keys.into_iter().map(one).collect(), out);
 }
 
 fn find_share_coordinators(
@@ -121,25 +130,34 @@ fn find_share_coordinators(
     keys: Vec<String>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let then = move |broker: &Broker, prepared: Result<(), ShareError>, out: &mut Vec<Effect<'_>>| {
-        let live_brokers = broker.cache().live_brokers(listener);
-        let locate = |key: &str| -> Result<Option<NodeId>, ShareError> {
-            let key = parse_coordinator_key(key);
-            let key = key.ok_or_else(|| ShareError::new(ErrorCode::InvalidRequest, BAD_SHARE_KEY))?;
-            prepared.clone().map(|()| ShareCoordinator::locate(&broker.state.image, &key))
-        };
-        let one = |key: String| match locate(&key) {
-            Ok(node) => match live_brokers.iter().find(|broker| Some(broker.id) == node) {
-                Some(broker) => found(key, broker),
-                None => error_coordinator(key, ErrorCode::CoordinatorNotAvailable),
-            },
-            Err(ShareError { code, message }) => {
-                Coordinator { error_message: message.map(Str::Owned), ..error_coordinator(key, code) }
-            }
-        };
-        send_response(to, keys.into_iter().map(one).collect(), out);
+    let send = respond(move |broker, prepared, out| send_share_coordinators(broker, to, listener, keys, prepared, out));
+    ShareCoordinator::ensure_topic(cx!(broker, out), send);
+}
+
+fn send_share_coordinators(
+    broker: &Broker,
+    to: ReplyTo,
+    listener: usize,
+    keys: Vec<String>,
+    prepared: Result<(), ShareError>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let live_brokers = broker.cache().live_brokers(listener);
+    let locate = |key: &str| -> Result<Option<NodeId>, ShareError> {
+        let key = parse_coordinator_key(key);
+        let key = key.ok_or_else(|| ShareError::new(ErrorCode::InvalidRequest, BAD_SHARE_KEY))?;
+        prepared.clone().map(|()| ShareCoordinator::locate(&broker.state.image, &key))
     };
-    ShareCoordinator::ensure_topic(cx!(broker, out), respond(then));
+    let one = |key: String| match locate(&key) {
+        Ok(node) => match live_brokers.iter().find(|broker| Some(broker.id) == node) {
+            Some(broker) => found(key, broker),
+            None => error_coordinator(key, ErrorCode::CoordinatorNotAvailable),
+        },
+        Err(ShareError { code, message }) => {
+            Coordinator { error_message: message.map(Str::Owned), ..error_coordinator(key, code) }
+        }
+    };
+    send_response(to, keys.into_iter().map(one).collect(), out);
 }
 
 fn found(key: String, broker: &LiveBroker) -> Coordinator<'static> {

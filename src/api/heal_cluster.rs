@@ -2,7 +2,7 @@
 
 use super::restore_backup::error_fields;
 use super::{Api, Context, ServedBy};
-use crate::broker::{Broker, cx, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::message;
 use crate::meta::controller::heal::{Healer, HealingStatus};
@@ -75,17 +75,19 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: HealClusterR
         };
         Ok((records, Reply::Done))
     };
-    let done = move |broker: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        let response = match reply {
-            Some(Reply::Done) => describe(broker.metadata.healing_status()),
-            other => {
-                let (error_code, error_message) = error_fields(Some(&Refusal::of(other)));
-                HealClusterResponse { error_code, error_message, ..Default::default() }
-            }
-        };
-        to.reply(&response, out);
+    let send = respond(move |broker, reply, out| send_response(broker, to, reply, out));
+    broker.metadata.submit_healing(cx!(broker, out), decide, send);
+}
+
+fn send_response(broker: &Broker, to: ReplyTo, reply: Option<Reply>, out: &mut Vec<Effect<'_>>) {
+    let response = match reply {
+        Some(Reply::Done) => describe(broker.metadata.healing_status()),
+        other => {
+            let (error_code, error_message) = error_fields(Some(&Refusal::of(other)));
+            HealClusterResponse { error_code, error_message, ..Default::default() }
+        }
     };
-    broker.metadata.submit_healing(cx!(broker, out), decide, respond(done));
+    to.reply(&response, out);
 }
 
 fn describe(status: HealingStatus) -> HealClusterResponse<'static> {

@@ -4,7 +4,7 @@
 
 use super::loggers::{self, BROKER_LOGGER};
 use super::{Api, Context, ServedBy};
-use crate::broker::{Broker, cx, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::config::change::{Layer, Resource, check_cleaner_buffer};
 use crate::config::cordon::{self, CORDONED_LOG_DIRS};
 use crate::config::guard_rails::PROTECTION;
@@ -84,19 +84,20 @@ pub(super) fn handle(
     });
     let dry_run = if request.validate_only { DryRun::Yes } else { DryRun::No };
     let to = cx.to;
-    let then = move |_: &Broker, results: Vec<(Change, Result<(), Refusal>)>, out: &mut Vec<Effect<'_>>| {
-        let responses = results.into_iter().map(|(change, result)| {
-            let (error_code, error_message) = Change::answer(result);
-            AlterConfigsResourceResponse {
-                error_code,
-                error_message: error_message.map(Into::into),
-                resource_type: change.kind,
-                resource_name: change.name.into(),
-            }
-        });
-        to.reply(&IncrementalAlterConfigsResponse { responses: responses.collect(), ..Default::default() }, out);
-    };
-    alter(broker, cx, changes.collect(), dry_run, then, out);
+    alter(broker, cx, changes.collect(), dry_run, move |_, results, out| send_response(to, results, out), out);
+}
+
+fn send_response(to: ReplyTo, results: Vec<(Change, Result<(), Refusal>)>, out: &mut Vec<Effect<'_>>) {
+    let responses = results.into_iter().map(|(change, result)| {
+        let (error_code, error_message) = Change::answer(result);
+        AlterConfigsResourceResponse {
+            error_code,
+            error_message: error_message.map(Into::into),
+            resource_type: change.kind,
+            resource_name: change.name.into(),
+        }
+    });
+    to.reply(&IncrementalAlterConfigsResponse { responses: responses.collect(), ..Default::default() }, out);
 }
 
 /// Whether a request changes only log levels. Those are local to the receiving node, so it is not forwarded.

@@ -99,43 +99,45 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: JoinGroupReq
         needs_member_id: to.version >= 4,
         may_skip_assignment: to.version >= 9,
     };
-    let then = move |_broker: &Broker, result: CoordinatorResult, out: &mut Vec<Effect<'_>>| {
-        let joined = match result {
-            Ok(GroupReply::Join(joined)) => joined,
-            other => {
-                let code = error_for::<JoinGroup>(to.version, code_of(&other));
-                return refuse(to, code, String::new(), out);
-            }
-        };
-        if !joined.code.is_none() {
-            return refuse(to, joined.code, joined.member_id, out);
-        }
-        let members = joined.members.into_iter().map(|m| JoinGroupResponseMember {
-            member_id: m.member_id.into(),
-            group_instance_id: m.instance_id.map(Into::into),
-            metadata: m.metadata.into(),
-        });
-        let response = JoinGroupResponse {
-            generation_id: joined.generation,
-            protocol_type: joined.protocol_type.map(Into::into),
-            protocol_name: Some(joined.protocol.unwrap_or_default().into()),
-            leader: joined.leader.into(),
-            skip_assignment: joined.skip_assignment,
-            member_id: joined.member_id.into(),
-            members: members.collect(),
-            ..Default::default()
-        };
-        to.reply(&response, out);
-    };
     let caller = broker.security.caller(to.conn, to.slot, cx.peer);
+    let send = respond(move |_, result, out| send_response(to, result, out));
     broker.groups.submit_as(
         cx!(broker, out),
         &mut broker.replicas,
         Some(&caller),
         &request.group_id,
         GroupCommand::Join(join),
-        respond(then),
+        send,
     );
+}
+
+fn send_response(to: ReplyTo, result: CoordinatorResult, out: &mut Vec<Effect<'_>>) {
+    let joined = match result {
+        Ok(GroupReply::Join(joined)) => joined,
+        other => {
+            let code = error_for::<JoinGroup>(to.version, code_of(&other));
+            return refuse(to, code, String::new(), out);
+        }
+    };
+    if !joined.code.is_none() {
+        return refuse(to, joined.code, joined.member_id, out);
+    }
+    let members = joined.members.into_iter().map(|m| JoinGroupResponseMember {
+        member_id: m.member_id.into(),
+        group_instance_id: m.instance_id.map(Into::into),
+        metadata: m.metadata.into(),
+    });
+    let response = JoinGroupResponse {
+        generation_id: joined.generation,
+        protocol_type: joined.protocol_type.map(Into::into),
+        protocol_name: Some(joined.protocol.unwrap_or_default().into()),
+        leader: joined.leader.into(),
+        skip_assignment: joined.skip_assignment,
+        member_id: joined.member_id.into(),
+        members: members.collect(),
+        ..Default::default()
+    };
+    to.reply(&response, out);
 }
 
 fn refuse(to: ReplyTo, code: ErrorCode, member_id: String, out: &mut Vec<Effect<'_>>) {

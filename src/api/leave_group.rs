@@ -71,7 +71,12 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: LeaveGroupRe
         request.members.into_iter().map(leaver).collect()
     };
     let requested = leavers.clone();
-    let then = move |_: &Broker, result: CoordinatorResult, out: &mut Vec<Effect<'_>>| match result {
+    let send = respond(move |_, result, out| send_result(to, requested, result, out));
+    broker.groups.submit(cx!(broker, out), &mut broker.replicas, &request.group_id, GroupCommand::Leave(leavers), send);
+}
+
+fn send_result(to: ReplyTo, requested: Vec<Leaver>, result: CoordinatorResult, out: &mut Vec<Effect<'_>>) {
+    match result {
         Ok(GroupReply::Leave(codes)) => {
             let members = requested.into_iter().zip(codes).map(|(leaver, code)| MemberResponse {
                 member_id: leaver.member_id.into(),
@@ -81,14 +86,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: LeaveGroupRe
             send_response(to, ErrorCode::None, members.collect(), out);
         }
         other => send_response(to, code_of(&other), Vec::new(), out),
-    };
-    broker.groups.submit(
-        cx!(broker, out),
-        &mut broker.replicas,
-        &request.group_id,
-        GroupCommand::Leave(leavers),
-        respond(then),
-    );
+    }
 }
 
 fn send_response(to: ReplyTo, code: ErrorCode, members: Vec<MemberResponse<'_>>, out: &mut Vec<Effect<'_>>) {

@@ -3,7 +3,7 @@
 //! v4 can filter by state (KIP-518), and v5 by type (KIP-848).
 
 use super::{Api, Context, required_fields};
-use crate::broker::{Broker, cx, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::group::{CoordinatorResult, GroupReply};
 use crate::message;
@@ -53,30 +53,39 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListGroupsRe
     let owned = |filter: Vec<Str<'_>>| filter.into_iter().map(|word| word.trim().to_owned()).collect::<Vec<String>>();
     let states = owned(request.states_filter);
     let kinds = owned(request.types_filter);
-    let then = move |_: &Broker, results: Vec<CoordinatorResult>, out: &mut Vec<Effect<'_>>| {
-        let mut groups = Vec::new();
-        for result in results {
-            match result {
-                Ok(GroupReply::Listed(listed)) => groups.extend(listed),
-                // Groups whose coordinator has moved meanwhile are omitted.
-                Ok(_) | Err(ErrorCode::NotCoordinator) => {}
-                Err(code) => {
-                    return to.reply(&ListGroupsResponse { error_code: code.code(), ..Default::default() }, out);
-                }
+    let send = respond(move |_, results, out| send_response(to, states, kinds, results, out));
+    broker.groups.list(cx!(broker, out), &mut broker.replicas, send);
+}
+
+fn send_response(
+    to: ReplyTo,
+    states: Vec<String>,
+    kinds: Vec<String>,
+    results: Vec<CoordinatorResult>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let mut groups = Vec::new();
+    for result in results {
+        match result {
+            Ok(GroupReply::Listed(listed)) => groups.extend(listed),
+            // Groups whose coordinator has moved meanwhile are omitted.
+            Ok(_) | Err(ErrorCode::NotCoordinator) => {}
+            Err(code) => {
+                return to.reply(&ListGroupsResponse { error_code: code.code(), ..Default::default() }, out);
             }
         }
-        let wanted = |filter: &[String], value: &str| {
-            filter.is_empty() || filter.iter().any(|word| word.eq_ignore_ascii_case(value))
-        };
-        let groups = groups.into_iter().filter(|group| wanted(&states, group.state) && wanted(&kinds, group.kind)).map(
-            |group| ListedGroup {
+    }
+    let wanted = |filter: &[String], value: &str| {
+        filter.is_empty() || filter.iter().any(|word| word.eq_ignore_ascii_case(value))
+    };
+    let groups =
+        groups.into_iter().filter(|group| wanted(&states, group.state) && wanted(&kinds, group.kind)).map(|group| {
+            ListedGroup {
                 group_id: group.id.into(),
                 protocol_type: group.protocol_type.into(),
                 group_state: group.state.into(),
                 group_type: group.kind.into(),
-            },
-        );
-        to.reply(&ListGroupsResponse { groups: groups.collect(), ..Default::default() }, out);
-    };
-    broker.groups.list(cx!(broker, out), &mut broker.replicas, respond(then));
+            }
+        });
+    to.reply(&ListGroupsResponse { groups: groups.collect(), ..Default::default() }, out);
 }

@@ -1,7 +1,7 @@
 //! ListPartitionReassignments (46), v0. Lists the reassignments in progress (KIP-455).
 
 use super::{Api, Context, ServedBy, each_partition};
-use crate::broker::{Broker, respond};
+use crate::broker::{Broker, ReplyTo, respond};
 use crate::message;
 use crate::meta::{Command, Refusal, Reply};
 use crate::step::Effect;
@@ -60,32 +60,34 @@ pub(super) fn handle(
     let chosen: Option<Vec<(String, i32)>> = request
         .topics
         .map(|topics| each_partition(topics.into_iter().map(|topic| (topic.name, topic.partition_indexes))));
-    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        let mut response = ListPartitionReassignmentsResponse { error_message: None, ..Default::default() };
-        match reply {
-            Some(Reply::Reassignments(all)) => {
-                for ongoing in all {
-                    let part = OngoingPartitionReassignment {
-                        partition_index: ongoing.partition,
-                        replicas: ongoing.replicas,
-                        adding_replicas: ongoing.adding,
-                        removing_replicas: ongoing.removing,
-                    };
-                    match response.topics.last_mut() {
-                        Some(last) if last.name == ongoing.topic => last.partitions.push(part),
-                        _ => response
-                            .topics
-                            .push(OngoingTopicReassignment { name: ongoing.topic.into(), partitions: vec![part] }),
-                    }
+    let send = respond(move |_, reply, out| send_response(to, reply, out));
+    broker.command(Command::ListReassignments(chosen), send, out);
+}
+
+fn send_response(to: ReplyTo, reply: Option<Reply>, out: &mut Vec<Effect<'_>>) {
+    let mut response = ListPartitionReassignmentsResponse { error_message: None, ..Default::default() };
+    match reply {
+        Some(Reply::Reassignments(all)) => {
+            for ongoing in all {
+                let part = OngoingPartitionReassignment {
+                    partition_index: ongoing.partition,
+                    replicas: ongoing.replicas,
+                    adding_replicas: ongoing.adding,
+                    removing_replicas: ongoing.removing,
+                };
+                match response.topics.last_mut() {
+                    Some(last) if last.name == ongoing.topic => last.partitions.push(part),
+                    _ => response
+                        .topics
+                        .push(OngoingTopicReassignment { name: ongoing.topic.into(), partitions: vec![part] }),
                 }
             }
-            other => {
-                let Refusal { code, message } = Refusal::of(other);
-                response.error_code = code.code();
-                response.error_message = Some(message.into());
-            }
         }
-        to.reply(&response, out);
-    };
-    broker.command(Command::ListReassignments(chosen), respond(then), out);
+        other => {
+            let Refusal { code, message } = Refusal::of(other);
+            response.error_code = code.code();
+            response.error_message = Some(message.into());
+        }
+    }
+    to.reply(&response, out);
 }

@@ -2,7 +2,7 @@
 
 use super::{Api, Context};
 use crate::broker::set_aside::SetAside;
-use crate::broker::{Broker, cx, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::StorageError;
 use crate::log::{StrayBatches, StrayCursor};
@@ -118,17 +118,8 @@ pub(super) fn handle(
         }
         (READ, Some((entry, _))) => {
             let from = StrayCursor { segment: request.segment, position: request.position.max(0).unsigned_abs() };
-            let reply = move |_: &Broker, result: Result<StrayBatches, StorageError>, out: &mut Vec<Effect<'_>>| {
-                let response = result.map(|StrayBatches { batches, damaged_bytes, next }| ManageSetAsideResponse {
-                    batches: batches.into(),
-                    damaged_bytes: damaged_bytes as i64,
-                    next_segment: next.map_or(-1, |next| next.segment),
-                    next_position: next.map_or(0, |next| next.position as i64),
-                    ..Default::default()
-                });
-                to.reply(&response.unwrap_or_else(|error| refusal(error.code, &error.message)), out);
-            };
-            broker.set_aside.read(cx!(broker, out), entry, from, respond(reply));
+            let send = respond(move |_, result, out| send_batches(to, result, out));
+            broker.set_aside.read(cx!(broker, out), entry, from, send);
         }
         (DISCARD, Some((entry, removal))) => {
             broker.set_aside.discard(cx!(broker, out), entry, removal);
@@ -136,4 +127,15 @@ pub(super) fn handle(
         }
         _ => to.reply(&refusal(ErrorCode::InvalidRequest, "The action is unknown."), out),
     }
+}
+
+fn send_batches(to: ReplyTo, result: Result<StrayBatches, StorageError>, out: &mut Vec<Effect<'_>>) {
+    let response = result.map(|StrayBatches { batches, damaged_bytes, next }| ManageSetAsideResponse {
+        batches: batches.into(),
+        damaged_bytes: damaged_bytes as i64,
+        next_segment: next.map_or(-1, |next| next.segment),
+        next_position: next.map_or(0, |next| next.position as i64),
+        ..Default::default()
+    });
+    to.reply(&response.unwrap_or_else(|error| refusal(error.code, &error.message)), out);
 }

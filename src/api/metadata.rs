@@ -10,7 +10,7 @@ mod encoded;
 pub(super) use crate::types::is_coordinator_topic as is_internal;
 
 use super::{Api, Context, required_fields};
-use crate::broker::{Access, Broker, CREATION_MS, Caller, LiveBroker, respond};
+use crate::broker::{Access, Broker, CREATION_MS, Caller, LiveBroker, ReplyTo, respond};
 use crate::change_log::Change;
 use crate::error::ErrorCode;
 use crate::event::Level;
@@ -157,32 +157,40 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
     let replication_factor = i16::try_from(broker.state.settings.default_replication_factor).unwrap_or(i16::MAX);
     let new = |name| NewTopic { name, partitions, replication_factor, ..Default::default() };
     let topics = missing.into_iter().map(new).collect();
-    let then = move |broker: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        let mut refused = Vec::new();
-        if let Some(Reply::Topics(results)) = reply {
-            for (name, refusal) in results.into_iter().filter_map(|(name, result)| Some((name, result.err()?))) {
-                // Some clients treat any other error as permanent and drop their records, even if the cause is
-                // temporary, such as too few brokers.
-                let is_limited = !broker.state.settings.topic_limits.is_off();
-                if refusal.code == ErrorCode::PolicyViolation && is_limited {
-                    // The response has no room for the message.
-                    let change = Change::info("cannot auto-create a topic", &name, &refusal.message);
-                    broker.state.log_change(change, |line| line.field("topic", &name));
-                    refused.push((name, refusal.code));
-                } else if refusal.code == ErrorCode::InvalidTopicException {
-                    refused.push((name, refusal.code));
-                } else if refusal.code != ErrorCode::TopicAlreadyExists {
-                    let message = format!("cannot auto-create topic {name}: {}", refusal.message);
-                    out.push(Effect::Log { level: Level::Debug, message });
-                }
-            }
-        }
-        let response = build_response(broker, &params, &refused);
-        to.reply(&response, out);
-    };
     let command = Command::CreateTopics { topics, dry_run: DryRun::No };
     let until = cx.now.saturating_add(CREATION_MS);
-    broker.send_to_controller(until, command, respond(then), out);
+    let send = respond(move |broker, reply, out| respond_after_creation(broker, to, params, reply, out));
+    broker.send_to_controller(until, command, send, out);
+}
+
+fn respond_after_creation(
+    broker: &Broker,
+    to: ReplyTo,
+    params: MetadataParams,
+    reply: Option<Reply>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let mut refused = Vec::new();
+    if let Some(Reply::Topics(results)) = reply {
+        for (name, refusal) in results.into_iter().filter_map(|(name, result)| Some((name, result.err()?))) {
+            // Some clients treat any other error as permanent and drop their records, even if the cause is
+            // temporary, such as too few brokers.
+            let is_limited = !broker.state.settings.topic_limits.is_off();
+            if refusal.code == ErrorCode::PolicyViolation && is_limited {
+                // The response has no room for the message.
+                let change = Change::info("cannot auto-create a topic", &name, &refusal.message);
+                broker.state.log_change(change, |line| line.field("topic", &name));
+                refused.push((name, refusal.code));
+            } else if refusal.code == ErrorCode::InvalidTopicException {
+                refused.push((name, refusal.code));
+            } else if refusal.code != ErrorCode::TopicAlreadyExists {
+                let message = format!("cannot auto-create topic {name}: {}", refusal.message);
+                out.push(Effect::Log { level: Level::Debug, message });
+            }
+        }
+    }
+    let response = build_response(broker, &params, &refused);
+    to.reply(&response, out);
 }
 
 /// Whether the topic may be auto-created. Denials are audited when the response is built.

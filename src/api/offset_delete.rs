@@ -77,7 +77,23 @@ pub(super) fn handle(
             wanted.push((name, known));
         }
     }
-    let then = move |_: &Broker, result: CoordinatorResult, out: &mut Vec<Effect<'_>>| match result {
+    let send = respond(move |_, result, out| send_response(to, topics, result, out));
+    broker.groups.submit(
+        cx!(broker, out),
+        &mut broker.replicas,
+        &request.group_id,
+        GroupCommand::DeleteOffsets(wanted),
+        send,
+    );
+}
+
+fn send_response(
+    to: ReplyTo,
+    mut topics: Vec<OffsetDeleteResponseTopic<'static>>,
+    result: CoordinatorResult,
+    out: &mut Vec<Effect<'_>>,
+) {
+    match result {
         Ok(GroupReply::OffsetsDeleted(codes)) => {
             let mut codes = codes.into_iter();
             let partitions = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
@@ -87,14 +103,7 @@ pub(super) fn handle(
             to.reply(&OffsetDeleteResponse { topics, ..Default::default() }, out);
         }
         other => refuse(to, code_of(&other), out),
-    };
-    broker.groups.submit(
-        cx!(broker, out),
-        &mut broker.replicas,
-        &request.group_id,
-        GroupCommand::DeleteOffsets(wanted),
-        respond(then),
-    );
+    }
 }
 
 /// Placeholder for an error code that the coordinator will supply. Kafka does not use this value.

@@ -9,14 +9,14 @@
 //! Unlike in Kafka, the coordinator confirms that it still leads before it responds, so the offsets are never stale.
 
 use super::{Api, Context, code_of, required_fields};
-use crate::broker::{Broker, Callback, Tenure, Witnesses, cx, fan_out, respond, then};
+use crate::broker::{Broker, ReplyTo, Tenure, Witnesses, cx, fan_out, respond, then};
 use crate::error::ErrorCode;
 use crate::event::CloseKind;
 use crate::group::command::{FetchOffsets, UnstablePartitions};
 use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
 use crate::message;
 use crate::step::Effect;
-use crate::types::{ConnId, Uuid};
+use crate::types::Uuid;
 use crate::wire::Str;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -98,6 +98,13 @@ message! {
     }
 }
 
+/// A request that waits for its groups' offsets. Both lists have one entry for each group.
+struct PendingRequest {
+    to: ReplyTo,
+    answers: Vec<(OffsetFetchResponseGroup<'static>, UnstablePartitions)>,
+    tenures: Vec<Option<Tenure>>,
+}
+
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     let groups = if to.version >= 8 { request.groups } else { vec![old_group(request.group_id, request.topics)] };
@@ -145,21 +152,10 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchR
         commands.push((group.group_id.into_owned(), command));
         answers.push((answer, unstable));
     }
-    let send = move |broker: &Broker, results: Vec<CoordinatorResult>, out: &mut Vec<Effect<'_>>| {
-        let groups = answers.into_iter().zip(results);
-        let groups: Vec<_> = groups
-            .map(|((answer, unstable), result)| group_response(broker, to.version, answer, &unstable, result))
-            .collect();
-        if to.version >= 8 {
-            return to.reply(&OffsetFetchResponse { groups, ..Default::default() }, out);
-        }
-        let group = groups.into_iter().next().expect("a request before version 8 has one group");
-        to.reply(&old_response(group), out);
-    };
     let tenures = commands.iter().map(|(group, _)| tenure_of(broker, group, out)).collect();
-    let confirm =
-        then(move |broker, results, out| confirm_results(broker, to.conn, tenures, results, respond(send), out));
-    broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, confirm);
+    let pending = PendingRequest { to, answers, tenures };
+    let next = then(move |broker, results, out| confirm_tenures(broker, pending, results, out));
+    broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, next);
 }
 
 /// `None` if the group's command is going to be refused.
@@ -169,40 +165,63 @@ fn tenure_of(broker: &mut Broker, group: &str, out: &mut Vec<Effect<'_>>) -> Opt
     Some(Tenure { log, epoch: broker.replicas.leader_at(log, -1).ok()?.epoch })
 }
 
-/// Replaces each result that was read in a tenure which cannot be confirmed.
-fn confirm_results(
+/// Confirms that this broker still leads the partitions from which it has read the results.
+fn confirm_tenures(
     broker: &mut Broker,
-    conn: ConnId,
-    tenures: Vec<Option<Tenure>>,
+    pending: PendingRequest,
     results: Vec<CoordinatorResult>,
-    operation: Callback<Vec<CoordinatorResult>>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let answered = tenures.iter().zip(&results).filter(|(_, result)| result.is_ok());
+    let answered = pending.tenures.iter().zip(&results).filter(|(_, result)| result.is_ok());
     let asked: BTreeSet<Tenure> = answered.filter_map(|(tenure, _)| *tenure).collect();
     if asked.is_empty() {
-        return operation.complete(broker, results, out);
+        return send_response(broker, pending, results, out);
     }
 
     let order = asked.clone();
-    let replace = then(move |broker, answers: Vec<bool>, out| {
-        // Every consumer looks for its coordinator again after a disconnect, but librdkafka passes NOT_COORDINATOR on to
-        // the application. Only admin clients ask for several groups.
-        if results.len() == 1 && answers == [false] {
-            return out.push(Effect::close(conn, CloseKind::StaleMetadata, "the coordinator may have been replaced"));
-        }
-        let is_confirmed: BTreeMap<Tenure, bool> = order.into_iter().zip(answers).collect();
-        let checked = results.into_iter().zip(tenures).map(|(result, tenure)| {
-            let reply = result?;
-            tenure.filter(|tenure| is_confirmed[tenure]).map(|_| reply).ok_or(ErrorCode::NotCoordinator)
-        });
-        operation.complete(broker, checked.collect(), out);
-    });
-    for (part, tenure) in fan_out(asked.len(), replace).zip(asked) {
+    let send = respond(move |broker, confirmed, out| send_confirmed(broker, pending, results, order, confirmed, out));
+    for (part, tenure) in fan_out(asked.len(), send).zip(asked) {
         let cx = cx!(broker, out);
         let witnesses = Witnesses { replicas: &broker.replicas, queries: &mut broker.epoch_queries };
         broker.confirmations.confirm(cx, witnesses, tenure, part);
     }
+}
+
+/// Replaces each result that was read in a tenure which cannot be confirmed.
+fn send_confirmed(
+    broker: &Broker,
+    pending: PendingRequest,
+    results: Vec<CoordinatorResult>,
+    asked: BTreeSet<Tenure>,
+    confirmed: Vec<bool>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    // Every consumer looks for its coordinator again after a disconnect, but librdkafka passes NOT_COORDINATOR on to
+    // the application. Only admin clients ask for several groups.
+    if results.len() == 1 && confirmed == [false] {
+        let conn = pending.to.conn;
+        return out.push(Effect::close(conn, CloseKind::StaleMetadata, "the coordinator may have been replaced"));
+    }
+    let is_confirmed: BTreeMap<Tenure, bool> = asked.into_iter().zip(confirmed).collect();
+    let checked = results.into_iter().zip(&pending.tenures).map(|(result, &tenure)| {
+        let reply = result?;
+        tenure.filter(|tenure| is_confirmed[tenure]).map(|_| reply).ok_or(ErrorCode::NotCoordinator)
+    });
+    let checked: Vec<CoordinatorResult> = checked.collect();
+    send_response(broker, pending, checked, out);
+}
+
+fn send_response(broker: &Broker, pending: PendingRequest, results: Vec<CoordinatorResult>, out: &mut Vec<Effect<'_>>) {
+    let PendingRequest { to, answers, .. } = pending;
+    let groups = answers.into_iter().zip(results);
+    let groups: Vec<_> = groups
+        .map(|((answer, unstable), result)| group_response(broker, to.version, answer, &unstable, result))
+        .collect();
+    if to.version >= 8 {
+        return to.reply(&OffsetFetchResponse { groups, ..Default::default() }, out);
+    }
+    let group = groups.into_iter().next().expect("a request before version 8 has one group");
+    to.reply(&old_response(group), out);
 }
 
 fn group_response(

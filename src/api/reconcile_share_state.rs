@@ -3,7 +3,7 @@
 
 use super::share_state::{Outcome, Topics, submit};
 use super::{Api, Context};
-use crate::broker::{Broker, respond};
+use crate::broker::{Broker, ReplyTo, respond};
 use crate::message;
 use crate::share::{LogEpochs, StateRequest};
 use crate::step::Effect;
@@ -79,17 +79,19 @@ pub(super) fn handle(
     let to = cx.to;
     let entry = |data: &PartitionData| (data.partition, Ok(data.request()));
     let topics = request.topics.iter().map(|topic| (topic.topic_id, topic.partitions.iter().map(entry).collect()));
-    let then = move |_: &Broker, topics: Topics<Outcome>, out: &mut Vec<Effect<'_>>| {
-        let result = |(partition, Outcome { error_code, error_message, .. })| PartitionResult {
-            partition,
-            error_code,
-            error_message,
-        };
-        let results = topics.into_iter().map(|(topic_id, partitions)| ReconcileResult {
-            topic_id,
-            partitions: partitions.into_iter().map(result).collect(),
-        });
-        to.reply(&ReconcileShareStateResponse { results: results.collect() }, out);
+    let send = respond(move |_, topics, out| send_response(to, topics, out));
+    submit(broker, &request.group_id, topics.collect(), send, out);
+}
+
+fn send_response(to: ReplyTo, topics: Topics<Outcome>, out: &mut Vec<Effect<'_>>) {
+    let result = |(partition, Outcome { error_code, error_message, .. })| PartitionResult {
+        partition,
+        error_code,
+        error_message,
     };
-    submit(broker, &request.group_id, topics.collect(), respond(then), out);
+    let results = topics.into_iter().map(|(topic_id, partitions)| ReconcileResult {
+        topic_id,
+        partitions: partitions.into_iter().map(result).collect(),
+    });
+    to.reply(&ReconcileShareStateResponse { results: results.collect() }, out);
 }

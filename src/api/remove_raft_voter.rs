@@ -2,7 +2,7 @@
 
 use super::add_raft_voter::{check_cluster_id, error_fields, result_of};
 use super::{Api, Context, ServedBy};
-use crate::broker::{Broker, VoterChange, cx, respond};
+use crate::broker::{Broker, ReplyTo, VoterChange, cx, respond};
 use crate::message;
 use crate::meta::Reply;
 use crate::step::Effect;
@@ -48,14 +48,16 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;
-    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        let late = "A majority of voters did not confirm the change in time; it may still take effect".to_owned();
-        let (error_code, error_message) = error_fields(result_of(reply, late));
-        to.reply(&RemoveRaftVoterResponse { error_code, error_message, ..Default::default() }, out);
-    };
     if let Some(refusal) = check_cluster_id(broker, request.cluster_id.as_deref()) {
-        return then(broker, Some(Reply::Refused(refusal)), out);
+        return send_response(to, Some(Reply::Refused(refusal)), out);
     }
     let change = VoterChange::Remove { id: request.voter_id, directory: request.voter_directory_id };
-    broker.metadata.change_voters(cx!(broker, out), change, CHANGE_MS, respond(then));
+    let send = respond(move |_, reply, out| send_response(to, reply, out));
+    broker.metadata.change_voters(cx!(broker, out), change, CHANGE_MS, send);
+}
+
+fn send_response(to: ReplyTo, reply: Option<Reply>, out: &mut Vec<Effect<'_>>) {
+    let late = "A majority of voters did not confirm the change in time; it may still take effect".to_owned();
+    let (error_code, error_message) = error_fields(result_of(reply, late));
+    to.reply(&RemoveRaftVoterResponse { error_code, error_message, ..Default::default() }, out);
 }

@@ -2,7 +2,7 @@
 
 use super::{Api, Context};
 use crate::broker::repair::{Action, ReplicaCall, ReplicaResult};
-use crate::broker::{Broker, cx, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::message;
 use crate::step::Effect;
@@ -44,13 +44,9 @@ message! {
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: RepairReplicaRequest, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
-    let reply = move |_: &Broker, result: ReplicaResult, out: &mut Vec<Effect<'_>>| {
-        let error_code = result.as_ref().err().map_or(0, |code| code.code());
-        to.reply(&RepairReplicaResponse { error_code, batches: result.unwrap_or_default().into() }, out);
-    };
     let actions = [Action::Read, Action::Verify, Action::ApproveRecopy, Action::Producers];
     let Some(action) = actions.into_iter().find(|action| *action as i8 == request.action) else {
-        return reply(broker, Err(ErrorCode::InvalidRequest), out);
+        return send_response(to, Err(ErrorCode::InvalidRequest), out);
     };
     let call = ReplicaCall {
         caller: request.broker_id,
@@ -59,5 +55,11 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: RepairReplic
         action,
         offsets: request.start_offset..request.end_offset,
     };
-    broker.repairs.serve(cx!(broker, out), &broker.replicas, call, respond(reply));
+    let send = respond(move |_, result, out| send_response(to, result, out));
+    broker.repairs.serve(cx!(broker, out), &broker.replicas, call, send);
+}
+
+fn send_response(to: ReplyTo, result: ReplicaResult, out: &mut Vec<Effect<'_>>) {
+    let error_code = result.as_ref().err().map_or(0, |code| code.code());
+    to.reply(&RepairReplicaResponse { error_code, batches: result.unwrap_or_default().into() }, out);
 }

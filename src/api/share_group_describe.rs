@@ -1,7 +1,7 @@
 //! ShareGroupDescribe (77), v1. Returns the epochs, members and assignments of share groups (KIP-932).
 
 use super::{Api, Context, GROUP_OPERATIONS, dedup_names};
-use crate::broker::{Broker, cx, fan_out, respond};
+use crate::broker::{Broker, ReplyTo, cx, fan_out, respond};
 use crate::error::ErrorCode;
 use crate::group::Refusal;
 use crate::group::consumer::Partitions;
@@ -80,16 +80,7 @@ pub(super) fn handle(
     }
     let operations = if request.include_authorized_operations { GROUP_OPERATIONS } else { i32::MIN };
     let ids = names.clone();
-    let answer = respond(move |broker, results: Vec<CommandResult>, out| {
-        let groups = ids.into_iter().zip(results).map(|(name, result)| match result {
-            Ok(Reply::Described(group)) => {
-                DescribedGroup { authorized_operations: operations, ..described(broker, name, group) }
-            }
-            Ok(other) => unreachable!("the reply to Describe is {other:?}"),
-            Err(refusal) => refused(name, refusal),
-        });
-        to.reply(&ShareGroupDescribeResponse { groups: groups.collect(), ..Default::default() }, out);
-    });
+    let answer = respond(move |broker, results, out| send_response(broker, to, ids, operations, results, out));
     for (part, name) in fan_out(names.len(), answer).zip(names) {
         if name.is_empty() {
             part.complete(broker, Err(ErrorCode::InvalidGroupId.into()), out);
@@ -97,6 +88,24 @@ pub(super) fn handle(
         }
         broker.groups.submit(cx!(broker, out), &mut broker.replicas, &name, Command::Describe, part);
     }
+}
+
+fn send_response(
+    broker: &Broker,
+    to: ReplyTo,
+    ids: Vec<String>,
+    operations: i32,
+    results: Vec<CommandResult>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let groups = ids.into_iter().zip(results).map(|(name, result)| match result {
+        Ok(Reply::Described(group)) => {
+            DescribedGroup { authorized_operations: operations, ..described(broker, name, group) }
+        }
+        Ok(other) => unreachable!("the reply to Describe is {other:?}"),
+        Err(refusal) => refused(name, refusal),
+    });
+    to.reply(&ShareGroupDescribeResponse { groups: groups.collect(), ..Default::default() }, out);
 }
 
 fn refused(name: String, refusal: Refusal) -> DescribedGroup<'static> {

@@ -87,36 +87,42 @@ fn submit(broker: &mut Broker, to: ReplyTo, group: GroupId, heartbeat: Heartbeat
     let settings = Settings::new(&broker.state.settings.share, &broker.state.share_group_settings(&group));
     let id = Arc::clone(&group);
     let member_id = heartbeat.member_id.clone();
-    let answer = then(move |broker, result: CommandResult, out| {
-        let reply = match result {
-            Ok(Reply::Heartbeat(reply)) => reply,
-            Ok(other) => unreachable!("the reply to Heartbeat is {other:?}"),
-            Err(refusal) => return refuse(to, refusal, out),
-        };
-        let assignment = reply.assignment.map(|assigned| Assignment {
-            topic_partitions: assigned
-                .into_iter()
-                .map(|(topic_id, partitions)| TopicPartitions {
-                    topic_id,
-                    partitions: partitions.into_iter().collect(),
-                })
-                .collect(),
-        });
-        let response = ShareGroupHeartbeatResponse {
-            member_id: Some(member_id.into()),
-            member_epoch: reply.member_epoch,
-            heartbeat_interval_ms: reply.heartbeat_interval_ms,
-            assignment,
-            ..Default::default()
-        };
-        to.reply(&response, out);
-        if let Some(initialization) = reply.initialization {
-            // No request waits for the result. A later heartbeat assigns the partitions or tries again.
-            initialize(broker, id, initialization, respond(|_, _: Result<StateResults, Refusal>, _| {}), out);
-        }
-    });
+    let answer = then(move |broker, result, out| respond_and_initialize(broker, to, id, member_id, result, out));
     let command = Command::Heartbeat(Box::new(heartbeat), settings);
     broker.groups.submit(cx!(broker, out), &mut broker.replicas, &group, command, answer);
+}
+
+fn respond_and_initialize(
+    broker: &mut Broker,
+    to: ReplyTo,
+    id: GroupId,
+    member_id: String,
+    result: CommandResult,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let reply = match result {
+        Ok(Reply::Heartbeat(reply)) => reply,
+        Ok(other) => unreachable!("the reply to Heartbeat is {other:?}"),
+        Err(refusal) => return refuse(to, refusal, out),
+    };
+    let assignment = reply.assignment.map(|assigned| Assignment {
+        topic_partitions: assigned
+            .into_iter()
+            .map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions: partitions.into_iter().collect() })
+            .collect(),
+    });
+    let response = ShareGroupHeartbeatResponse {
+        member_id: Some(member_id.into()),
+        member_epoch: reply.member_epoch,
+        heartbeat_interval_ms: reply.heartbeat_interval_ms,
+        assignment,
+        ..Default::default()
+    };
+    to.reply(&response, out);
+    if let Some(initialization) = reply.initialization {
+        // No request waits for the result. A later heartbeat assigns the partitions or tries again.
+        initialize(broker, id, initialization, respond(|_, _: Result<StateResults, Refusal>, _| {}), out);
+    }
 }
 
 fn refuse(to: ReplyTo, refusal: Refusal, out: &mut Vec<Effect<'_>>) {

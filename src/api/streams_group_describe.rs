@@ -6,7 +6,7 @@ pub use crate::group::streams::wire::{Endpoint, KeyValue, TaskIds, TaskOffset, T
 
 use super::streams_group_heartbeat::is_enabled;
 use super::{Api, Context, GROUP_OPERATIONS, dedup_names, required_fields};
-use crate::broker::{Broker, cx, fan_out, respond};
+use crate::broker::{Broker, ReplyTo, cx, fan_out, respond};
 use crate::error::ErrorCode;
 use crate::group::Refusal;
 use crate::group::streams::{ASSIGNOR_NAME, Command, CommandResult, Description, Reply, Tasks, to_lists};
@@ -131,15 +131,8 @@ pub(super) fn handle(
     let authorized_operations = if request.include_authorized_operations { GROUP_OPERATIONS } else { i32::MIN };
     let topology_description_status = if request.include_topology_description { NOT_STORED } else { NOT_REQUESTED };
     let ids = names.clone();
-    let answer = respond(move |_, results: Vec<CommandResult>, out| {
-        let groups = ids.into_iter().zip(results).map(|(name, result)| match result {
-            Ok(Reply::Described(group)) => {
-                DescribedGroup { authorized_operations, topology_description_status, ..described(name, group) }
-            }
-            Ok(other) => unreachable!("the reply to Describe is {other:?}"),
-            Err(refusal) => refused(name, refusal),
-        });
-        to.reply(&StreamsGroupDescribeResponse { groups: groups.collect(), ..Default::default() }, out);
+    let answer = respond(move |_, results, out| {
+        send_response(to, ids, authorized_operations, topology_description_status, results, out)
     });
     for (part, name) in fan_out(names.len(), answer).zip(names) {
         if name.is_empty() {
@@ -148,6 +141,24 @@ pub(super) fn handle(
         }
         broker.groups.submit(cx!(broker, out), &mut broker.replicas, &name, Command::Describe, part);
     }
+}
+
+fn send_response(
+    to: ReplyTo,
+    ids: Vec<String>,
+    authorized_operations: i32,
+    topology_description_status: i8,
+    results: Vec<CommandResult>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let groups = ids.into_iter().zip(results).map(|(name, result)| match result {
+        Ok(Reply::Described(group)) => {
+            DescribedGroup { authorized_operations, topology_description_status, ..described(name, group) }
+        }
+        Ok(other) => unreachable!("the reply to Describe is {other:?}"),
+        Err(refusal) => refused(name, refusal),
+    });
+    to.reply(&StreamsGroupDescribeResponse { groups: groups.collect(), ..Default::default() }, out);
 }
 
 fn refused(name: String, refusal: Refusal) -> DescribedGroup<'static> {

@@ -97,6 +97,13 @@ struct Sender {
     listener: usize,
 }
 
+/// What the response needs besides the coordinator's reply.
+struct PendingHeartbeat {
+    to: ReplyTo,
+    member_id: String,
+    settings: StreamsSettings,
+}
+
 /// Whether both the feature level and the broker's settings allow streams groups.
 pub(super) fn is_enabled(broker: &Broker) -> bool {
     feature::STREAMS.level(&broker.state.image) > 0 && broker.state.settings.streams_protocol
@@ -122,7 +129,21 @@ pub(super) fn handle(
         return submit(broker, sender, &group, heartbeat, out);
     }
     // The level must be recorded before the first streams group, because any broker may become its coordinator.
-    let next = then(move |broker, reply: Option<meta::Reply>, out| match FirstUse::from_reply(reply) {
+    let next = then(move |broker, reply, out| submit_if_recorded(broker, sender, group, heartbeat, reply, out));
+    let deadline = cx.now.saturating_add(CONTROLLER_WAIT_MS);
+    broker.send_to_controller(deadline, FirstUse::command(feature::STREAMS), next, out);
+}
+
+fn submit_if_recorded(
+    broker: &mut Broker,
+    sender: Sender,
+    group: String,
+    heartbeat: Heartbeat,
+    reply: Option<meta::Reply>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let to = sender.to;
+    match FirstUse::from_reply(reply) {
         FirstUse::Recorded => submit(broker, sender, &group, heartbeat, out),
         FirstUse::Failed => refuse(to, ErrorCode::CoordinatorNotAvailable.into(), out),
         FirstUse::LowerLevelSet => refuse(to, ErrorCode::UnsupportedVersion.into(), out),
@@ -133,9 +154,7 @@ pub(super) fn handle(
             let message = format!("Streams groups are unavailable until every node is upgraded: {reason}");
             refuse(to, Refusal::new(ErrorCode::UnsupportedVersion, message), out);
         }
-    });
-    let deadline = cx.now.saturating_add(CONTROLLER_WAIT_MS);
-    broker.send_to_controller(deadline, FirstUse::command(feature::STREAMS), next, out);
+    }
 }
 
 fn to_heartbeat(cx: &Context<'_>, request: StreamsGroupHeartbeatRequest<'_>) -> Heartbeat {
@@ -161,27 +180,44 @@ fn to_heartbeat(cx: &Context<'_>, request: StreamsGroupHeartbeatRequest<'_>) -> 
 }
 
 fn submit(broker: &mut Broker, sender: Sender, group: &str, heartbeat: Heartbeat, out: &mut Vec<Effect<'_>>) {
-    let to = sender.to;
     let member_id = heartbeat.member_id.to_string();
     let settings = broker.state.streams_settings(group);
     let command = Command::Heartbeat(Box::new(heartbeat), settings.clone());
-    let answer = then(move |broker, result: CommandResult, out| {
-        let mut reply = match result {
-            Ok(Reply::Heartbeat(reply)) => reply,
-            Ok(other) => unreachable!("the reply to Heartbeat is {other:?}"),
-            Err(refusal) => return refuse(to, refusal, out),
-        };
-        let missing = std::mem::take(&mut reply.missing_topics);
-        let send = respond(move |_, failure: Option<String>, out| {
-            let status = reply.statuses.iter_mut().find(|(code, _)| *code == StatusCode::MissingInternalTopics);
-            if let (Some((_, detail)), Some(failure)) = (status, failure) {
-                *detail = format!("{detail}; {failure}");
-            }
-            to.reply(&to_response(to.version, member_id, &settings, reply), out);
-        });
-        internal_topics::create(broker, &sender, missing, send, out);
-    });
-    broker.groups.submit(cx!(broker, out), &mut broker.replicas, group, command, answer);
+    let pending = PendingHeartbeat { to: sender.to, member_id, settings };
+    let next = then(move |broker, result, out| create_topics(broker, &sender, pending, result, out));
+    broker.groups.submit(cx!(broker, out), &mut broker.replicas, group, command, next);
+}
+
+fn create_topics(
+    broker: &mut Broker,
+    sender: &Sender,
+    pending: PendingHeartbeat,
+    result: CommandResult,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let mut reply = match result {
+        Ok(Reply::Heartbeat(reply)) => reply,
+        Ok(other) => unreachable!("the reply to Heartbeat is {other:?}"),
+        Err(refusal) => return refuse(pending.to, refusal, out),
+    };
+    let missing = std::mem::take(&mut reply.missing_topics);
+    let send = respond(move |_, failure, out| send_response(pending, reply, failure, out));
+    internal_topics::create(broker, sender, missing, send, out);
+}
+
+/// `failure` says why the internal topics could not be created.
+fn send_response(
+    pending: PendingHeartbeat,
+    mut reply: HeartbeatReply,
+    failure: Option<String>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let PendingHeartbeat { to, member_id, settings } = pending;
+    let status = reply.statuses.iter_mut().find(|(code, _)| *code == StatusCode::MissingInternalTopics);
+    if let (Some((_, detail)), Some(failure)) = (status, failure) {
+        *detail = format!("{detail}; {failure}");
+    }
+    to.reply(&to_response(to.version, member_id, &settings, reply), out);
 }
 
 fn to_response(

@@ -69,33 +69,29 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: SyncGroupReq
         protocol: request.protocol_name.map(|name| name.into_owned()),
         assignments: assignments.collect(),
     };
-    let then = move |_broker: &Broker, result: CoordinatorResult, out: &mut Vec<Effect<'_>>| {
-        let synced = match result {
-            Ok(GroupReply::Sync(synced)) => synced,
-            other => {
-                let code = match code_of(&other) {
-                    // The Java consumer does not expect this error from SyncGroup, so make it rejoin, as Kafka does.
-                    ErrorCode::CoordinatorLoadInProgress => ErrorCode::RebalanceInProgress,
-                    code => code,
-                };
-                return refuse(to, code, out);
-            }
-        };
-        let response = SyncGroupResponse {
-            protocol_type: synced.protocol_type.map(Into::into),
-            protocol_name: synced.protocol.map(Into::into),
-            assignment: synced.assignment.into(),
-            ..Default::default()
-        };
-        to.reply(&response, out);
+    let send = respond(move |_, result, out| send_response(to, result, out));
+    broker.groups.submit(cx!(broker, out), &mut broker.replicas, &request.group_id, GroupCommand::Sync(sync), send);
+}
+
+fn send_response(to: ReplyTo, result: CoordinatorResult, out: &mut Vec<Effect<'_>>) {
+    let synced = match result {
+        Ok(GroupReply::Sync(synced)) => synced,
+        other => {
+            let code = match code_of(&other) {
+                // The Java consumer does not expect this error from SyncGroup, so make it rejoin, as Kafka does.
+                ErrorCode::CoordinatorLoadInProgress => ErrorCode::RebalanceInProgress,
+                code => code,
+            };
+            return refuse(to, code, out);
+        }
     };
-    broker.groups.submit(
-        cx!(broker, out),
-        &mut broker.replicas,
-        &request.group_id,
-        GroupCommand::Sync(sync),
-        respond(then),
-    );
+    let response = SyncGroupResponse {
+        protocol_type: synced.protocol_type.map(Into::into),
+        protocol_name: synced.protocol.map(Into::into),
+        assignment: synced.assignment.into(),
+        ..Default::default()
+    };
+    to.reply(&response, out);
 }
 
 fn refuse(to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {

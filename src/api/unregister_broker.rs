@@ -1,7 +1,7 @@
 //! UnregisterBroker (64), v0. Removes the registration of a decommissioned broker (KIP-500).
 
 use super::{Api, Context, ServedBy};
-use crate::broker::{Broker, respond};
+use crate::broker::{Broker, ReplyTo, respond};
 use crate::message;
 use crate::meta::{Command, Refusal, Reply};
 use crate::step::Effect;
@@ -41,19 +41,21 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;
-    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        let response = match reply {
-            Some(Reply::Done) => UnregisterBrokerResponse { error_message: None, ..Default::default() },
-            other => {
-                let Refusal { code, message } = Refusal::of(other);
-                UnregisterBrokerResponse {
-                    error_code: code.code(),
-                    error_message: Some(message.into()),
-                    ..Default::default()
-                }
+    let send = respond(move |_, reply, out| send_response(to, reply, out));
+    broker.command(Command::UnregisterBroker(request.broker_id), send, out);
+}
+
+fn send_response(to: ReplyTo, reply: Option<Reply>, out: &mut Vec<Effect<'_>>) {
+    let response = match reply {
+        Some(Reply::Done) => UnregisterBrokerResponse { error_message: None, ..Default::default() },
+        other => {
+            let Refusal { code, message } = Refusal::of(other);
+            UnregisterBrokerResponse {
+                error_code: code.code(),
+                error_message: Some(message.into()),
+                ..Default::default()
             }
-        };
-        to.reply(&response, out);
+        }
     };
-    broker.command(Command::UnregisterBroker(request.broker_id), respond(then), out);
+    to.reply(&response, out);
 }

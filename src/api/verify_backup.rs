@@ -4,7 +4,7 @@
 use super::restore_backup::error_fields;
 use super::{Api, Context};
 use crate::broker::backup::{BackupRequest, Findings, Subject};
-use crate::broker::{Broker, cx, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::message;
 use crate::meta::Refusal;
 use crate::step::Effect;
@@ -58,26 +58,6 @@ message! {
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: VerifyBackupRequest, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
-    let reply = move |_: &Broker, result: Result<Findings, Refusal>, out: &mut Vec<Effect<'_>>| {
-        let (error_code, error_message) = error_fields(result.as_ref().err());
-        let findings = result.unwrap_or_default();
-        let gaps = findings.gaps.into_iter().map(|(topic, partition_index, gap)| BackupGap {
-            topic: topic.into(),
-            partition_index,
-            start_offset: gap.offsets.start,
-            end_offset: gap.offsets.end,
-            reason: gap.reason.into(),
-        });
-        let response = VerifyBackupResponse {
-            error_code,
-            error_message,
-            point_at: findings.point_at.unwrap_or(-1),
-            copied_from: findings.copied_from.unwrap_or_default(),
-            next_offset: findings.next_offset.unwrap_or(-1),
-            gaps: gaps.collect(),
-        };
-        to.reply(&response, out);
-    };
     let subject = match (request.backup_id, request.topic_id) {
         (Uuid::ZERO, Uuid::ZERO) => Subject::RestoredGaps,
         (backup, Uuid::ZERO) => Subject::Backup(backup),
@@ -85,5 +65,27 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: VerifyBackup
             Subject::Partition(backup, topic, request.partition_index, (request.offset >= 0).then_some(request.offset))
         }
     };
-    broker.backups.serve(cx!(broker, out), BackupRequest::Verify(subject, respond(reply)));
+    let send = respond(move |_, result, out| send_response(to, result, out));
+    broker.backups.serve(cx!(broker, out), BackupRequest::Verify(subject, send));
+}
+
+fn send_response(to: ReplyTo, result: Result<Findings, Refusal>, out: &mut Vec<Effect<'_>>) {
+    let (error_code, error_message) = error_fields(result.as_ref().err());
+    let findings = result.unwrap_or_default();
+    let gaps = findings.gaps.into_iter().map(|(topic, partition_index, gap)| BackupGap {
+        topic: topic.into(),
+        partition_index,
+        start_offset: gap.offsets.start,
+        end_offset: gap.offsets.end,
+        reason: gap.reason.into(),
+    });
+    let response = VerifyBackupResponse {
+        error_code,
+        error_message,
+        point_at: findings.point_at.unwrap_or(-1),
+        copied_from: findings.copied_from.unwrap_or_default(),
+        next_offset: findings.next_offset.unwrap_or(-1),
+        gaps: gaps.collect(),
+    };
+    to.reply(&response, out);
 }

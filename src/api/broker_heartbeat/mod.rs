@@ -7,7 +7,7 @@
 mod health;
 
 use super::{Api, Context, ServedBy};
-use crate::broker::{Broker, cx, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::collections::CollectMap;
 use crate::message;
 use crate::meta::{Command, Heartbeat, Refusal, Reply};
@@ -156,17 +156,19 @@ pub(super) fn handle(
     };
     broker.connections.mark_broker_connection(to.conn, request.broker_id);
     broker.metadata.on_health_report(cx!(broker, out), heartbeat.id, heartbeat.epoch, request.kq_health.into_report());
-    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        let response = match reply {
-            Some(Reply::Heartbeat { caught_up, fenced, should_shutdown }) => BrokerHeartbeatResponse {
-                is_caught_up: caught_up,
-                is_fenced: fenced,
-                should_shut_down: should_shutdown,
-                ..Default::default()
-            },
-            other => BrokerHeartbeatResponse { error_code: Refusal::of(other).code.code(), ..Default::default() },
-        };
-        to.reply(&response, out);
+    let send = respond(move |_, reply, out| send_response(to, reply, out));
+    broker.command(Command::Heartbeat(heartbeat), send, out);
+}
+
+fn send_response(to: ReplyTo, reply: Option<Reply>, out: &mut Vec<Effect<'_>>) {
+    let response = match reply {
+        Some(Reply::Heartbeat { caught_up, fenced, should_shutdown }) => BrokerHeartbeatResponse {
+            is_caught_up: caught_up,
+            is_fenced: fenced,
+            should_shut_down: should_shutdown,
+            ..Default::default()
+        },
+        other => BrokerHeartbeatResponse { error_code: Refusal::of(other).code.code(), ..Default::default() },
     };
-    broker.command(Command::Heartbeat(heartbeat), respond(then), out);
+    to.reply(&response, out);
 }

@@ -1,7 +1,7 @@
 //! A mirror's changes to a share group's state: reads the stored one, and alters the partitions that must change.
 
 use super::share_groups::{Alteration, StateResults, call_share_coordinator, first_error};
-use crate::broker::{Broker, Callback, Cx, ShareCoordinator, cx, map, then};
+use crate::broker::{Broker, Callback, Cx, ShareCoordinator, map, then};
 use crate::collections::CollectMap;
 use crate::error::ErrorCode;
 use crate::group::share::{Command, MirrorWrite, TopicPartition};
