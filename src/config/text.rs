@@ -1,6 +1,7 @@
 //! Decodes text files as editors save them, with byte order marks, any line endings and legacy encodings.
 
 use super::error::ConfigError;
+use encoding_rs::UTF_8;
 
 /// What to do with a line that is not UTF-8.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,60 +14,20 @@ pub enum Legacy {
     Refuse,
 }
 
-/// The byte order of UTF-16 text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Utf16 {
-    /// Least significant byte first, as Windows writes it.
-    Little,
-    /// Most significant byte first.
-    Big,
-}
-
-impl Utf16 {
-    /// Appends the complete characters of `bytes` to `out` as UTF-8. Returns the number of bytes used, or `None` for an
-    /// unpaired surrogate.
-    pub fn decode(self, bytes: &[u8], out: &mut Vec<u8>) -> Option<usize> {
-        let unit = |pair: &[u8; 2]| match self {
-            Utf16::Little => u16::from_be_bytes([pair[1], pair[0]]),
-            Utf16::Big => u16::from_be_bytes(*pair),
-        };
-        let mut pairs = bytes.as_chunks::<2>().0;
-        if let Some((last, before)) = pairs.split_last()
-            && (0xd800..0xdc00).contains(&unit(last))
-        {
-            pairs = before;
-        }
-        for c in char::decode_utf16(pairs.iter().map(unit)) {
-            out.extend_from_slice(c.ok()?.encode_utf8(&mut [0; 4]).as_bytes());
-        }
-        Some(2 * pairs.len())
-    }
-}
-
-/// Strips a byte order mark, and returns the byte order if the mark indicates UTF-16.
-pub fn strip_bom(bytes: &[u8]) -> (Option<Utf16>, &[u8]) {
-    match bytes {
-        [0xef, 0xbb, 0xbf, rest @ ..] => (None, rest),
-        [0xff, 0xfe, rest @ ..] => (Some(Utf16::Little), rest),
-        [0xfe, 0xff, rest @ ..] => (Some(Utf16::Big), rest),
-        _ => (None, bytes),
-    }
-}
-
 /// Decodes a file, removing any byte order mark and normalizing line endings to `\n`.
 ///
 /// # Errors
 /// Reports the first line that is not valid text.
 pub fn decode(bytes: &[u8], legacy: Legacy) -> Result<String, ConfigError> {
     let not_text = |problem: &str| ConfigError::new(problem).hint("save the file as UTF-8");
-    let (utf16, mut rest) = strip_bom(bytes);
-    let mut converted = Vec::new();
-    if let Some(order) = utf16 {
-        if order.decode(rest, &mut converted) != Some(rest.len()) {
-            return Err(not_text("the file is not valid UTF-16"));
-        }
-        rest = &converted;
-    }
+    let (decoded, encoding, is_malformed) = UTF_8.decode(bytes);
+    let mut rest = match is_malformed {
+        false => decoded.as_bytes(),
+        // `legacy` applies to the original bytes, which the decoder has replaced with U+FFFD.
+        true if encoding == UTF_8 => bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes),
+        true => return Err(not_text("the file is not valid UTF-16")),
+    };
+
     let mut text = String::with_capacity(rest.len());
     let mut number = 0;
     while !rest.is_empty() {
@@ -196,6 +157,7 @@ mod tests {
         }
         assert!(decode(&little[2..], Legacy::Latin1).is_err(), "UTF-16 without a mark");
         assert!(decode(&little[..9], Legacy::Latin1).is_err(), "half a character");
+        assert!(decode(b"\xff\xfe\x00\xd8a\x00", Legacy::Latin1).is_err(), "an unpaired surrogate");
     }
 
     #[test]
@@ -243,6 +205,7 @@ mod tests {
         assert_eq!(decode(gbk_comment, Legacy::InComments).map(|text| text.ends_with("\nb = 2")), Ok(true));
         assert_eq!(decode(gbk_comment, Legacy::Refuse).unwrap_err().line, Some(1));
         assert_eq!(decode(b"\nrack=caf\xe9", Legacy::Latin1).as_deref(), Ok("\nrack=café"));
+        assert_eq!(decode(b"\xef\xbb\xbf\xc3\xa9\n\xe9\x80", Legacy::Latin1).as_deref(), Ok("é\né\u{80}"));
         assert_eq!(decode(b"\nrack=caf\xe9", Legacy::InComments).unwrap_err().line, Some(2));
     }
 }

@@ -5,7 +5,7 @@ use crate::client::records::producer::message::find;
 use crate::client::records::producer::sender::Sender;
 use crate::failure::{BAD_INPUT, Failure};
 use csv_core::ReadFieldResult;
-use kq::config::text::{Utf16, strip_bom};
+use encoding_rs::{Decoder, DecoderResult, UTF_8};
 use kq_connect::input::refuse_cut_lines;
 use memchr::memchr2;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -47,8 +47,8 @@ enum Encoding {
     Unknown,
     /// No conversion.
     Bytes,
-    /// UTF-16, with the bytes of an incomplete character.
-    Utf16(Utf16, Vec<u8>),
+    /// UTF-16. The decoder holds a character that is split between two reads.
+    Utf16(Decoder),
 }
 
 /// The input stream.
@@ -248,18 +248,32 @@ impl Source {
             if self.end < 3 && !self.ended {
                 return Ok(());
             }
-            let (utf16, rest) = strip_bom(&self.buffer[..self.end]);
-            from = self.end - rest.len();
-            self.start = from;
-            self.encoding = utf16.map_or(Encoding::Bytes, |order| Encoding::Utf16(order, Vec::new()));
+            let (encoding, mark_bytes) = encoding_rs::Encoding::for_bom(&self.buffer[..self.end]).unwrap_or((UTF_8, 0));
+            from = mark_bytes;
+            self.start = mark_bytes;
+            // Other input is not decoded, because the fields of a CSV row may hold any bytes.
+            self.encoding = match encoding == UTF_8 {
+                true => Encoding::Bytes,
+                false => Encoding::Utf16(encoding.new_decoder_without_bom_handling()),
+            };
         }
-        if let Encoding::Utf16(order, pending) = &mut self.encoding {
-            pending.extend_from_slice(&self.buffer[from..self.end]);
-            self.buffer.truncate(from);
-            let used = order.decode(pending, &mut self.buffer).filter(|used| !self.ended || *used == pending.len());
-            pending.drain(..used.ok_or_else(|| Failure::new(BAD_INPUT, "the input is not valid UTF-16"))?);
-            self.end = self.buffer.len();
+        let Encoding::Utf16(decoder) = &mut self.encoding else { return Ok(()) };
+
+        let utf16 = &self.buffer[from..self.end];
+        let capacity = decoder.max_utf8_buffer_length_without_replacement(utf16.len());
+        let mut text = String::with_capacity(capacity.expect("the size of a read is limited"));
+        let (result, _) = decoder.decode_to_string_without_replacement(utf16, &mut text, self.ended);
+        if self.ended {
+            // A decoder panics if it is used after the end of its input.
+            *decoder = decoder.encoding().new_decoder_without_bom_handling();
         }
+        if result != DecoderResult::InputEmpty {
+            return Err(Failure::new(BAD_INPUT, "the input is not valid UTF-16"));
+        }
+
+        self.buffer.truncate(from);
+        self.buffer.extend_from_slice(text.as_bytes());
+        self.end = self.buffer.len();
         Ok(())
     }
 }
@@ -319,6 +333,17 @@ mod tests {
                 && records(utf16, Delimiter::TextLine) == ["a", "b", &long]
         );
         assert_eq!(records("a", Delimiter::TextLine), ["a"]);
+    }
+
+    #[test]
+    fn utf16_must_end_with_a_whole_character() {
+        for (bytes, is_valid) in [(&b"\xff\xfea\0"[..], true), (b"\xff\xfea\0b", false), (b"\xff\xfe\0\xd8", false)] {
+            let mut file = tempfile::NamedTempFile::new().unwrap();
+            file.write_all(bytes).unwrap();
+            let mut source = Source::open(Some(file.path()), Delimiter::TextLine).unwrap();
+            // The third read comes after the end of the input.
+            assert_eq!((0..3).all(|_| source.fill().is_ok()), is_valid, "{bytes:?}");
+        }
     }
 
     #[test]

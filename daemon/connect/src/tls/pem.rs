@@ -3,7 +3,7 @@
 use super::{pkcs7, pkcs12};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use kq::config::text::strip_bom;
+use encoding_rs::UTF_8;
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
@@ -11,12 +11,8 @@ pub(super) const BEGIN: &str = "-----BEGIN ";
 
 /// The text of a file in UTF-8, UTF-16 or a legacy encoding. Only its ASCII characters matter.
 pub(super) fn text(bytes: &[u8]) -> String {
-    let mut converted = Vec::new();
-    let utf8 = match strip_bom(bytes) {
-        (Some(order), rest) => order.decode(rest, &mut converted).map_or(rest, |_| converted.as_slice()),
-        (None, rest) => rest,
-    };
-    normalize(&String::from_utf8_lossy(utf8))
+    let (text, _, _) = UTF_8.decode(bytes);
+    normalize(&text)
 }
 
 /// All certificates, in order.
