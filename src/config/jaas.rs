@@ -222,15 +222,17 @@ impl Parser<'_> {
                 }
             }
         };
-        // After a typographic closing quote, the value runs on to the end of the line or into the next option.
-        let suspects = if is_closed { unescaped.strip_suffix('=').unwrap_or_default() } else { unescaped.as_str() };
+        if !is_closed {
+            return Err(self.error("a quoted value has no closing quote"));
+        }
+        // After a typographic closing quote, the value runs on into the next option.
+        let suspects = unescaped.strip_suffix('=').unwrap_or_default();
         let wrong_quote = suspects.chars().find(|c| is_typographic_quote(*c)).and_then(typographic_name);
         match wrong_quote.or_else(|| find_invisible(&unescaped)) {
             Some(name) => {
                 Err(self.error(&format!("a quoted value contains {name}; replace it, or escape it with a backslash")))
             }
-            None if is_closed => Ok(text),
-            None => Err(self.error("a quoted value has no closing quote")),
+            None => Ok(text),
         }
     }
 
@@ -314,7 +316,7 @@ mod tests {
             ("\u{feff}user_b=\"hunter2\"", "found a byte order mark"),
             ("p=“hunter2”", "found a typographic quote (U+201C)"),
             ("p=\u{93}hunter2\u{94}", "found a typographic quote"),
-            ("p=\"hunter2”", "contains a typographic quote (U+201D)"),
+            ("p=\"hunter2”", "has no closing quote"),
             ("p=\"hunter2” u=\"a\"", "contains a typographic quote (U+201D)"),
             ("p=\"hunter2\u{200b}\"", "contains a zero-width character"),
             ("p=\"my\u{a0}hunter2\"", "contains a no-break space"),

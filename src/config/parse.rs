@@ -1,7 +1,7 @@
 //! Parses Java properties and TOML files into entries with line numbers.
 
 use super::error::{ConfigError, excerpt, name_excerpt};
-use super::text::{LineIndex, with_pasted_cause};
+use super::text::LineIndex;
 use crate::collections::SharedSort;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -117,8 +117,7 @@ pub fn parse_toml(text: &str) -> Result<Vec<Entry>, ConfigError> {
     let lines = LineIndex::new(text);
     let line_of = |at: usize| lines.line_of(at);
     let table = DeTable::parse(text).map_err(|error| {
-        let line = error.span().and_then(|span| text.lines().nth(line_of(span.start) - 1)).unwrap_or_default();
-        let failed = ConfigError::new(format!("invalid TOML: {}", with_pasted_cause(&excerpt(error.message()), line)));
+        let failed = ConfigError::new(format!("invalid TOML: {}", excerpt(error.message())));
         let failed = match error.message().contains("duplicate key") || error.message().contains("extend") {
             true => failed.hint(
                 "if one name is a prefix of another, put the longer one in quotes: \"max.connections.per.ip\" \
@@ -245,8 +244,7 @@ mod tests {
         let clash = parse_toml("max.connections = 5\nmax.connections.per.ip = 2\n").expect_err("clash");
         assert!(clash.to_string().contains("in quotes"), "{clash}");
         assert_eq!(clash.line, Some(2));
-        let pasted = parse_toml("a = 1\nb = “c”\n").expect_err("typographic quotes");
-        assert!(pasted.message.ends_with("; found a typographic quote (U+201C)"), "{pasted}");
+        assert_eq!(parse_toml("a = 1\nb = “c”\n").expect_err("typographic quotes").line, Some(2));
         let kind = parse_toml("a = 1\nb = 1979-05-27").expect_err("a date");
         assert_eq!(kind.line, Some(2));
         assert_eq!(parse_toml("max.connections = 5\n\"max.connections.per.ip\" = 2\n").expect("good").len(), 2);

@@ -6,7 +6,7 @@ use super::java_regex::compile_whole;
 use super::key::declared;
 use super::parse::{Entry, parse_properties};
 use super::setting::list;
-use super::text::{Legacy, decode, with_pasted_cause};
+use super::text::{Legacy, decode};
 use crate::collections::CollectMap;
 use std::collections::BTreeMap;
 use std::path::{Component, Path};
@@ -124,10 +124,8 @@ impl<E: Environment> Providers<'_, E> {
             Some("FileConfigProvider") => {
                 let entries = decode(&read(Path::new(path))?, Legacy::Latin1).and_then(|text| parse_properties(&text));
                 let entries = entries.map_err(|error| error.to_string())?;
-                entries.iter().rfind(|entry| entry.key == key).map(|entry| entry.value.clone()).ok_or_else(|| {
-                    let similar = entries.iter().find(|entry| entry.key.contains(key));
-                    with_pasted_cause("the file has no such key", similar.map_or("", |entry| entry.key.as_str()))
-                })
+                let entry = entries.iter().rfind(|entry| entry.key == key);
+                entry.map(|entry| entry.value.clone()).ok_or_else(|| "the file has no such key".into())
             }
             Some("DirectoryConfigProvider") if path.is_empty() || key.contains('/') => {
                 Err("expected a directory and the name of a file in it".into())
@@ -186,7 +184,7 @@ mod tests {
             ("${env:GONE}", "line 1: a: cannot resolve ${env:GONE}: the environment variable is not set"),
             ("${env:HIDDEN}", "allowlist.pattern"),
             ("${file:/a:host}", "no such key"),
-            ("${file:/a:user}", "no such key; found a no-break space"),
+            ("${file:/a:user}", "no such key"),
             ("${dir:/etc:x}", "allowed.paths"),
             ("${dir:/secrets/../etc:x}", "allowed.paths"),
             ("${vault:x}", "cannot load com.example.Vault"),

@@ -109,19 +109,9 @@ pub(super) fn is_typographic_quote(c: char) -> bool {
     matches!(c, '\u{91}'..='\u{94}' | '\u{2018}'..='\u{201f}' | '«' | '»' | '′' | '″' | '＂' | '＇')
 }
 
-/// Extends a parser's message by the likely cause, if `text` has a trace of copying from a web page or a chat.
-pub fn with_pasted_cause(message: &str, text: &str) -> String {
-    let has_fence = text.lines().any(|line| line.trim_start().starts_with("```"));
-    match text.chars().find_map(typographic_name).or_else(|| has_fence.then(|| "a Markdown code fence".to_owned())) {
-        Some(cause) => format!("{message}; found {cause}"),
-        None => message.to_owned(),
-    }
-}
-
 /// Says why a configured name or secret that was rejected may not be the intended one, as in "is in quotes".
 pub fn suspicious_value(value: &str) -> Option<String> {
-    let is_quote = |c: char| matches!(c, '"' | '\'') || is_typographic_quote(c);
-    if value.starts_with(is_quote) && value.ends_with(is_quote) {
+    if value.starts_with(['"', '\'']) && value.ends_with(['"', '\'']) {
         return Some("is in quotes, which are part of it".to_owned());
     }
     find_invisible(value).map(|name| format!("contains {name}"))
@@ -190,10 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn pasted_text_is_named() {
-        assert_eq!(with_pasted_cause("bad", "```json"), "bad; found a Markdown code fence");
-        assert_eq!(with_pasted_cause("bad", "a = “b”"), "bad; found a typographic quote (U+201C)");
-        assert_eq!(with_pasted_cause("bad", "a = é"), "bad");
+    fn quotes_and_invisible_characters_are_suspicious() {
         assert_eq!(suspicious_value("\"a\"").as_deref(), Some("is in quotes, which are part of it"));
         assert_eq!(suspicious_value("a\u{200b}b").as_deref(), Some("contains a zero-width character (U+200B)"));
         assert_eq!(suspicious_value("it’s"), None);

@@ -3,7 +3,7 @@
 use crate::failure::Failure;
 use kq::collections::CollectMap;
 use kq::config::security::{Mechanism, Secret};
-use kq::config::text::{LineIndex, with_pasted_cause};
+use kq::config::text::LineIndex;
 use kq::config::{client, excerpt, jaas};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -156,7 +156,7 @@ impl Profiles {
             let message = error.message().trim();
             let problem = match message.rsplit_once(", expected ").filter(|_| message.starts_with("invalid type")) {
                 Some((_, expected)) => format!("invalid type, expected {expected}"),
-                None => with_pasted_cause(&excerpt(message), text.lines().nth(line - 1).unwrap_or_default()),
+                None => excerpt(message),
             };
             Failure::usage(format!("{} is not a valid profiles file", path.display()))
                 .because(format!("line {line}: {problem}"))

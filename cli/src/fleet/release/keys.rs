@@ -6,7 +6,6 @@
 use crate::client::connection::profile::config_home;
 use crate::failure::Failure;
 use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
-use kq::config::text::with_pasted_cause;
 use num_bigint::BigUint;
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
@@ -158,7 +157,7 @@ impl Keys {
         };
         let parse = |(number, line): (usize, &str)| -> Result<(Key, String), Failure> {
             let (key, remark) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
-            let location = || with_pasted_cause(&format!("{}: line {number}", path.display()), key);
+            let location = || format!("{}: line {number}", path.display());
             Ok((key.parse::<Key>().map_err(|failure| failure.because(location()))?, remark.trim().to_owned()))
         };
         let lines = (1..).zip(text.lines().map(str::trim));
@@ -287,6 +286,6 @@ mod tests {
         assert_eq!(keys.trusted().unwrap(), [(key, "mine".to_owned())]);
         fs::write(keys.trusted_path(), format!("# keys\n{key}\u{200b} mine\n")).unwrap();
         let cause = keys.trusted().unwrap_err().causes.concat();
-        assert!(cause.ends_with("trusted-keys: line 2; found a zero-width character (U+200B)"), "{cause}");
+        assert!(cause.ends_with("trusted-keys: line 2"), "{cause}");
     }
 }

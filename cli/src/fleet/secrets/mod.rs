@@ -12,7 +12,6 @@ use crate::failure::{Failure, Kind};
 use crate::password;
 use crate::time::now_ms;
 use kq::config::security::{ClientSecurity, Credentials, Mechanism, Secret};
-use kq::config::text::with_pasted_cause;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, date_time_ymd,
@@ -90,7 +89,7 @@ impl Secrets {
     pub fn trust(&self) -> Result<Trust, Failure> {
         let text = self.read(AUTHORITY_FILE)?;
         let trust = Some(Trust::parse(&text)).filter(|trust| !trust.is_empty());
-        trust.ok_or_else(|| self.unusable(AUTHORITY_FILE, &with_pasted_cause("it holds no certificate", &text)))
+        trust.ok_or_else(|| self.unusable(AUTHORITY_FILE, &"it holds no certificate"))
     }
 
     /// Loads the CA.
@@ -168,7 +167,7 @@ impl Secrets {
     fn key(&self, name: &str) -> Result<KeyPair, Failure> {
         let text = self.read(name)?;
         // The parser's error is dropped, because it may quote the key.
-        KeyPair::from_pem(&text).map_err(|_| self.unusable(name, &with_pasted_cause("it holds no PKCS#8 key", &text)))
+        KeyPair::from_pem(&text).map_err(|_| self.unusable(name, &"it holds no PKCS#8 key"))
     }
 
     fn unusable(&self, name: &str, why: &dyn Display) -> Failure {

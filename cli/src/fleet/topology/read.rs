@@ -7,7 +7,7 @@ use super::{Bind, Global, Node, Role, Service, Topology, ZOOKEEPER_CONNECT, zook
 use crate::client::connection::host_port;
 use crate::failure::{Failure, TOPOLOGY_ERROR};
 use kq::config::security::Secret;
-use kq::config::text::{LineIndex, with_pasted_cause};
+use kq::config::text::LineIndex;
 use kq::config::{BrokerSettings, ConfigError, Entry, excerpt};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -122,10 +122,7 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
     let file: File = toml::from_str(text).map_err(|error| {
         let line = source.line(error.span().map_or(0, |span| span.start));
         source
-            .error(
-                line,
-                with_pasted_cause(&excerpt(error.message().trim()), text.lines().nth(line - 1).unwrap_or_default()),
-            )
+            .error(line, excerpt(error.message().trim()))
             .hint("`kq cluster init --help` describes the topology format")
     })?;
     let name = file.cluster.name;

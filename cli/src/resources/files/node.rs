@@ -5,7 +5,7 @@ use crate::resources::declared::Location;
 use kq::collections::SharedSort;
 use kq::config::excerpt;
 use kq::config::nearest::nearest;
-use kq::config::text::{LineIndex, with_pasted_cause};
+use kq::config::text::LineIndex;
 use std::fmt::Display;
 use std::path::Path;
 use std::rc::Rc;
@@ -39,7 +39,7 @@ impl Node {
         let locate = |position: usize| Location { file: file.clone(), line: lines.line_of(position) };
         let table = DeTable::parse(text).map_err(|error| {
             let at = locate(error.span().map_or(0, |span| span.start));
-            syntax_error("TOML", error.message(), text, &at).hint(match error.message().contains("duplicate") {
+            syntax_error("TOML", error.message(), &at).hint(match error.message().contains("duplicate") {
                 true => "merge the two, or remove one",
                 false => "write NAME = VALUE, with quotes around text and units: \"retention.ms\" = \"7d\"",
             })
@@ -54,7 +54,7 @@ impl Node {
     /// Parses a single value. The parser's error says what it expected.
     pub fn parse<T, E: Display>(&self, parser: impl Fn(&str) -> Result<T, E>) -> Result<T, Failure> {
         let text = self.text()?;
-        parser(text).map_err(|why| self.at.mistake(with_pasted_cause(&format!("\"{}\": {why}", excerpt(text)), text)))
+        parser(text).map_err(|why| self.at.mistake(format!("\"{}\": {why}", excerpt(text))))
     }
 
     /// The items of a list. Anything else is a list of one.
@@ -71,7 +71,7 @@ impl Node {
         let Some((name, node)) = self.entries()?.iter().find(|(name, _)| !known.contains(&&**name)) else {
             return Ok(());
         };
-        let message = with_pasted_cause(&format!("unknown field \"{}\"", excerpt(name)), name);
+        let message = format!("unknown field \"{}\"", excerpt(name));
         Err(node.at.mistake(message).hint(match nearest(name, known.iter().copied()) {
             Some(near) => format!("did you mean {near}?"),
             None => format!("the fields here are {}", known.join(", ")),
@@ -124,9 +124,8 @@ impl Node {
 }
 
 /// The line is not quoted, because it may hold a password.
-pub fn syntax_error(format: &str, message: &str, text: &str, at: &Location) -> Failure {
-    let line = text.lines().nth(at.line.saturating_sub(1)).unwrap_or_default();
-    at.mistake(format!("invalid {format}: {}", with_pasted_cause(&excerpt(message), line)))
+pub fn syntax_error(format: &str, message: &str, at: &Location) -> Failure {
+    at.mistake(format!("invalid {format}: {}", excerpt(message)))
 }
 
 pub fn too_deep(at: &Location) -> Failure {

@@ -44,7 +44,7 @@ pub fn parse(file: &Rc<Path>, text: &str, bytes_read: &mut u64) -> Result<Vec<No
     for event in Parser::new_from_str(text) {
         let (event, span) = event.map_err(|error| {
             let hint = if text.contains("{{") { TEMPLATE_HINT } else { "check the quotes, and indent with spaces" };
-            syntax_error("YAML", &error.info(), text, &locate(error.marker().line())).hint(hint)
+            syntax_error("YAML", &error.info(), &locate(error.marker().line())).hint(hint)
         })?;
         let at = locate(span.start.line());
         let (done, anchor) = match event {

@@ -3,7 +3,7 @@
 use crate::input::{read_bytes, too_large};
 use crate::tasks;
 use kq::config::security::EndpointOptions;
-use kq::config::text::{Legacy, decode, with_pasted_cause};
+use kq::config::text::{Legacy, decode};
 use kq::pacing::Backoff;
 use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, RequestBuilder, Response, StatusCode, Url};
@@ -103,7 +103,7 @@ pub fn parse_json(bytes: &[u8]) -> Result<Value, String> {
         let line = text.lines().nth(error.line().saturating_sub(1)).unwrap_or_default();
         match line.trim_start().starts_with(['/', '#']) {
             true => format!("invalid JSON: line {} is a comment", error.line()),
-            false => with_pasted_cause(&format!("invalid JSON: {error}"), line),
+            false => format!("invalid JSON: {error}"),
         }
     })
 }

@@ -331,7 +331,7 @@ fn an_unusable_jwks_stops_the_start() {
         ("404 Not Found", String::new(), "HTTP status 404"),
         ("302 Found", String::new(), "redirects are not followed"),
         ("200 OK", "<html>".to_owned(), "invalid JSON"),
-        ("200 OK", "```json\n{}".to_owned(), "found a Markdown code fence"),
+        ("200 OK", "```json\n{}".to_owned(), "invalid JSON"),
         ("200 OK", "// keys\n{}".to_owned(), "line 1 is a comment"),
         ("200 OK", r#"{"jwks_uri":"x"}"#.to_owned(), "discovery document"),
         ("200 OK", r#"{"keys":[{"kty":"rsa"}]}"#.to_owned(), r#"the first key has kty "rsa" and use null"#),
