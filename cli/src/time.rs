@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Parses a duration that is not negative, in milliseconds: as Java does, and otherwise in the further forms that jiff
-/// reads, such as `P1W`, `PT1.5H` and `1h`.
+/// reads, such as `P1W`, `PT1.5H` and `1h`. jiff alone would refuse Java's signed parts, as in `PT1H-30M`.
 pub fn iso_age_ms(text: &str) -> Option<i64> {
     let further = || {
         let duration = text.parse::<Span>().ok()?.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
@@ -21,6 +21,8 @@ pub fn iso_age_ms(text: &str) -> Option<i64> {
 }
 
 /// Parses `30s`, `500ms`, `2m`, `1h` or `7d`. A bare number is in seconds.
+///
+/// This does not use jiff, which refuses `7`, `1.5d` and `.5s`, and reads `1,000ms` as one millisecond.
 ///
 /// # Errors
 /// A message that lists the accepted forms.
@@ -135,9 +137,18 @@ mod tests {
         assert_eq!(parse_duration("1.5m"), Ok(Duration::from_secs(90)));
         assert_eq!(parse_duration("250ms"), Ok(Duration::from_millis(250)));
         assert_eq!(parse_duration("7"), Ok(Duration::from_secs(7)));
+        assert_eq!(parse_duration("1.5d"), Ok(Duration::from_secs(129_600)));
+        assert_eq!(parse_duration(".5s"), Ok(Duration::from_millis(500)));
+        assert!(parse_duration("1,000ms").is_err());
         assert!(parse_duration("soon").is_err());
         assert!(parse_duration("3 weeks").is_err());
         assert!(parse_duration("99999999999999999999d").is_err());
+    }
+
+    #[test]
+    fn ages_have_the_forms_of_java_and_of_jiff() {
+        assert_eq!(["PT1H-30M", "PT0.5H", "30m"].map(iso_age_ms), [Some(1_800_000); 3]);
+        assert_eq!(iso_age_ms("-PT1H"), None);
     }
 
     #[test]
