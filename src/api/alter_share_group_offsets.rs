@@ -1,7 +1,5 @@
 //! AlterShareGroupOffsets (91), v0. Sets the start offsets of an empty share group (KIP-932).
 
-pub(crate) use crate::broker::procedures::mirrored_shares as mirrored;
-
 use super::share_state::UNKNOWN_PARTITION_MESSAGE;
 use super::{Api, Context};
 use crate::broker::procedures::share_groups::{Alteration, Batches, StateResults};

@@ -12,8 +12,8 @@ const ROUTING: [&str; 5] = [
     "src/broker/timers.rs",
 ];
 
-/// Files that define how a delayed operation continues, which it does with the whole broker.
-const CONTINUATIONS: [&str; 2] = ["src/broker/continuation.rs", "src/broker/purgatory.rs"];
+/// The starts of the paths that define how a delayed operation continues, which it does with the whole broker.
+const CONTINUATIONS: [&str; 3] = ["src/broker/continuation.rs", "src/broker/procedures/", "src/broker/purgatory.rs"];
 
 const COMPONENTS: [&str; 31] = [
     "Backups",
@@ -92,7 +92,7 @@ fn broker_only_routes() {
 
 #[test]
 fn components_do_not_see_the_broker() {
-    let is_exempt = |path: &str| ROUTING.contains(&path) || CONTINUATIONS.contains(&path);
+    let is_exempt = |path: &str| ROUTING.contains(&path) || CONTINUATIONS.iter().any(|start| path.starts_with(start));
     let wrong: Vec<String> = core_sources()
         .into_iter()
         .filter(|file| has_components(file) && !is_exempt(&file.path))

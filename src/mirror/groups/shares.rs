@@ -2,7 +2,7 @@
 
 use super::read::GroupOffsets;
 use super::{GroupSync, Round, Writes, offsets_partitions, shard};
-use crate::api::alter_share_group_offsets::mirrored::{Position, write_positions};
+use crate::broker::procedures::mirrored_shares::{Position, write_positions};
 use crate::broker::{MirrorInput, to_mirrors};
 use crate::collections::CollectMap;
 use crate::config::excerpt;
