@@ -66,8 +66,11 @@ fn a_broker_without_heartbeats_is_fenced_and_its_leaderships_move_to_the_isr() {
             t-0: isr [2, 3, 1]
             = isr [2, 3, 1] in 1/2
             > elect preferred t-0
-            t-0: leader 1
+            Table(Handovers(HQsU5NsBT-2uc-Ny4jOKyg, Successor((0, Some(1)))))
             = t-0 ok
+            > offer t
+            Table(Handovers(HQsU5NsBT-2uc-Ny4jOKyg, Successor((0, None))))
+            t-0: leader 1
             > show t-0
               t-0 leader 1 in 2/3, replicas [1, 2, 3], isr [2, 3, 1]
         "#]],

@@ -21,12 +21,16 @@ fn rule_18_a_reassignment_adds_replicas_and_completes_when_they_are_in_sync() {
             t-0: isr [1, 2, 3]
             = isr [1, 2, 3] in 0/2
             > propose t-0 1,2,3,4
+            t-0: isr [1, 2, 3, 4]
+            Table(Handovers(HQsU5NsBT-2uc-Ny4jOKyg, Successor((0, Some(3)))))
+            = isr [1, 2, 3, 4] in 0/3
+            > offer t
+            Table(Handovers(HQsU5NsBT-2uc-Ny4jOKyg, Successor((0, None))))
             t-0: leader 3, isr [3, 4], replicas [3, 4], adding [], removing []
             Table(TopicHistory(HQsU5NsBT-2uc-Ny4jOKyg, Moved(((0, 1), true))))
             Table(TopicHistory(HQsU5NsBT-2uc-Ny4jOKyg, Moved(((0, 2), true))))
-            = NEW_LEADER_ELECTED
             > show t-0
-              t-0 leader 3 in 1/3, replicas [3, 4], isr [3, 4]
+              t-0 leader 3 in 1/4, replicas [3, 4], isr [3, 4]
             > moving
             = nothing
         "#]],
@@ -46,11 +50,15 @@ fn rule_18_a_reassignment_can_be_cancelled() {
             t-0: replicas [2, 3, 1], adding [3], removing [1]
             = t-0 ok
             > propose t-0 1,2,3
+            t-0: isr [1, 2, 3]
+            Table(Handovers(HQsU5NsBT-2uc-Ny4jOKyg, Successor((0, Some(2)))))
+            = isr [1, 2, 3] in 0/2
+            > offer t
+            Table(Handovers(HQsU5NsBT-2uc-Ny4jOKyg, Successor((0, None))))
             t-0: leader 2, isr [2, 3], replicas [2, 3], adding [], removing []
             Table(TopicHistory(HQsU5NsBT-2uc-Ny4jOKyg, Moved(((0, 1), true))))
-            = NEW_LEADER_ELECTED
             > show t-0
-              t-0 leader 2 in 1/2, replicas [2, 3], isr [2, 3]
+              t-0 leader 2 in 1/3, replicas [2, 3], isr [2, 3]
             > create u 1,2
             topic u
             u-0: leader 1, replicas [1, 2], isr [1, 2]
@@ -251,11 +259,15 @@ fn a_new_target_immediately_drops_replicas_that_only_the_old_target_added() {
             > moving
             = t-0 [4, 2, 1] adding [4] removing [1]
             > propose t-0 1,2,4
+            t-0: isr [1, 2, 4]
+            Table(Handovers(HQsU5NsBT-2uc-Ny4jOKyg, Successor((0, Some(4)))))
+            = isr [1, 2, 4] in 1/3
+            > offer t
+            Table(Handovers(HQsU5NsBT-2uc-Ny4jOKyg, Successor((0, None))))
             t-0: leader 4, isr [2, 4], replicas [4, 2], adding [], removing []
             Table(TopicHistory(HQsU5NsBT-2uc-Ny4jOKyg, Moved(((0, 1), true))))
-            = NEW_LEADER_ELECTED
             > show t-0
-              t-0 leader 4 in 2/3, replicas [4, 2], isr [2, 4]
+              t-0 leader 4 in 2/4, replicas [4, 2], isr [2, 4]
         "#]],
     );
 }
