@@ -156,12 +156,6 @@ pub(crate) fn retention_in_file(file: &BrokerSettings) -> Configs {
         .collect_map()
 }
 
-/// The topic configs whose defaults keep fewer records with the file `new` than with `old`.
-pub fn lowered_defaults(old: &BrokerSettings, new: &BrokerSettings) -> Vec<&'static str> {
-    let value = |file: &BrokerSettings, name| topic::value(file, &Configs::new(), name);
-    RETENTION.into_iter().filter(|name| keeps_fewer(name, &value(old, name), &value(new, name))).collect()
-}
-
 /// The values for [`check_retention`] that a broker applies to a topic with `overrides`. `dynamic` has the broker's own
 /// dynamic configs and then the cluster's.
 pub(crate) fn retention_of(in_file: &Configs, dynamic: [&Configs; 2], overrides: &Configs) -> Configs {

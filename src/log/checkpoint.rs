@@ -142,14 +142,6 @@ pub fn remove_clean_shutdown<D: Disk>(disk: &D) -> DiskResult<bool> {
     }
 }
 
-/// Writes the clean shutdown marker. Call only after closing every log in the directory and writing the checkpoints.
-///
-/// # Errors
-/// Any disk error.
-pub fn write_clean_shutdown<D: Disk>(disk: &D) -> DiskResult<()> {
-    write_clean_shutdown_of(disk, LastRun::default())
-}
-
 /// What the clean shutdown marker says of the process that wrote it. Release 0.4.0 records nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LastRun {
@@ -160,8 +152,8 @@ pub(crate) struct LastRun {
 
 const LOST_USAGE_FIELD: &str = "\"kqLostUsage\":true,";
 
-/// Like [`write_clean_shutdown`], for the process that ends.
-pub(crate) fn write_clean_shutdown_of<D: Disk>(disk: &D, run: LastRun) -> DiskResult<()> {
+/// Writes the clean shutdown marker. Call only after closing every log in the directory and writing the checkpoints.
+pub(crate) fn write_clean_shutdown<D: Disk>(disk: &D, run: LastRun) -> DiskResult<()> {
     let usage = if run.has_lost_usage { LOST_USAGE_FIELD } else { "" };
     let epoch = run.broker_epoch.unwrap_or(-1);
     replace_file(disk, "", CLEAN_SHUTDOWN, format!("{{\"version\":0,{usage}\"brokerEpoch\":{epoch}}}").as_bytes())

@@ -2,11 +2,11 @@
 //! replication work the same way with both.
 //!
 //! Both backends deliver committed entries in order, track the leader, and accept proposals from it. After every input,
-//! call [`MetaLog::ready`] until it returns `None`, then call [`MetaLog::take_zk_requests`].
+//! call [`MetaLog::ready`] until it returns `None`, and with ZooKeeper then [`ZkMetadataLog::take_requests`].
 
 use super::quorum::{Index, NotLeader, Quorum, QuorumStatus, Ready, Term, Write};
 use super::zookeeper::ZkMetadataLog;
-use crate::event::{Level, ZkRequest};
+use crate::event::Level;
 use crate::types::{Millis, NodeId};
 
 /// The metadata log.
@@ -122,11 +122,6 @@ impl MetaLog {
             MetaLog::Quorum(quorum) => quorum.ready(now),
             MetaLog::Ensemble(ensemble) => ensemble.ready(),
         }
-    }
-
-    /// Takes the requests to send to ZooKeeper.
-    pub fn take_zk_requests(&mut self) -> Vec<ZkRequest> {
-        self.ensemble().map(ZkMetadataLog::take_requests).unwrap_or_default()
     }
 
     /// Takes the log messages produced since the last call.

@@ -14,7 +14,7 @@ use crate::event::StorageError;
 use crate::flow::Gathering;
 use crate::log::checkpoint::{
     CACHE_TRUSTED, CLEAN_SHUTDOWN, CLEANED, HIGH_WATERMARKS, LOG_STARTS, LastRun, MetaProperties, Offsets,
-    RECOVERY_POINTS, read_last_run, read_offsets, remove_clean_shutdown, write_clean_shutdown_of, write_offsets,
+    RECOVERY_POINTS, read_last_run, read_offsets, remove_clean_shutdown, write_clean_shutdown, write_offsets,
 };
 use crate::log::start_reasons::{self, StartReasons};
 use crate::log::{DirEpoch, Disk, DiskErrorKind, DiskFile, DiskResult, is_deleted_dir, parse_dir_name};
@@ -233,7 +233,7 @@ impl<D: Disk> LogDir<D> {
     pub fn abandon(&self) {
         if self.was_clean {
             // If this fails, the next startup only recovers logs that did not need it.
-            let _ = write_clean_shutdown_of(&self.disk, self.last_run);
+            let _ = write_clean_shutdown(&self.disk, self.last_run);
         }
     }
 

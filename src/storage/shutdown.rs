@@ -7,7 +7,7 @@ use super::flush::Flusher;
 use super::log_checkpoints::only_disk_failure;
 use super::moves::Moves;
 use super::{StorageManager, checkpoint_key};
-use crate::log::checkpoint::{LOG_STARTS, Offsets, RECOVERY_POINTS, write_clean_shutdown_of, write_offsets};
+use crate::log::checkpoint::{LOG_STARTS, Offsets, RECOVERY_POINTS, write_clean_shutdown, write_offsets};
 use crate::log::{Disk, DiskErrorKind, DiskResult, start_reasons};
 use crate::types::META_LOG;
 
@@ -118,5 +118,5 @@ fn close_dir<D: Disk>(cx: &mut Cx<'_, D>, moves: &Moves<D>, dir: usize) -> DiskR
     write_offsets(&disk, LOG_STARTS, &starts)?;
     checkpoints.iter().try_for_each(|write| only_disk_failure(write.run()))?;
     // A log that was not open was not closed either, so the next startup has to recover it.
-    if all_closed { write_clean_shutdown_of(&disk, cx.dirs[dir].last_run) } else { Ok(()) }
+    if all_closed { write_clean_shutdown(&disk, cx.dirs[dir].last_run) } else { Ok(()) }
 }
