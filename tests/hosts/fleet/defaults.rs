@@ -5,7 +5,7 @@ use crate::cluster::pids;
 use crate::faults::on;
 use crate::net::address;
 use crate::rolling::{eventually, on_terminal};
-use crate::secure::init;
+use crate::secure::{init, under_load};
 use crate::stage::Stage;
 use std::net::TcpStream;
 
@@ -98,7 +98,11 @@ fn insecure(stage: &mut Stage) {
 
     stage.run("cluster init --secure-existing").exits_with(0);
     stage.run("cluster apply").exits_with(0);
-    stage.run(&format!("produce orders --value a {client}")).exits_with(0);
     stage.edit("cluster.toml", "\"add-listeners\"", "\"secured\"");
-    stage.run("cluster apply").exits_with(3).prints("which uses orders").prints("--cut-off-plaintext");
+    under_load(stage, &["-b", &format!("{}:9092", address(2))], || {
+        eventually("the producer has written", || {
+            stage.run(&format!("client list {client}")).stdout.contains("orders")
+        });
+        stage.run("cluster apply").exits_with(3).prints("which uses orders").prints("--cut-off-plaintext");
+    });
 }

@@ -32,7 +32,7 @@ pub fn init(stage: &Stage, flags: &[&str]) {
 }
 
 /// Runs `work` while a producer with these connection flags writes to `orders`, and checks that no send fails.
-fn under_load(stage: &Stage, connection: &[&str], work: impl FnOnce() + Send) {
+pub fn under_load(stage: &Stage, connection: &[&str], work: impl FnOnce() + Send) {
     let mut producer = stage.command(kq_path());
     producer.args(["console-producer", "-t", "orders"]).args(connection);
     let mut producer = producer.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("a producer");

@@ -34,7 +34,7 @@ impl AgentRequest for CountRetentionLoss {
     }
 }
 
-/// Request: describe each client that has used the cluster without a login in the last minutes.
+/// Request: describe each client that is connected without a login.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ListPlaintextClients(pub BrokerAccess);
 
@@ -46,21 +46,13 @@ impl AgentRequest for ListPlaintextClients {
         let mut kafka = self.0.client(TIMEOUT)?;
         kafka.refresh::<&str>(&[])?;
         let clients = list_clients(&mut kafka, Selection::default())?;
-        let (anonymous, known): (Vec<&Application>, Vec<&Application>) =
-            clients.applications.iter().partition(|client| client.identity.principal == ANONYMOUS);
-        let has_moved = |client: &Application| {
-            let is_same = |other: &&Application| {
-                other.identity.address == client.identity.address
-                    && other.identity.client_id == client.identity.client_id
-            };
-            client.connections == 0 && known.iter().any(is_same)
-        };
+        let anonymous = clients.applications.iter().filter(|client| client.identity.principal == ANONYMOUS);
         let describe = |client: &Application| {
             let topics: Vec<&str> = client.writes.union(&client.reads).map(String::as_str).collect();
             let used = if topics.is_empty() { String::new() } else { format!(", which uses {}", topics.join(", ")) };
             format!("client {} at {}{used}", client.identity.client_id, client.identity.address)
         };
-        let named = anonymous.into_iter().filter(|client| !has_moved(client)).map(describe);
+        let named = anonymous.map(describe);
         let unasked =
             clients.failures.iter().map(|failure| format!("the clients of a broker are not known: {failure}"));
         Ok(named.chain(unasked).collect())
