@@ -87,7 +87,7 @@ pub struct GatherTuning {
     pub wait_rounds_max: u64,
     /// A round starts once this many bytes are pending, because a larger one gains little.
     pub round_bytes_max: u64,
-    /// The same limit per log in the round. It lets producers send the next round's data while this one is synced.
+    /// The limit for one log in a round, which lets producers send the next round's data while this one is synced.
     pub log_bytes_max: u64,
 }
 

@@ -66,7 +66,8 @@ impl ProducerGaps {
         self.complete_from = self.complete_from.max(next_producer_id);
     }
 
-    /// `kept` are the producers to restore afterwards. `loses_batches`: the log will lack batches that nobody sends again.
+    /// `kept` are the producers to restore afterwards. `loses_batches` means that no producer will resend the removed
+    /// batches.
     pub fn truncation_begun(&mut self, kept: Option<Box<Producers>>, loses_batches: bool) {
         self.kept = kept;
         if loses_batches {

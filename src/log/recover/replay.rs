@@ -22,7 +22,7 @@ use std::ops::Range;
 
 /// How far before a producer snapshot replay starts after a crash, to cover batches that clients may retry.
 const LOOK_BACK_BYTES: u64 = 8 << 20;
-/// The same after a clean shutdown, in which pending requests were answered.
+/// The look-back after a clean shutdown, in which pending requests were answered.
 const LOOK_BACK_CLEAN_BYTES: u64 = 32 << 10;
 
 impl<D: Disk> LogLoader<'_, D> {
