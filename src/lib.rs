@@ -27,7 +27,7 @@
 //!
 //! # Layers
 //!
-//! A module never imports from a higher layer (`tests/tidy` checks this):
+//! A module never imports from a higher layer (`tests/unit/tidy` checks this):
 //!
 //! ```text
 //!  7  engine                                      the one way in

@@ -13,7 +13,8 @@
 //!
 //! # Layers
 //!
-//! A module never imports from a higher layer, and the imports within a layer form no cycle (`tests/tidy` checks this):
+//! A module never imports from a higher layer, and the imports within a layer form no cycle
+//! (`tests/unit/tidy` checks this):
 //!
 //! ```text
 //!  6  startup  ports  start_watch         from the settings to a running broker

@@ -1,8 +1,8 @@
 //! Request fields that a client must not drop.
 //!
 //! The encoder omits the fields that a version lacks. That changes the meaning of a request, unless Kafka marks the
-//! field as ignorable: a prefixed ACL would become literal, and a dry run real. `tests/golden` checks that the APIs
-//! declare all such fields.
+//! field as ignorable: a prefixed ACL would become literal, and a dry run real. `tests/unit/golden` checks that the
+//! APIs declare all such fields.
 
 /// A field that a request sets, and that its version lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,7 +11,8 @@ pub(crate) struct Retention {
     pub bytes: i64,
 }
 
-/// The state of a hosted replica. `tests/tidy` allows one implementation, so that no caller can name its own offset.
+/// The state of a hosted replica. `tests/unit/tidy` allows one implementation, so that no caller can name its own
+/// offset.
 pub(crate) trait CommittedLog {
     /// The end of the records that are committed, and that this replica has stored as durably as its topic demands.
     fn durable_high_watermark(&self) -> Offset;

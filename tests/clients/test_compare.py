@@ -175,7 +175,7 @@ def test_api_versions_served_are_apaches(both, jvm):
         return dict(re.findall(r"\t(\w+\(\d+\)): (\d+(?: to \d+)?)", out))
     ours, theirs = rows(both[0]), rows(both[1])
     assert len(ours) >= 70 and ours.keys() == theirs.keys()
-    # kqd also serves older versions (KIP-896), which tests/golden checks.
+    # kqd also serves older versions (KIP-896), which tests/unit/golden checks.
     for api in ours:
         own, other = ([int(version) for version in side[api].split(" to ")] for side in (ours, theirs))
         assert own[0] <= other[0] and own[-1] == other[-1], api

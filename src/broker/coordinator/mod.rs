@@ -4,7 +4,7 @@
 //!
 //! 1. Write the state machine and its records in a module like `src/txn`, and add it to the layer table in `src/lib.rs`.
 //! 2. Add a component to `src/broker` that implements `Shard` and creates the internal topic. List it in `Broker` and in
-//!    `tests/tidy/components.rs`.
+//!    `tests/unit/tidy/components.rs`.
 //! 3. Connect it wherever the transaction coordinator is connected: in `continuation.rs`, `purgatory.rs`, `context.rs`,
 //!    `events.rs` and `inputs.rs` of `src/broker`, and in `src/engine/shutdown.rs`. If it depends on topics or configs, also
 //!    add it to `src/broker/publish.rs`.

@@ -1,4 +1,4 @@
-//! Certificates and stores for the TLS tests, which `tests/certificates/stores.rs` uses too.
+//! Certificates and stores for the TLS tests, which `tests/unit/certificates/stores.rs` uses too.
 
 use super::{load_identity, load_trusted, subject};
 use kq::config::BrokerSettings;

@@ -1,4 +1,4 @@
-//! Compares the verdicts on certificates with those of Apache Kafka, which `tests/certificates/record.py` records.
+//! Compares the verdicts on certificates with those of Apache Kafka, which `tests/unit/certificates/record.py` records.
 
 use super::{assert_has, connect, inline, issue, params};
 use crate::tls::rules::Role;
@@ -10,8 +10,8 @@ use rustls::pki_types::{ServerName, UnixTime};
 use rustls::sign::CertifiedKey;
 use std::sync::Arc;
 
-const VERDICTS: &str = include_str!("../../../../../tests/certificates/verdicts.txt");
-const FILES: &str = include_str!("../../../../../tests/certificates/files.txt");
+const VERDICTS: &str = include_str!("../../../../../tests/unit/certificates/verdicts.txt");
+const FILES: &str = include_str!("../../../../../tests/unit/certificates/files.txt");
 
 /// The shapes that only Kafka accepts, with a part of kq's reason.
 const STRICTER: [(&str, &str); 8] = [

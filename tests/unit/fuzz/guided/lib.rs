@@ -1,9 +1,9 @@
-//! The targets of `cargo fuzz`. `tests/fuzz` includes this file too, and runs each target on its files in `seeds`.
+//! The targets of `cargo fuzz`. `tests/unit/fuzz` includes this file too, and runs each target on its files in `seeds`.
 //!
 //! Each `check` panics if a property is violated. It returns whether kq accepted the input, which shows that a seed
 //! still gets past the parser.
 
-#[path = "../../support/node.rs"]
+#[path = "../../../support/node.rs"]
 pub mod node;
 
 pub mod batches;

@@ -1,7 +1,7 @@
 //! Fuzzes the codec and the code that uses it. No input may cause a panic or use memory out of proportion to its
 //! length, and every message that decodes must survive a round trip.
 
-#[path = "../support/rng.rs"]
+#[path = "../../support/rng.rs"]
 pub mod rng;
 
 mod batches;

@@ -4,7 +4,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "an environment variable sets the length of a run")]
 
-#[path = "../support/node.rs"]
+#[path = "../../support/node.rs"]
 mod config;
 
 mod allocations;

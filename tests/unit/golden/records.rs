@@ -19,7 +19,7 @@ fn the_committed_batches_are_what_kafka_writes() {
     let output = java.arg("write").output().expect("java runs");
     let fresh = golden_java(output);
     let kept = include_str!("records.txt");
-    assert!(fresh == kept, "tests/golden/records.txt is stale; see GoldenRecords.java for how to regenerate it");
+    assert!(fresh == kept, "tests/unit/golden/records.txt is stale; see GoldenRecords.java for how to regenerate it");
 }
 
 #[test]

@@ -2,9 +2,9 @@
 
 #![allow(clippy::disallowed_methods, reason = "the tests run Kafka's code and read its output")]
 
-#[path = "../support/installed.rs"]
+#[path = "../../support/installed.rs"]
 pub mod installed;
-#[path = "../support/rng.rs"]
+#[path = "../../support/rng.rs"]
 pub mod rng;
 
 #[path = "../fuzz/damage.rs"]

@@ -1,4 +1,4 @@
-//! Parses the golden lines and round-trips their bytes through kq's codec. Shared with `tests/fuzz`.
+//! Parses the golden lines and round-trips their bytes through kq's codec. Shared with `tests/unit/fuzz`.
 
 use kq::api::{self, Api, Visitor};
 use kq::wire::consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};

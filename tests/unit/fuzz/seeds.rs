@@ -5,7 +5,7 @@ use std::path::Path;
 
 #[allow(clippy::disallowed_methods, reason = "the seeds are files")]
 fn replay(target: &str, check: fn(&[u8]) -> bool) {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fuzz/guided/seeds").join(target);
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/unit/fuzz/guided/seeds").join(target);
     let mut seeds = 0;
     let mut accepted = 0;
     for entry in std::fs::read_dir(dir).expect("a directory of seeds") {

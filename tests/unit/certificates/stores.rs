@@ -1,6 +1,6 @@
 //! Key stores and trust stores as `keytool` and `openssl` write them. `tests/run unit` sets those up.
 
-#[path = "../../daemon/connect/src/tls/tests/files.rs"]
+#[path = "../../../daemon/connect/src/tls/tests/files.rs"]
 mod files;
 
 use files::{Dir, assert_has, inline, issue, new_ca, node, params};

@@ -57,7 +57,7 @@ pub fn golden_java(output: Output) -> String {
 }
 
 fn golden_dir() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/unit/golden")
 }
 
 /// Runs `Golden.java` and returns its output directory.
@@ -74,7 +74,7 @@ fn assert_fresh(name: &str, generated: &Path) {
         std::fs::write(golden_dir().join(name), &fresh).expect("the committed file can be written");
     }
     let kept = std::fs::read(golden_dir().join(name)).expect("the committed file exists");
-    assert!(kept == fresh, "tests/golden/{name} is stale; {HINT}");
+    assert!(kept == fresh, "tests/unit/golden/{name} is stale; {HINT}");
 }
 
 #[test]

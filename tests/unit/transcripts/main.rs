@@ -3,7 +3,7 @@
 //!
 //! The script runner stands in for storage, so every completion arrives exactly where the script puts it.
 
-#[path = "../support/node.rs"]
+#[path = "../../support/node.rs"]
 pub mod node;
 
 mod script_runner;

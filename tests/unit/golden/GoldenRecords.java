@@ -1,7 +1,7 @@
 // Record batches as Apache Kafka's own classes write and read them.
 //
-//   java -cp 'LIB/*' tests/golden/GoldenRecords.java write > tests/golden/records.txt
-//   java -cp 'LIB/*' tests/golden/GoldenRecords.java read  < batches     (lines "batch NAME HEX"; prints their records)
+//   java -cp 'LIB/*' tests/unit/golden/GoldenRecords.java write > tests/unit/golden/records.txt
+//   java -cp 'LIB/*' tests/unit/golden/GoldenRecords.java read  < batches     (lines "batch NAME HEX"; prints their records)
 //   The same with lines "snapshot NAME HEX": what a broker knows of producers after it has loaded that file.
 
 import java.io.BufferedReader;

@@ -4,7 +4,7 @@ A broker with ssl.client.auth=required judges each shape as a client's, and Kafk
 broker's. The unit test `tls::tests::shapes` reads the two files that this script writes. To record again, run
 `tests/run golden` once, which fetches Kafka, and then:
 
-    KAFKA_JARS=~/.cache/kq-tests/kafka-4.4.0/lib PYTHONPATH=tests/clients python3 tests/certificates/record.py
+    KAFKA_JARS=~/.cache/kq-tests/kafka-4.4.0/lib PYTHONPATH=tests/clients python3 tests/unit/certificates/record.py
 """
 import pathlib
 import socket

@@ -1,4 +1,4 @@
-//! Deterministic mutation of frames. Shared with `tests/golden`.
+//! Deterministic mutation of frames. Shared with `tests/unit/golden`.
 
 use crate::rng::Rng;
 

@@ -55,7 +55,7 @@ fn the_cli_has_one_way_to_wait() {
             wrong.push(format!("cli/src/{path}: exempt, but does not exist"));
         }
     }
-    none(&wrong, "use `Wait` or a pause from cli/src/wait.rs, or correct EXEMPT in tests/tidy/waits.rs");
+    none(&wrong, "use `Wait` or a pause from cli/src/wait.rs, or correct EXEMPT in tests/unit/tidy/waits.rs");
 }
 
 #[test]

@@ -54,7 +54,7 @@ fn every_rust_file_is_declared() {
         let end = path.split_once('/').map_or(path, |(_, end)| end);
         let is_fuzz_target = |inside: &str| manifests.contains(&format!("path = \"{inside}\""));
         manifests.contains(&format!("{end}\""))
-            || path.strip_prefix("tests/fuzz/guided/").is_some_and(is_fuzz_target)
+            || path.strip_prefix("tests/unit/fuzz/guided/").is_some_and(is_fuzz_target)
             || attributes.contains(&format!("{name}\"]"))
     };
     let mut wrong = Vec::new();

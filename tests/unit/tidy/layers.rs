@@ -178,7 +178,7 @@ fn broken_layers_are_found() {
 fn cli_violations(module: &str, code: &str) -> Vec<String> {
     let row = |name: &str| CLI_IMPORTS.iter().find(|row| row.0 == name).map(|row| row.1);
     let Some(allowed) = row(module).or(CLI_BASE.contains(&module).then_some("")) else {
-        return vec![format!("the module {module} is not in tests/tidy/layers.rs")];
+        return vec![format!("the module {module} is not in tests/unit/tidy/layers.rs")];
     };
     let may_import = |other: &str| other == module || allowed.split(' ').any(|name| name == other);
     let imports = named(code).into_iter().filter(|other| row(other).is_some() && !may_import(other));
@@ -211,7 +211,7 @@ fn broken_cli_layers_are_found() {
         ("fleet", "crate::scripts::dispatch()", "fleet imports scripts"),
         ("perf", "use crate::output::Ui;", "perf imports output"),
         ("output", "use crate::client::Kafka;", "output uses Kafka"),
-        ("other", "", "the module other is not in tests/tidy/layers.rs"),
+        ("other", "", "the module other is not in tests/unit/tidy/layers.rs"),
     ] {
         assert_eq!(cli_violations(module, code).join("; "), expected);
     }
