@@ -2,7 +2,7 @@
 //!
 //! Each of its members has had every committed record, and at most one has not synced it. So a member that has not crashed is
 //! complete, and so is the longer log of any two. Only the leader can check that this holds for another set, so only it
-//! proposes a change. `tests/model` checks the rules.
+//! proposes a change. `tests/sim/model` checks the rules.
 
 use super::backup_state::ClusterKey;
 use super::codec::fields::{Text, row};

@@ -1,7 +1,7 @@
 //! The choice of a leader among replicas that have crashed (rules 12 and 37).
 //!
 //! Any of those replicas may have lost the end of its log, so the longest log leads. The controller and the model in
-//! `tests/model` both call [`compare`], so the model checks the rule that ships.
+//! `tests/sim/model` both call [`compare`], so the model checks the rule that ships.
 
 use crate::planted::Flaw;
 use crate::types::{Epoch, NodeId, Offset, changes_producers};
