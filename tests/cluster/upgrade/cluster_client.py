@@ -12,7 +12,7 @@ from kafka.record.default_records import DefaultRecordBatchBuilder
 from kafka.record.memory_records import MemoryRecords
 from nodes import TIMEOUT_S, Cluster, Node, eventually
 
-sys.path.append(str(Path(__file__).parents[1] / "clients"))
+sys.path.append(str(Path(__file__).parents[2] / "clients"))
 import raw
 
 # The topics of features.py begin with this.

@@ -11,15 +11,15 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Self, TypeVar
 
-sys.path.append(str(Path(__file__).parents[1] / "clients"))
+sys.path.append(str(Path(__file__).parents[2] / "clients"))
 from server import Process, Server
 
-CURRENT = Path(os.environ.get("KQ_BIN", Path(__file__).parents[2] / "target/ci")).resolve()
+CURRENT = Path(os.environ.get("KQ_BIN", Path(__file__).parents[3] / "target/ci")).resolve()
 LAYOUTS = ("single", "raft", "zookeeper")
 # Three brokers, and a dedicated controller with this ID. Only scenarios use this layout.
 DEDICATED, CONTROLLER_ID = "dedicated", 4
 TIMEOUT_S = 60
-ZOOKEEPER_SCRIPT = Path(__file__).resolve().parents[1] / "support/zookeeper.sh"
+ZOOKEEPER_SCRIPT = Path(__file__).resolve().parents[2] / "support/zookeeper.sh"
 # A fixture's metadata holds the addresses of its voters and brokers, and kqd connects to them at startup. Fixtures
 # therefore always run on the same ports, of a loopback address that no other test uses. Do not change these.
 FIXTURE_HOST = "127.75.81.1"

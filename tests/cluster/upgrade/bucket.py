@@ -8,7 +8,7 @@ from cluster_client import connect
 from nodes import eventually
 from services import ServiceCluster
 
-sys.path.append(str(Path(__file__).parents[1] / "clients"))
+sys.path.append(str(Path(__file__).parents[2] / "clients"))
 import raw
 
 # Special timestamps of ListOffsets.

@@ -3,9 +3,9 @@
 
 #![allow(clippy::disallowed_methods, reason = "the tests start processes and read files")]
 
-#[path = "../support/installed.rs"]
+#[path = "../../support/installed.rs"]
 pub mod installed;
-#[path = "../support/kqd.rs"]
+#[path = "../../support/kqd.rs"]
 pub mod kqd;
 
 pub mod access;

@@ -8,7 +8,7 @@ from typing import Any
 from nodes import eventually
 from services import ServiceCluster
 
-sys.path.append(str(Path(__file__).parents[1] / "clients"))
+sys.path.append(str(Path(__file__).parents[2] / "clients"))
 from registry import Registry, avro_record
 
 INCOMPATIBLE, REFERENCED = 40901, 42206

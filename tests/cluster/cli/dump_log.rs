@@ -4,7 +4,7 @@ use crate::transcript::{check_without_broker, kq, scratch};
 use expect_test::expect;
 use std::path::Path;
 
-const GOLDEN: &str = include_str!("../unit/golden/records.txt");
+const GOLDEN: &str = include_str!("../../unit/golden/records.txt");
 
 fn golden(name: &str) -> Vec<u8> {
     let line = GOLDEN.lines().find(|line| line.starts_with(&format!("{name} "))).expect("entry in the golden file");

@@ -5,7 +5,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "the tests start processes and read files")]
 
-#[path = "../support/kqd.rs"]
+#[path = "../../support/kqd.rs"]
 pub mod kqd;
 
 mod access;

@@ -11,7 +11,7 @@ which needs Debian's `libfaketime`. Never change the fixtures of an earlier rele
 tests/run build upgrade && tests/run rolling-upgrade    # installs the clients and builds the release
 cache=~/.cache/kq-tests
 for script in generate generate_services generate_scenarios; do
-  KAFKA_JARS=$cache/kafka-4.4.0/lib $cache/venv/bin/python tests/upgrade/$script.py $cache/release-COMMIT COMMIT
+  KAFKA_JARS=$cache/kafka-4.4.0/lib $cache/venv/bin/python tests/cluster/upgrade/$script.py $cache/release-COMMIT COMMIT
 done
 """
 

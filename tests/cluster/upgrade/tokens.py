@@ -9,7 +9,7 @@ from typing import Any
 from features import JOBS, PAYMENTS
 from services import ServiceCluster
 
-sys.path.append(str(Path(__file__).parents[1] / "clients"))
+sys.path.append(str(Path(__file__).parents[2] / "clients"))
 from secured import Connection, Login, LoginRefused
 
 OWNER = Login("SASL", "SCRAM-SHA-256", "alice", override="password 1")

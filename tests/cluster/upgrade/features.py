@@ -13,7 +13,7 @@ from kafka.errors import KafkaError as KafkaPythonError
 from kafka.errors import TopicAuthorizationFailedError
 from nodes import TIMEOUT_S, Node, eventually
 
-sys.path.append(str(Path(__file__).parents[1] / "clients"))
+sys.path.append(str(Path(__file__).parents[2] / "clients"))
 import messages
 import raw
 
