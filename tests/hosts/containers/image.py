@@ -7,7 +7,7 @@ import re
 import shutil
 import subprocess
 
-REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
+REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
 CONTAINERFILE = REPOSITORY / "config/container/Containerfile"
 IMAGE_SCRIPT = REPOSITORY / "config/release/image.sh"
 # What the image's scripts, Testcontainers and the tests' health checks run.
