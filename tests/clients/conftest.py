@@ -1,6 +1,6 @@
 """The session's broker (KQ_BROKER: kqd or kafka), its Java process, and fresh topic names.
 
-A session fixture lasts for one batch of files: see clients/batches.py.
+A session fixture lasts for one batch of files: see batches.py.
 """
 import itertools
 import os
