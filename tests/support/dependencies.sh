@@ -181,9 +181,9 @@ kafka_jars() {
   tail -n 5 "$log"; missing "Apache Kafka's jars of tests/clients/pom.xml (see $log)"
 }
 
-install_ruff() { python3 -m venv "$1" && "$1/bin/pip" install -q -r tests/lint/requirements.txt; }
+install_ruff() { python3 -m venv "$1" && "$1/bin/pip" install -q -r tests/support/lint/requirements.txt; }
 npm_install() { mkdir "$1" && cp "$2" "$1" && npm install --prefix "$1" --ignore-scripts --no-audit; }
-install_eslint() { npm_install "$1" tests/lint/package.json; }
+install_eslint() { npm_install "$1" tests/support/lint/package.json; }
 install_kafkajs() { npm_install "$1" tests/clients/package.json; }
 install_azurite() { npm install --prefix "$1" --ignore-scripts --no-audit "azurite@$AZURITE"; }
 install_kafka-node() { npm install --prefix "$1" --ignore-scripts --no-audit --omit=optional "kafka-node@$KAFKA_NODE"; }
@@ -259,8 +259,8 @@ downloads() {
   fi
   if [ ${#MISSING[@]} = 0 ] && wants fleet clients; then tool zookeeper "$OLD_ZOOKEEPER"; fi
   if [ ${#MISSING[@]} = 0 ] && wants lint; then
-    tool ruff "$(<tests/lint/requirements.txt)"
-    tool eslint "$(<tests/lint/package.json)"
+    tool ruff "$(<tests/support/lint/requirements.txt)"
+    tool eslint "$(<tests/support/lint/package.json)"
     tool cargo-deny "$CARGO_DENY"
   fi
   if [ ${#MISSING[@]} = 0 ] && wants fleet clients && [[ $KQ_WEED == "$CACHE"/* ]]; then tool seaweedfs "$SEAWEEDFS"; fi
