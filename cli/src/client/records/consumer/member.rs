@@ -3,28 +3,33 @@
 //! Uses the `range` assignor, so it can share a group with clients that use Kafka's RangeAssignor. It is
 //! single-threaded, so heartbeats stop while standard output is blocked. A member that is evicted as a result rejoins.
 
-mod leader;
-mod offsets;
-
+use super::assignor::{Subscriber, range};
 use crate::client::connection::coordinator::explain;
-use crate::client::connection::{Kafka, Link, Settings, TopicPartition};
+use crate::client::connection::{
+    Kafka, Link, OFFSET_COMMIT_VERSION_MAX, OFFSET_FETCH_VERSION_MAX, Settings, TopicPartition,
+};
+use crate::client::records::commits::{Offsets, commit_topics};
 use crate::failure::{Failure, Kind, PROTOCOL_ERROR};
 use crate::shell::quoted;
 use crate::stall;
 use crate::wait::Wait;
 use kq::api::Api;
 use kq::api::heartbeat::{Heartbeat, HeartbeatRequest};
-use kq::api::join_group::{JoinGroup, JoinGroupRequest, JoinGroupRequestProtocol};
+use kq::api::join_group::{JoinGroup, JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};
 use kq::api::leave_group::{LeaveGroup, LeaveGroupRequest, MemberIdentity};
-use kq::api::offset_commit::OffsetCommit;
-use kq::api::sync_group::{SyncGroup, SyncGroupRequest};
+use kq::api::offset_commit::{OffsetCommit, OffsetCommitRequest};
+use kq::api::offset_fetch::{
+    OffsetFetch, OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
+};
+use kq::api::sync_group::{SyncGroup, SyncGroupRequest, SyncGroupRequestAssignment};
 use kq::client::Response;
+use kq::collections::{CollectMap, CollectSet};
 use kq::error::ErrorCode;
 use kq::types::NodeId;
 use kq::wire::consumer_protocol::{
     AssignedPartitions, ConsumerProtocolAssignment, ConsumerProtocolSubscription, PROTOCOL_TYPE,
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -160,7 +165,7 @@ impl Member {
         self.id = joined.member_id.to_string();
         self.generation = joined.generation_id;
         let leads = joined.leader == joined.member_id && !joined.skip_assignment;
-        let assignments = if leads { leader::assign(kafka, &joined)? } else { Vec::new() };
+        let assignments = if leads { assign(kafka, &joined)? } else { Vec::new() };
         let request = SyncGroupRequest {
             group_id: self.group.clone().into(),
             generation_id: self.generation,
@@ -256,6 +261,103 @@ impl Member {
             // The next heartbeat rediscovers the coordinator. The session timeout spans several heartbeats.
             CoordinatorReply::Interrupted | CoordinatorReply::Failed(_) => Ok(MemberStatus::CoordinatorUnreachable),
         }
+    }
+
+    /// Fetches the group's committed offsets for `partitions`.
+    ///
+    /// # Errors
+    /// Fails if the coordinator cannot be reached in time.
+    pub fn committed(
+        &mut self,
+        kafka: &mut Kafka,
+        partitions: &[TopicPartition],
+    ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+        let mut by_topic: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
+        for (topic, partition) in partitions {
+            by_topic.entry(topic).or_default().push(*partition);
+        }
+        // Fill in both request layouts: the single-group one before version 8 and the batched one from version 8.
+        let mut plain = Vec::new();
+        let mut batched = Vec::new();
+        for (topic, indexes) in by_topic {
+            plain.push(OffsetFetchRequestTopic { name: topic.into(), partition_indexes: indexes.clone() });
+            batched.push(OffsetFetchRequestTopics {
+                name: topic.into(),
+                partition_indexes: indexes,
+                ..Default::default()
+            });
+        }
+        let request = OffsetFetchRequest {
+            group_id: self.group.clone().into(),
+            topics: Some(plain),
+            groups: vec![OffsetFetchRequestGroup {
+                group_id: self.group.clone().into(),
+                topics: Some(batched),
+                ..Default::default()
+            }],
+            require_stable: true,
+        };
+        let mut retry = kafka.retry();
+        loop {
+            let error = match self.call_coordinator::<OffsetFetch>(kafka, &request, OFFSET_FETCH_VERSION_MAX)? {
+                CoordinatorReply::Interrupted => return Ok(BTreeMap::new()),
+                CoordinatorReply::Failed(failure) => failure,
+                CoordinatorReply::Response(answer) => match read_committed(&answer)? {
+                    Ok(found) => return Ok(found),
+                    Err(code) => {
+                        let failure = explain(code, format!("offsets of group {}", self.group), None);
+                        if !code.is_retriable() {
+                            return Err(failure);
+                        }
+                        failure
+                    }
+                },
+            };
+            self.link = None;
+            if !retry.after(&error) {
+                return Err(error);
+            }
+        }
+    }
+
+    /// Commits `offsets`. A transient failure is not retried here, because the next commit covers it.
+    ///
+    /// # Errors
+    /// Fails on a fatal group error or if an offset is rejected.
+    pub fn commit(&mut self, kafka: &mut Kafka, offsets: &Offsets) -> Result<MemberStatus, Failure> {
+        if offsets.is_empty() {
+            return Ok(MemberStatus::Stable);
+        }
+        if self.generation < 0 {
+            // A commit without a generation could overwrite newer commits from other members.
+            return Ok(MemberStatus::Rejoin);
+        }
+        let topics = commit_topics(offsets);
+        let request = OffsetCommitRequest {
+            group_id: self.group.clone().into(),
+            generation_id_or_member_epoch: self.generation,
+            member_id: self.id.clone().into(),
+            group_instance_id: self.instance.clone().map(Into::into),
+            topics,
+            ..Default::default()
+        };
+        let answer = match self.call_coordinator::<OffsetCommit>(kafka, &request, OFFSET_COMMIT_VERSION_MAX)? {
+            CoordinatorReply::Response(answer) => answer,
+            CoordinatorReply::Interrupted | CoordinatorReply::Failed(_) => {
+                return Ok(MemberStatus::CoordinatorUnreachable);
+            }
+        };
+        let response = answer.read()?;
+        let mut word = MemberStatus::Stable;
+        for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
+            let code = ErrorCode::from_code(partition.error_code);
+            // Ignore partitions that have been deleted.
+            let gone = matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId);
+            if !gone {
+                word = word.max(self.status_for(code)?);
+            }
+        }
+        Ok(word)
     }
 
     /// Maps the error code of a heartbeat or commit to the member's status.
@@ -384,6 +486,79 @@ enum Attempt {
     /// The coordinator has moved or is not ready.
     CoordinatorLost(Failure),
     Interrupted,
+}
+
+/// Assigns the partitions of all subscribed topics to the members. Only the group's leader does this.
+fn assign(
+    kafka: &mut Kafka,
+    joined: &JoinGroupResponse<'_>,
+) -> Result<Vec<SyncGroupRequestAssignment<'static>>, Failure> {
+    let mut members = Vec::new();
+    for member in &joined.members {
+        // A subscription that cannot be parsed is treated as empty.
+        let subscription = ConsumerProtocolSubscription::from_bytes(&member.metadata);
+        let topics = subscription.map(|(_, subscription)| subscription.topics).unwrap_or_default();
+        members.push(Subscriber {
+            id: member.member_id.to_string(),
+            instance: member.group_instance_id.as_ref().map(|id| id.to_string()),
+            topics: topics.iter().map(|topic| topic.to_string()).collect_set(),
+        });
+    }
+    let wanted: BTreeSet<String> = members.iter().flat_map(|member| member.topics.iter().cloned()).collect_set();
+    let wanted: Vec<String> = wanted.into_iter().collect();
+    if !wanted.is_empty() {
+        kafka.refresh(&wanted)?;
+    }
+    let partitions = |name: &String| {
+        let topic = kafka.cluster.topics.get(name).filter(|topic| topic.error.is_none())?;
+        Some((name.clone(), i32::try_from(topic.partitions.len()).ok()?))
+    };
+    let topics: BTreeMap<String, i32> = wanted.iter().filter_map(partitions).collect_map();
+    let encoded = |(member, topic_partitions): (String, Vec<TopicPartition>)| {
+        let mut by_topic: Vec<AssignedPartitions<'_>> = Vec::new();
+        for (topic, partition) in topic_partitions {
+            if by_topic.last().is_none_or(|last| last.topic != topic) {
+                by_topic.push(AssignedPartitions { topic: topic.into(), partitions: Vec::new() });
+            }
+            by_topic.last_mut().into_iter().for_each(|last| last.partitions.push(partition));
+        }
+        let assignment = ConsumerProtocolAssignment { assigned_partitions: by_topic, user_data: None };
+        SyncGroupRequestAssignment {
+            member_id: member.into(),
+            assignment: assignment.to_bytes(EMBEDDED_VERSION).into(),
+        }
+    };
+    Ok(range(&members, &topics).into_iter().map(encoded).collect())
+}
+
+/// Extracts the offsets from either response layout, or returns the first error code.
+fn read_committed(answer: &Response<OffsetFetch>) -> Result<Result<BTreeMap<TopicPartition, i64>, ErrorCode>, Failure> {
+    let response = answer.read()?;
+    let group = response.groups.first();
+    let mut codes = vec![response.error_code];
+    codes.extend(group.map(|group| group.error_code));
+    let mut found = BTreeMap::new();
+    let mut take = |topic: &str, index: i32, code: i16, offset: i64| {
+        codes.push(code);
+        if offset >= 0 {
+            found.insert((topic.to_string(), index), offset);
+        }
+    };
+    for topic in &response.topics {
+        for p in &topic.partitions {
+            take(&topic.name, p.partition_index, p.error_code, p.committed_offset);
+        }
+    }
+    for topic in group.iter().flat_map(|group| &group.topics) {
+        for p in &topic.partitions {
+            take(&topic.name, p.partition_index, p.error_code, p.committed_offset);
+        }
+    }
+    let bad = codes.into_iter().map(ErrorCode::from_code).find(|code| !code.is_none());
+    Ok(match bad {
+        Some(ErrorCode::UnknownTopicOrPartition) | None => Ok(found),
+        Some(code) => Err(code),
+    })
 }
 
 /// Whether a request failed because of the login, an ACL or an overlong name, which another attempt would not change.
