@@ -8,5 +8,4 @@ pub mod partitioner;
 pub mod queue;
 pub mod sender;
 pub mod single;
-mod startup;
 pub mod transaction;

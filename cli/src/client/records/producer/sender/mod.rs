@@ -1,17 +1,25 @@
 //! Batches records and sends them to the partition leaders, in order, with idempotence and retries.
+//!
+//! Each partition's batches carry sequence numbers. After an error, the sender waits for all in-flight requests and
+//! then resends in the original order with the original sequence numbers, so that the broker can detect duplicates. A
+//! batch that fails permanently leaves a sequence gap, so the sender then gets a new producer ID. In a
+//! transaction it stops instead.
 
-mod recovery;
 mod request_limit;
 
 use super::config::ProducerConfig;
 use super::partitioner;
 use super::queue::{Batch, LeaderConnection, PartitionQueue};
-use super::startup::{leaders, wait_for_topic};
 use super::transaction::{self, Transaction};
-use crate::client::connection::{Kafka, PRODUCE_VERSION_MAX};
-use crate::failure::Failure;
+use crate::client::connection::{Kafka, PRODUCE_VERSION_MAX, To};
+use crate::client::records::transactions::explain;
+use crate::failure::{Failure, INTERRUPTED, Kind};
 use crate::report::Reporter;
+use crate::stall;
+use crate::wait;
+use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
+use kq::client::{ClientError, Verdict, verdict};
 use kq::error::ErrorCode;
 use kq::record::Builder;
 use kq::record::batch::add_sequence;
@@ -20,8 +28,13 @@ use kq::wire::Records;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::time::Instant;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+/// How long to wait for a missing topic to be created.
+const MISSING_TOPIC_WAIT: Duration = Duration::from_secs(3);
+/// Maximum number of failures that are reported individually.
+const FAILURES_REPORTED_MAX: u64 = 10;
 
 /// A batch that the broker has acknowledged or, with acks=0, that has been sent.
 pub struct Acknowledgement {
@@ -457,5 +470,230 @@ impl Sender {
         if let Some(acknowledgements) = &mut self.acknowledgements {
             acknowledgements.push(Acknowledgement { partition, base_offset, records, append_time_ms });
         }
+    }
+
+    /// Splits, retries or fails a batch that the broker rejected.
+    fn handle_error(
+        &mut self,
+        reporter: &dyn Reporter,
+        at: usize,
+        mut batch: Batch,
+        code: ErrorCode,
+        words: Option<&str>,
+    ) {
+        let what = format!("{}-{}: {} records", self.topic, self.queues[at].index, batch.records());
+        let failure = match self.transaction {
+            Some(_) => explain(code, what, words),
+            None => Failure::from_error_code(code, what, words),
+        };
+        batch.tries += 1;
+        let in_time = batch.tries <= self.config.retries && batch.sealed_at.elapsed() < self.config.delivery_timeout;
+        // Either an earlier batch is about to be retried, or the broker no longer knows this producer ID.
+        let sequence = matches!(
+            code,
+            ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId | ErrorCode::InvalidProducerEpoch
+        );
+        let follows_retry = self.to_retry.iter().any(|(queue_index, _)| *queue_index == at);
+        // A transaction cannot continue under a new producer ID.
+        let recoverable = follows_retry || self.transaction.is_none();
+        let may_shrink = code == ErrorCode::MessageTooLarge && self.config.changes_codec;
+        if code == ErrorCode::MessageTooLarge && batch.records() > 1 {
+            self.to_retry.extend(batch.halves(self.config.compression).into_iter().map(|half| (at, half)));
+        } else if let Some(smaller) = may_shrink.then(|| batch.shrunk()).flatten() {
+            self.to_retry.push((at, smaller));
+        } else if sequence && self.producer.is_some() && recoverable && in_time {
+            self.sequence_gap |= !follows_retry;
+            self.to_retry.push((at, batch));
+        } else if verdict(code) != Verdict::Fail && in_time {
+            tracing::debug!("{}; retrying", failure.message);
+            stall::retrying(batch.sealed_at, stall::describe(&failure));
+            self.to_retry.push((at, batch));
+        } else {
+            self.sequence_gap |= self.producer.is_some();
+            self.fail_records(reporter, batch.records(), failure);
+        }
+    }
+
+    fn fail_records(&mut self, reporter: &dyn Reporter, records: u64, failure: Failure) {
+        self.failed += records;
+        self.failure_count += 1;
+        match self.failure_count {
+            ..=FAILURES_REPORTED_MAX => reporter.error(&failure),
+            n if n == FAILURES_REPORTED_MAX + 1 => reporter.warn("further failures are counted but not printed"),
+            _ => {}
+        }
+    }
+
+    /// Handles a lost connection. The outcome of its in-flight batches is unknown, so they are retried unless expired.
+    fn handle_disconnect(&mut self, reporter: &dyn Reporter, leader: i32, failure: Failure) {
+        let unanswered = self.connections.remove(&leader).into_iter().flat_map(|wire| wire.in_flight).flatten();
+        self.to_retry.extend(unanswered);
+        self.disconnected = Some(leader);
+        let failure = self.suspect_request_limit(leader, failure);
+        let is_interrupted = failure.kind == Kind::Interrupted;
+        let expired = |batch: &Batch| is_interrupted || batch.sealed_at.elapsed() >= self.config.delivery_timeout;
+        let again = std::mem::take(&mut self.to_retry);
+        let (late, again): (Vec<_>, Vec<_>) = again.into_iter().partition(|(_, batch)| expired(batch));
+        self.to_retry = again;
+        if late.is_empty() {
+            tracing::debug!("{}; retrying", failure.message);
+            explain_wait(self.to_retry.iter().map(|(_, batch)| batch), &failure);
+            return;
+        }
+        self.sequence_gap |= self.producer.is_some();
+        let records = late.iter().map(|(_, batch)| batch.records()).sum();
+        self.fail_records(reporter, records, failure);
+    }
+
+    /// Waits for all in-flight requests, backs off, requeues the batches to retry in order, and refreshes metadata.
+    fn recover(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter) -> Result<(), Failure> {
+        self.receive_all(kafka, reporter)?;
+        if let Some(leader) = self.disconnected.take() {
+            kafka.reset_deadline();
+            self.look_up_request_limit(kafka, leader);
+        }
+        self.check_failures()?;
+        if self.interrupt.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
+            let message = format!("interrupted while records for {} were being retried", self.topic);
+            return Err(Failure { kind: Kind::Interrupted, ..Failure::new(INTERRUPTED, message) });
+        }
+        wait::pause(self.config.backoff);
+        for (at, batch) in std::mem::take(&mut self.to_retry) {
+            self.queues[at].ready.push_back(batch);
+        }
+        for queue in &mut self.queues {
+            queue.ready.make_contiguous().sort_by_key(|batch| batch.order);
+        }
+        kafka.set_deadline(Instant::now() + self.config.delivery_timeout.min(Duration::from_secs(5)));
+        let refreshed = kafka.refresh(&[self.topic.as_str()]);
+        let ready = match refreshed {
+            Ok(()) if self.sequence_gap && self.producer.is_some() => self.init_producer_id(kafka),
+            refreshed => refreshed,
+        };
+        match ready {
+            Ok(()) => {
+                self.update_leaders(kafka);
+                let led = self.queues.iter().all(|queue| queue.has_leader);
+                self.sequence_gap = false;
+                self.leaderless = false;
+                if !led {
+                    self.expire(
+                        reporter,
+                        Failure::from_error_code(ErrorCode::LeaderNotAvailable, self.topic.clone(), None),
+                    );
+                }
+            }
+            Err(failure) if failure.is_authentication() => return Err(failure),
+            Err(failure) => self.expire(reporter, failure),
+        }
+        kafka.set_deadline(Instant::now() + kafka.settings().timeout);
+        Ok(())
+    }
+
+    /// Fails the batches that have exceeded the delivery timeout.
+    fn expire(&mut self, reporter: &dyn Reporter, failure: Failure) {
+        let timeout = self.config.delivery_timeout;
+        let mut late = 0;
+        for queue in &mut self.queues {
+            while queue.ready.front().is_some_and(|batch| batch.sealed_at.elapsed() >= timeout) {
+                late += queue.ready.pop_front().map_or(0, |batch| batch.records());
+            }
+        }
+        if late > 0 {
+            self.sequence_gap |= self.producer.is_some();
+            self.fail_records(reporter, late, failure);
+        } else {
+            explain_wait(self.queues.iter().filter_map(|queue| queue.ready.front()), &failure);
+        }
+    }
+
+    /// Gets a new producer ID and reassigns the sequence numbers of all queued batches.
+    fn init_producer_id(&mut self, kafka: &mut Kafka) -> Result<(), Failure> {
+        if !self.config.idempotent || self.transaction.is_some() {
+            return Ok(());
+        }
+        self.producer = request_producer_id(kafka)?;
+        self.config.idempotent = self.producer.is_some();
+        for queue in &mut self.queues {
+            queue.next_sequence = 0;
+            for batch in &mut queue.ready {
+                let count = batch.header().count;
+                if let Some((id, epoch)) = self.producer {
+                    kq::record::batch::set_producer(&mut batch.bytes, id, epoch, queue.next_sequence);
+                }
+                queue.next_sequence = add_sequence(queue.next_sequence, count);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Waits until the topic exists and one of its partitions has a leader.
+fn wait_for_topic(kafka: &mut Kafka, topic: &str) -> Result<(), Failure> {
+    let started = Instant::now();
+    let mut retry = kafka.retry();
+    loop {
+        kafka.refresh_creating(&[topic])?;
+        let missing = kafka.cluster.topics.get(topic).map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error);
+        let may_wait = missing != ErrorCode::UnknownTopicOrPartition || started.elapsed() < MISSING_TOPIC_WAIT;
+        // One leader is enough to start. Other partitions may get a leader before their records time out.
+        let led = missing.is_none() && leaders(kafka, topic).any(|leader| leader.is_ok());
+        if led {
+            return Ok(());
+        }
+        if missing == ErrorCode::TopicAuthorizationFailed {
+            return Err(Failure::from_error_code(missing, format!("topic {topic}"), None));
+        }
+        if !missing.is_none() && (verdict(missing) == Verdict::Fail || !may_wait) {
+            return Err(Failure::from_error_code(missing, format!("topic {topic}"), None).hint(format!(
+                "create it with `kq topic create {}`, or list the topics with `kq topic list`",
+                crate::shell::quoted(topic)
+            )));
+        }
+        let code = leaders(kafka, topic).find_map(Result::err).unwrap_or(missing);
+        let failure = Failure::from_error_code(code, format!("topic {topic}"), None);
+        if !retry.after(&failure) {
+            return Err(failure);
+        }
+    }
+}
+
+/// Whether each partition has a leader.
+fn leaders<'k>(kafka: &'k Kafka, topic: &'k str) -> impl Iterator<Item = Result<(), ErrorCode>> + 'k {
+    let partitions = kafka.cluster.topics.get(topic).map(|topic| &topic.partitions[..]).unwrap_or_default();
+    partitions.iter().map(move |partition| kafka.cluster.leader(topic, partition.index).map(|_| ()))
+}
+
+/// Gets the ID and epoch of an idempotent producer, or `None` if the broker does not support idempotence.
+fn request_producer_id(kafka: &mut Kafka) -> Result<Option<(i64, i16)>, Failure> {
+    let served = kafka.link(To::Any)?.connection().version_of::<InitProducerId>();
+    if matches!(served, Err(ClientError::NotServed { .. })) {
+        return Ok(None);
+    }
+    let mut retry = kafka.retry();
+    let request = InitProducerIdRequest {
+        transactional_id: None,
+        transaction_timeout_ms: i32::MAX,
+        producer_id: -1,
+        producer_epoch: -1,
+        ..Default::default()
+    };
+    loop {
+        let answer = kafka.call::<InitProducerId>(To::Any, &request)?;
+        let response = answer.read()?;
+        let code = ErrorCode::from_code(response.error_code);
+        if code.is_none() {
+            return Ok(Some((response.producer_id, response.producer_epoch)));
+        }
+        let failure = Failure::from_error_code(code, "cannot get a producer id", None);
+        if verdict(code) == Verdict::Fail || !retry.after(&failure) {
+            return Err(failure);
+        }
+    }
+}
+
+fn explain_wait<'a>(batches: impl Iterator<Item = &'a Batch>, failure: &Failure) {
+    if let Some(oldest) = batches.map(|batch| batch.sealed_at).min() {
+        stall::retrying(oldest, stall::describe(failure));
     }
 }
