@@ -132,18 +132,18 @@ pub fn pause(duration: Duration) {
     std::thread::sleep(duration);
 }
 
-/// Sleeps for `duration`, or until `stop` is set. A pause of zero always counts as elapsed.
+/// Sleeps for `duration`, or until `stop` is set. Even a pause of zero reports the flag, so that a loop
+/// whose work takes longer than its interval can be interrupted.
 pub fn pause_unless(stop: &AtomicBool, duration: Duration) -> PauseEnd {
     let began = Instant::now();
-    let mut left = duration;
-    while !left.is_zero() {
-        if stop.load(Ordering::Relaxed) {
-            return PauseEnd::Interrupted;
+    while !stop.load(Ordering::Relaxed) {
+        let left = duration.saturating_sub(began.elapsed());
+        if left.is_zero() {
+            return PauseEnd::Elapsed;
         }
         pause(left.min(STOP_CHECK_INTERVAL));
-        left = duration.saturating_sub(began.elapsed());
     }
-    PauseEnd::Elapsed
+    PauseEnd::Interrupted
 }
 
 #[cfg(test)]
@@ -245,6 +245,11 @@ mod tests {
 
         with_interrupt(|stop| assert_eq!(pause_unless(stop, LONG), PauseEnd::Interrupted));
         assert_eq!(pause_unless(&AtomicBool::new(true), Duration::MAX), PauseEnd::Interrupted);
-        assert_eq!(pause_unless(&AtomicBool::new(true), Duration::ZERO), PauseEnd::Elapsed);
+    }
+
+    #[test]
+    fn a_pause_of_zero_reports_an_interrupt() {
+        assert_eq!(pause_unless(&AtomicBool::new(true), Duration::ZERO), PauseEnd::Interrupted);
+        assert_eq!(pause_unless(&AtomicBool::new(false), Duration::ZERO), PauseEnd::Elapsed);
     }
 }
