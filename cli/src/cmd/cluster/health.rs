@@ -224,21 +224,21 @@ fn advise_start(failure: Failure, health: &Health, start: Option<String>) -> Fai
     failure.hint(format!("{advice}; {other}"))
 }
 
-/// Sleeps until the next check.
+/// Sleeps until the next check. Fails on Ctrl-C, or at the deadline if that comes before the check.
 fn sleep_until_next_check(
     args: &Args,
     deadline: Option<Instant>,
     stop: &AtomicBool,
     reasons: &[String],
 ) -> Result<(), Failure> {
-    let next = Instant::now() + args.interval;
-    if let Some(deadline) = deadline.filter(|deadline| args.exit_when_healthy && *deadline <= next) {
-        wait::pause(deadline.saturating_duration_since(Instant::now()));
-        return Err(Failure::timed_out(format!("the cluster did not become healthy: {}", reasons.join("; "))));
-    }
-    if wait::pause_unless(stop, args.interval) == PauseEnd::Interrupted {
+    let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
+    let last_pause = left.filter(|left| args.exit_when_healthy && *left <= args.interval);
+    if wait::pause_unless(stop, last_pause.unwrap_or(args.interval)) == PauseEnd::Interrupted {
         let stopped_waiting = Failure { kind: Kind::Interrupted, ..Failure::new(INTERRUPTED, "stopped watching") };
         return Err(if args.watch { Failure::stopped_watching() } else { stopped_waiting });
+    }
+    if last_pause.is_some() {
+        return Err(Failure::timed_out(format!("the cluster did not become healthy: {}", reasons.join("; "))));
     }
     Ok(())
 }
@@ -306,6 +306,24 @@ mod tests {
         };
         assert_eq!(fields(true), json!(["id=1", ["id=0"]]));
         assert_eq!(fields(false), json!([1, [0]]));
+    }
+
+    #[test]
+    fn ctrl_c_in_the_last_interval_is_not_a_timeout() {
+        let args = Args {
+            exit_when_healthy: true,
+            watch: false,
+            interval: Duration::from_secs(60),
+            topology: None,
+            common: CommonArgs::default(),
+        };
+        let failure_kind = |is_interrupted: bool, left: Duration| {
+            let stop = AtomicBool::new(is_interrupted);
+            sleep_until_next_check(&args, Some(Instant::now() + left), &stop, &[]).unwrap_err().kind
+        };
+        assert_eq!(failure_kind(true, Duration::from_secs(30)), Kind::Interrupted);
+        assert_eq!(failure_kind(true, Duration::ZERO), Kind::Interrupted);
+        assert_eq!(failure_kind(false, Duration::from_millis(10)), Kind::TimedOut);
     }
 
     #[test]
