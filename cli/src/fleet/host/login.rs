@@ -68,16 +68,19 @@ impl SshArgs {
     }
 }
 
+/// Allows few characters, because ssh substitutes the user name into the shell code of a `ProxyCommand`.
+pub fn is_valid_user_name(name: &str) -> bool {
+    !name.is_empty() && !name.starts_with('-') && name.chars().all(|c| c.is_alphanumeric() || "._-@".contains(c))
+}
+
 impl Setting {
     fn config(self) -> Result<PathBuf, Failure> {
         if self.value == NO_CONFIG { Ok(NO_CONFIG.into()) } else { self.readable_file() }
     }
 
-    /// Allows few characters, because ssh substitutes the user name into the shell code of a `ProxyCommand`.
     fn user(self) -> Result<String, Failure> {
         let user = self.value.to_string_lossy();
-        if user.is_empty() || user.starts_with('-') || !user.chars().all(|c| c.is_alphanumeric() || "._-@".contains(c))
-        {
+        if !is_valid_user_name(&user) {
             let message = format!("{}: `{}` is not a valid user name", self.source, user.escape_debug());
             return Err(Failure::usage(message)
                 .hint("use letters, digits and . _ - @, or set User in the ssh configuration file"));

@@ -18,7 +18,7 @@ mod timeout_io;
 
 pub use agent::Agent;
 pub use elf::{required_platform, strip_debug_data};
-pub use login::SshArgs;
+pub use login::{SshArgs, is_valid_user_name};
 pub use mux::MuxSession;
 pub use parallel::{each, split_results};
 pub use platform::Platform;

@@ -6,6 +6,7 @@ use super::shared::is_placeholder;
 use super::{Bind, Global, Node, Role, Service, Topology, ZOOKEEPER_CONNECT, zookeeper_entry};
 use crate::client::connection::host_port;
 use crate::failure::{Failure, TOPOLOGY_ERROR};
+use crate::fleet::host::is_valid_user_name;
 use kq::config::security::Secret;
 use kq::config::text::LineIndex;
 use kq::config::{BrokerSettings, ConfigError, Entry, excerpt};
@@ -44,7 +45,7 @@ struct ClusterTable {
 #[serde(deny_unknown_fields)]
 struct GlobalTable {
     user: Option<String>,
-    instead_of_root: Option<String>,
+    instead_of_root: Option<Spanned<String>>,
     deploy_dir: Option<Spanned<PathBuf>>,
     data_dirs: Option<Spanned<Vec<PathBuf>>>,
     log_dir: Option<Spanned<PathBuf>>,
@@ -136,6 +137,13 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
         return Err(source.error(source.line(id.span().start), what).hint("set id = \"auto\", or remove the line"));
     }
     let global = file.global;
+    if let Some(user) = &global.instead_of_root
+        && !is_valid_user_name(user.get_ref())
+    {
+        let line = source.line(user.span().start);
+        let what = format!("instead_of_root: `{}` is not a valid user name", user.get_ref().escape_debug());
+        return Err(source.error(line, what).hint("use letters, digits and . _ - @, or remove the line"));
+    }
     if let Some(dirs) = &global.data_dirs {
         source.absolute(dirs)?;
     }
@@ -153,7 +161,7 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
         version: file.cluster.version,
         global: Global {
             user: global.user,
-            instead_of_root: global.instead_of_root,
+            instead_of_root: global.instead_of_root.map(Spanned::into_inner),
             deploy_dir: source.directory(global.deploy_dir, super::DEPLOY_DIR)?,
             data_dirs: data_dirs.clone(),
             log_dir: source.directory(global.log_dir, super::LOG_DIR)?,

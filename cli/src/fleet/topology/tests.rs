@@ -129,6 +129,17 @@ fn the_remote_storage_section_gives_every_node_its_store() {
 }
 
 #[test]
+fn instead_of_root_must_be_a_user_name() {
+    let global = |user: &str| format!("[global]\ninstead_of_root = \"{user}\"\n[server]");
+    let topology = read(Path::new("cluster.toml"), &THREE.replace("[server]", &global("kq"))).unwrap();
+    assert_eq!(topology.global.instead_of_root.as_deref(), Some("kq"));
+    for user in ["", "a b", "-kq"] {
+        let message = format!("cluster.toml:6: instead_of_root: `{user}` is not a valid user name");
+        assert_eq!(wrong("[server]", &global(user)), message);
+    }
+}
+
+#[test]
 fn errors_cite_their_line() {
     assert_eq!(wrong("id = 2", "id = 1"), "cluster.toml:14: id 1 is already used by the node on line 10");
     assert_eq!(wrong("\"kq3\"", "\"kq1\""), "cluster.toml:21: host kq1 is already listed on line 11");
