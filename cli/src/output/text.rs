@@ -1,9 +1,8 @@
 //! Renders rows as a table, TSV or schema, and JSON values as YAML.
 
 use super::Section;
-use super::fit::{COLUMN_GAP, Cells, fit};
+use super::fit::{Cells, align, fit};
 use crate::report::{is_unprintable, printable};
-use comfy_table::{Table, presets};
 use serde_json::Value;
 use std::fmt::Write;
 use std::os::fd::AsFd;
@@ -26,15 +25,15 @@ fn cell(value: &Value, absent: &str) -> String {
 
 /// Aligns columns by display width. Headings are upper case without spaces, so that awk can count fields.
 pub fn table(section: &Section, wide: bool, color: bool) -> String {
-    align(&table_columns(section, wide), color)
+    join_lines(&align(&table_columns(section, wide)), color)
 }
 
 /// Like [`table`], but within the width of `stream` if that is a terminal. A wide table keeps one line for each row.
 pub fn fitted_table(section: &Section, wide: bool, color: bool, stream: impl AsFd) -> String {
     match rustix::termios::tcgetwinsize(stream) {
         Ok(size) if size.ws_col > 0 && !wide => {
-            let tables = fit(table_columns(section, wide), usize::from(size.ws_col));
-            tables.iter().map(|columns| align(columns, color)).collect::<Vec<_>>().join("\n")
+            let tables = fit(&table_columns(section, wide), usize::from(size.ws_col));
+            tables.iter().map(|lines| join_lines(lines, color)).collect::<Vec<_>>().join("\n")
         }
         _ => table(section, wide, color),
     }
@@ -49,21 +48,12 @@ fn table_columns(section: &Section, wide: bool) -> Vec<Cells> {
     (0..section.columns.len()).filter(|&index| wide || !section.columns[index].2).map(column).collect()
 }
 
-fn align(columns: &[Cells], color: bool) -> String {
-    let row = |index: usize| columns.iter().map(|column| column[index].clone()).collect::<Vec<String>>();
-    let mut table = Table::new();
-    table.load_preset(presets::NOTHING).set_header(row(0));
-    for index in 1..columns.first().map_or(0, Vec::len) {
-        table.add_row(row(index));
-    }
-    for column in table.column_iter_mut() {
-        column.set_padding((0, COLUMN_GAP as u16));
-    }
+fn join_lines(lines: &[String], color: bool) -> String {
     let mut text = String::new();
-    for (index, line) in table.lines().enumerate() {
+    for (index, line) in lines.iter().enumerate() {
         // The heading is styled after layout, because escape codes in a cell would count towards its width.
         let (bold, reset) = if color && index == 0 { ("\x1b[1m", "\x1b[0m") } else { ("", "") };
-        let _ = writeln!(text, "{bold}{}{reset}", line.trim_end_matches(' '));
+        let _ = writeln!(text, "{bold}{line}{reset}");
     }
     text
 }
