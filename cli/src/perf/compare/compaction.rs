@@ -8,7 +8,7 @@ use super::broker::Kind;
 use super::child::{check_interrupt, pause};
 use super::load::{LoadTarget, measure_cpu};
 use super::measure::Measure::{Compacted, Compiling};
-use super::readiness::{client, delete_topic, end_offsets, temporary_topic_name, write_batch};
+use super::readiness::{Acks, client, delete_topic, end_offsets, temporary_topic_name, write_batch};
 use super::shared::SharedBroker;
 use super::target::Sample;
 use super::throughput::prepare_page_cache;
@@ -113,7 +113,7 @@ fn fill(bench: &Bench<'_>, kafka: &mut Kafka, topic: &str, keys: u32) -> Result<
     let mut write = |batch: &[u8]| {
         check_interrupt(&bench.stop)?;
         kafka.reset_deadline();
-        write_batch(kafka, topic, 0, batch)
+        write_batch(kafka, topic, 0, batch, Acks::All)
     };
     for _ in 0..2 {
         for first in (0..keys).step_by(RECORDS_PER_BATCH as usize) {

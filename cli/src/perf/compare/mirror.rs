@@ -10,7 +10,7 @@ use super::load::{GB, Length, LoadTarget, MB, consume, produce};
 use super::measure::Measure::{CpuPerGb, IdleCpu, MbPerSec, MemoryGrowth, P50, P99, PeakMemory};
 use super::plan::{Durability, MirrorLoad, Produce};
 use super::process::process_seconds;
-use super::readiness::{client, end_offsets, make_topic, with_new_topic, write_batch};
+use super::readiness::{Acks, client, end_offsets, make_topic, with_new_topic, write_batch};
 use super::rows::{ONE, PACED};
 use super::shared::SharedBroker;
 use super::target::Sample;
@@ -207,7 +207,7 @@ fn measure_lag(bench: &Bench<'_>, kind: Kind, source: &SharedBroker, topic: &str
                 let mut batch = Builder::new(Codec::None, None);
                 batch.push(now_ms(), None, Some(b"probe"), &[]);
                 let began = Instant::now();
-                write_batch(&mut writer, topic, 0, &batch.finish())?;
+                write_batch(&mut writer, topic, 0, &batch.finish(), Acks::All)?;
                 let written: i64 = end_offsets(&mut writer, topic)?.iter().sum();
                 target.await_records(bench, written, LAG_POLL_INTERVAL, |_, _| {})?;
                 lags.add(began.elapsed(), 1);

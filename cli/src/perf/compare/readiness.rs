@@ -39,6 +39,13 @@ pub struct ReadinessCheck<'a> {
     pub brokers: usize,
 }
 
+/// The `acks` of a Produce request.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Acks {
+    One = 1,
+    All = -1,
+}
+
 /// Creates a client for the brokers under test, given as `host:port,…`.
 ///
 /// # Errors
@@ -134,19 +141,19 @@ fn write_one(kafka: &mut Kafka, topic: &str, partition: i32) -> Result<(), Failu
     kafka.require_topics(&[topic])?;
     let mut batch = Builder::new(Codec::None, None);
     batch.push(now_ms(), None, Some(b"serving?"), &[]);
-    write_batch(kafka, topic, partition, &batch.finish())
+    write_batch(kafka, topic, partition, &batch.finish(), Acks::All)
 }
 
 /// Writes a batch to a topic that is in the client's metadata, and waits for the acknowledgement.
 ///
 /// # Errors
 /// Fails if the broker rejects the batch. It is not sent again.
-pub fn write_batch(kafka: &mut Kafka, topic: &str, partition: i32, batch: &[u8]) -> Result<(), Failure> {
+pub fn write_batch(kafka: &mut Kafka, topic: &str, partition: i32, batch: &[u8], acks: Acks) -> Result<(), Failure> {
     let leader = kafka.cluster.leader(topic, partition).map_err(|code| Failure::from_error_code(code, topic, None))?.id;
     let deadline = kafka.deadline();
     let data = PartitionProduceData { index: partition, records: Some(Records::Bytes(batch.into())) };
     let request = ProduceRequest {
-        acks: -1,
+        acks: acks as i16,
         timeout_ms: kafka.timeout_ms(),
         topic_data: vec![TopicProduceData { name: topic.into(), partition_data: vec![data], ..Default::default() }],
         ..Default::default()

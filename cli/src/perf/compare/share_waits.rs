@@ -7,7 +7,7 @@ use super::disk::sync_filesystem;
 use super::load::{Length, produce};
 use super::measure::Measure::*;
 use super::plan::{Durability, Produce, ShareConsumers};
-use super::readiness::{client, end_offsets, make_topic, write_batch};
+use super::readiness::{Acks, client, end_offsets, make_topic, write_batch};
 use super::rows::ONE;
 use super::share::{Consumers, TOPIC, records_for_run};
 use super::target::Sample;
@@ -109,7 +109,7 @@ fn fill_with_keys(
         let batch = batch.finish();
         bytes += batch.len();
         kafka.reset_deadline();
-        write_batch(kafka, TOPIC, 0, &batch)?;
+        write_batch(kafka, TOPIC, 0, &batch, Acks::All)?;
     }
     Ok(bytes)
 }

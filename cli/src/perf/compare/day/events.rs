@@ -3,7 +3,6 @@
 use super::Scale;
 use super::actions::Intent;
 use super::cluster::{DayCluster, Shutdown};
-use super::connection::Acks;
 use super::fill::{BULK, COMPACTED, EXPIRING, HISTORY, INGEST, LOAD_PARTITIONS, MOVED, OBSOLETE, replicas};
 use super::heavy_load::{WriteJob, read_from_start};
 use super::mixed_load;
@@ -15,7 +14,7 @@ use crate::client::procedures::scrub::Scrub;
 use crate::failure::Failure;
 use crate::perf::compare::load::MB;
 use crate::perf::compare::measure::Measure;
-use crate::perf::compare::readiness::delete_topic;
+use crate::perf::compare::readiness::{Acks, delete_topic};
 use crate::perf::compare::target::Sample;
 use crate::perf::compare::trio::BROKERS;
 use kq::collections::CollectMap;

@@ -1,8 +1,8 @@
 //! The topics and group offsets that the cluster holds before the first event.
 
 use super::Scale;
+use super::client::{check_code, metadata_client, retry};
 use super::cluster::DayCluster;
-use super::connection::{check_code, metadata_client, retry};
 use super::heavy_load::{BATCH_BYTES, WriteJob};
 use super::light_clients::{ACKS_ALL_TOPIC, ACKS_ONE_TOPIC};
 use crate::client::admin::topics::create::create_topic;

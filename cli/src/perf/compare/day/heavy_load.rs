@@ -1,9 +1,10 @@
 //! The clients that move many bytes: writers of prebuilt batches, and readers that do not decode records.
 
-use super::connection::{Acks, LeaderConnection, retry};
+use super::client::{PartitionClient, retry};
 use crate::failure::Failure;
 use crate::perf::compare::child::pause;
 use crate::perf::compare::groups::run_threads;
+use crate::perf::compare::readiness::Acks;
 use crate::time::now_ms;
 use kq::record::{Builder, Codec};
 use std::sync::atomic::AtomicBool;
@@ -53,7 +54,7 @@ impl WriteJob {
         let written = run_threads(writers, |writer| {
             let mut bytes: u64 = 0;
             for partition in (writer as u32..self.partitions).step_by(writers) {
-                let mut connection = LeaderConnection::new(bootstrap, self.topic, partition.cast_signed());
+                let mut client = PartitionClient::new(bootstrap, self.topic, partition.cast_signed());
                 // The partitions take turns, so that a paced job has no bursts.
                 let mut due = self.interval * partition / self.partitions;
                 for batch in batches.iter().cycle().take(self.batches_per_partition as usize) {
@@ -61,7 +62,7 @@ impl WriteJob {
                         break;
                     }
                     pause(due.saturating_sub(began.elapsed()), stop)?;
-                    retry(stop, || connection.produce(batch, self.acks))?;
+                    retry(stop, || client.produce(batch, self.acks))?;
                     bytes += BATCH_BYTES;
                     due += self.interval;
                 }
@@ -82,11 +83,11 @@ pub(super) fn read_from_start(
 ) -> Result<u64, Failure> {
     let began = Instant::now();
     let received = run_threads(partitions as usize, |partition| {
-        let mut connection = LeaderConnection::new(bootstrap, topic, partition as i32);
+        let mut client = PartitionClient::new(bootstrap, topic, partition as i32);
         let mut offset: i64 = 0;
         let mut bytes: u64 = 0;
         while began.elapsed() < time {
-            let high_watermark = retry(stop, || connection.fetch(&mut offset, |batch| bytes += batch.len() as u64))?;
+            let high_watermark = retry(stop, || client.fetch(&mut offset, |batch| bytes += batch.len() as u64))?;
             if offset >= high_watermark {
                 offset = 0;
             }

@@ -1,10 +1,11 @@
 //! The light producers and their consumers. Each partition has its own, so that one leader does not delay the others.
 
-use super::connection::{Acks, LeaderConnection, retry};
+use super::client::{PartitionClient, retry};
 use super::ledger::{Ledger, Stage};
 use crate::failure::Failure;
 use crate::perf::compare::child::pause;
 use crate::perf::compare::measure::Measure;
+use crate::perf::compare::readiness::Acks;
 use crate::perf::compare::target::Sample;
 use crate::perf::compare::trio::BROKERS;
 use crate::time::now_ms;
@@ -103,26 +104,26 @@ impl LightClients {
         self.stop();
         for flow in &self.flows {
             let mut ledger = flow.ledger().unread();
-            let mut connection = LeaderConnection::new(bootstrap, flow.topic, flow.partition);
+            let mut client = PartitionClient::new(bootstrap, flow.topic, flow.partition);
             let mut offset = 0;
             let began = Instant::now();
             while !ledger.is_settled(time) {
                 if began.elapsed() > DELIVERY_TIMEOUT {
                     return Err(flow.undelivered());
                 }
-                retry(stop, || connection.fetch(&mut offset, |batch| record_delivery(&mut ledger, batch)))?;
+                retry(stop, || client.fetch(&mut offset, |batch| record_delivery(&mut ledger, batch)))?;
             }
             *flow.ledger() = ledger;
         }
         Ok(())
     }
 
-    fn spawn(&mut self, flow: &Arc<Flow>, bootstrap: &str, role: fn(&Flow, &mut LeaderConnection)) {
+    fn spawn(&mut self, flow: &Arc<Flow>, bootstrap: &str, role: fn(&Flow, &mut PartitionClient)) {
         let flow = Arc::clone(flow);
         let bootstrap = bootstrap.to_owned();
         self.threads.push(thread::spawn(move || {
-            let mut connection = LeaderConnection::new(&bootstrap, flow.topic, flow.partition);
-            role(&flow, &mut connection);
+            let mut client = PartitionClient::new(&bootstrap, flow.topic, flow.partition);
+            role(&flow, &mut client);
         }));
     }
 
@@ -147,7 +148,7 @@ impl Flow {
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn produce(&self, connection: &mut LeaderConnection) {
+    fn produce(&self, client: &mut PartitionClient) {
         while !self.stop.load(Ordering::Relaxed) {
             let pending = self.ledger().pending(Instant::now());
             if pending.is_empty() {
@@ -163,18 +164,17 @@ impl Flow {
             }
             let batch = builder.finish();
 
-            if retry(&self.stop, || connection.produce(&batch, self.acks)).is_ok() {
+            if retry(&self.stop, || client.produce(&batch, self.acks)).is_ok() {
                 self.ledger().acknowledge(end, Instant::now());
             }
         }
     }
 
-    fn consume(&self, connection: &mut LeaderConnection) {
+    fn consume(&self, client: &mut PartitionClient) {
         let mut offset = 0;
         while !self.stop.load(Ordering::Relaxed) {
             // A lasting failure shows as records that are not delivered.
-            let _ =
-                retry(&self.stop, || connection.fetch(&mut offset, |batch| record_delivery(&mut self.ledger(), batch)));
+            let _ = retry(&self.stop, || client.fetch(&mut offset, |batch| record_delivery(&mut self.ledger(), batch)));
         }
     }
 

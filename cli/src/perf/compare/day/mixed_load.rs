@@ -2,8 +2,8 @@
 
 use super::Scale;
 use super::actions::Intent;
+use super::client::{PartitionClient, retry};
 use super::cluster::{DayCluster, Shutdown};
-use super::connection::{LeaderConnection, retry};
 use super::events::{load_time, rate_since, verify};
 use super::fill::{BULK, LOAD_PARTITIONS, STREAM, STREAM_PARTITIONS};
 use super::heavy_load::{BATCH_RECORDS, WriteJob};
@@ -81,12 +81,12 @@ pub(super) fn lagging_consumers(cluster: &DayCluster<'_>) -> Result<Sample, Fail
 
 /// Works through a partition of the stream until at most one batch is left.
 fn catch_up(bootstrap: &str, partition: i32, stop: &AtomicBool) -> Result<(), Failure> {
-    let mut connection = LeaderConnection::new(bootstrap, STREAM, partition);
+    let mut client = PartitionClient::new(bootstrap, STREAM, partition);
     let began = Instant::now();
     let mut offset = 0;
     loop {
         let mut batches = 0;
-        let high_watermark = retry(stop, || connection.fetch(&mut offset, |_| batches += 1))?;
+        let high_watermark = retry(stop, || client.fetch(&mut offset, |_| batches += 1))?;
         if offset > 0 && high_watermark - offset <= BATCH_RECORDS.cast_signed() {
             return Ok(());
         }

@@ -2,8 +2,8 @@
 
 mod actions;
 mod cleanup;
+mod client;
 mod cluster;
-mod connection;
 mod events;
 mod fill;
 mod heavy_load;

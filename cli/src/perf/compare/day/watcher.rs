@@ -1,7 +1,7 @@
 //! Polls the metadata for changes of leaders and ISRs, which works alike for kqd and Kafka.
 
 use super::actions::{Change, transitions};
-use super::connection::metadata_client;
+use super::client::metadata_client;
 use crate::client::connection::TopicPartition;
 use crate::perf::compare::child::pause;
 use kq::client::Partition;
