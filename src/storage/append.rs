@@ -8,7 +8,6 @@ use super::batch::{Buffers, PendingAppend, SharedBytes};
 use super::context::Cx;
 use super::hold::Held;
 use super::log_checkpoints::request_checkpoint_if_due;
-use super::logs::Entry;
 use super::reserve::{count_appended, make_room_after};
 use super::roll::start_roll;
 use super::write::{WriteResult, spawn_write};
@@ -156,10 +155,9 @@ impl Appender {
     pub fn commit_write<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId, generation: u32, done: WriteResult<D>) {
         // If the directory fails, the node learns that after the result of the append.
         let position = cx.out.inputs.len();
-        let Some(Entry { dir, log: Some(open), .. }) = cx.entry(log) else {
+        let Some((dir, open)) = cx.entry(log).and_then(|entry| Some((entry.dir(), entry.log_mut()?))) else {
             return cx.out.report_bug(log, "the log was closed during a write");
         };
-        let dir = *dir;
         let side = done.side.map_or(Ok(()), |side| open.commit_side_writes(side));
         let error = match done.appended {
             Some(Ok(written)) => {

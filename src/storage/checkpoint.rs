@@ -145,7 +145,7 @@ pub(super) fn queue_due_checkpoints<D: Disk>(cx: &mut Cx<'_, D>, moves: &Moves<D
     if due.recovery_points || has_deletions {
         let points = recovery_points(cx, dir);
         for synced in due.first_syncs {
-            let point = cx.entry(synced.0).and_then(|entry| points.get(&checkpoint_key(&entry.name)));
+            let point = cx.entry(synced.0).and_then(|entry| points.get(&checkpoint_key(entry.name())));
             tasks.push(Task::FirstSync(FirstSync { synced, is_checkpointed: point > Some(&0) }));
         }
         tasks.push(Task::Checkpoint(RECOVERY_POINTS, points));
@@ -171,7 +171,7 @@ pub(super) fn report_advanced_starts<D: Disk>(cx: &mut Cx<'_, D>, advanced: &[Lo
     let start_error = error.map(storage_error);
     for &(log, generation, start) in advanced {
         if let (None, Some(entry)) = (&start_error, cx.entry(log)) {
-            entry.start = entry.start.max(Some(start));
+            entry.on_start_checkpointed(start);
         }
         cx.out.inputs.push(Input::Trimmed { log, generation, result: start_error.clone().map_or(Ok(start), Err) });
     }
@@ -188,7 +188,7 @@ fn checkpoint_recovery_points<D: Disk>(cx: &mut Cx<'_, D>) {
 fn retry_checkpoints<D: Disk>(cx: &mut Cx<'_, D>) {
     for dir in 0..cx.dirs.len() {
         let mut starts = std::mem::take(&mut cx.dirs[dir].failed.advanced_starts);
-        starts.retain(|(log, generation, _)| cx.entry(*log).is_some_and(|entry| entry.generation == *generation));
+        starts.retain(|(log, generation, _)| cx.entry(*log).is_some_and(|entry| entry.generation() == *generation));
         let state = &mut cx.dirs[dir];
         state.due.advanced_starts.append(&mut starts);
         state.due.deleted.append(&mut state.failed.deleted);
@@ -200,7 +200,7 @@ pub(super) fn save_high_watermarks<D: Disk>(cx: &mut Cx<'_, D>, offsets: &[(LogI
     let mut by_dir = vec![Offsets::new(); cx.dirs.len()];
     for (log, offset) in offsets {
         if let Some(entry) = cx.entry(*log) {
-            by_dir[entry.dir].insert(checkpoint_key(&entry.name), *offset);
+            by_dir[entry.dir()].insert(checkpoint_key(entry.name()), *offset);
         }
     }
     for (dir, offsets) in cx.dirs.iter_mut().zip(by_dir) {
@@ -212,12 +212,12 @@ pub(super) fn save_high_watermarks<D: Disk>(cx: &mut Cx<'_, D>, offsets: &[(LogI
 }
 
 pub(super) fn log_starts<D: Disk>(cx: &Cx<'_, D>, moves: &Moves<D>, dir: usize) -> Offsets {
-    let start = |entry: &Entry<D>| match &entry.log {
+    let start = |entry: &Entry<D>| match entry.log() {
         // An operator may put the missing partition directory back.
-        Some(log) if entry.keeps_loss && log.end() == 0 => {
-            cx.dirs[dir].log_starts.get(&checkpoint_key(&entry.name)).copied()
+        Some(log) if entry.loss.is_unresolved() && log.end() == 0 => {
+            cx.dirs[dir].log_starts.get(&checkpoint_key(entry.name())).copied()
         }
-        log => log.as_ref().map(Log::start).or(entry.start),
+        log => log.map(Log::start).or(entry.checkpointed_start()),
     };
     let arriving = moves.future_log_starts(dir);
     offsets_in(cx.logs, dir, start)
@@ -227,17 +227,17 @@ pub(super) fn log_starts<D: Disk>(cx: &Cx<'_, D>, moves: &Moves<D>, dir: usize) 
 }
 
 fn recovery_points<D: Disk>(cx: &Cx<'_, D>, dir: usize) -> Offsets {
-    let point = |entry: &Entry<D>| match &entry.log {
+    let point = |entry: &Entry<D>| match entry.log() {
         Some(log) if Flaw::CheckpointBeforeSync.is_planted() => Some(log.end()),
-        Some(log) => Some(entry.checkpointed_point(log.end(), log.recordable_recovery_point())),
-        None => entry.recovery_point,
+        Some(log) => Some(entry.loss.recovery_point(log.end(), log.recordable_recovery_point())),
+        None => entry.kept_recovery_point(),
     };
     offsets_in(cx.logs, dir, point).chain(cx.dirs[dir].of_unopened(&cx.dirs[dir].recovery_points)).collect_map()
 }
 
 fn cleaner_offsets<D: Disk>(cx: &Cx<'_, D>, dir: usize) -> Offsets {
     let mut offsets = cx.dirs[dir].cleaner_offsets.clone();
-    offsets.extend(offsets_in(cx.logs, dir, |entry| entry.log.as_ref().map(|open| open.compactor.cleaned_to())));
+    offsets.extend(offsets_in(cx.logs, dir, |entry| entry.log().map(|open| open.compactor.cleaned_to())));
     offsets
 }
 
@@ -246,7 +246,6 @@ fn offsets_in<D: Disk>(
     dir: usize,
     offset: impl Fn(&Entry<D>) -> Option<Offset>,
 ) -> impl Iterator<Item = ((String, i32), Offset)> {
-    // A log that is being promoted may be found in either directory after a crash.
-    let entries = logs.entries().filter(move |entry| entry.dir == dir || entry.leaving == Some(dir));
-    entries.filter_map(move |entry| offset(entry).map(|offset| (checkpoint_key(&entry.name), offset)))
+    let entries = logs.entries().filter(move |entry| entry.may_be_in(dir));
+    entries.filter_map(move |entry| offset(entry).map(|offset| (checkpoint_key(entry.name()), offset)))
 }

@@ -456,7 +456,7 @@ impl<D: Disk> Cleaner<D> {
         };
         limits != self.limits
             || !cx.open_log(log, generation).is_ok_and(|(_, open)| open.config().compact)
-            || cx.entry(log).is_some_and(|entry| entry.deferred_move.is_some())
+            || cx.entry(log).is_some_and(|entry| entry.deferred_move.is_waiting())
     }
 
     pub fn job_done(&mut self, cx: &mut Cx<'_, D>, now: Millis, result: CompactResult<D>) -> Option<EndedRound> {

@@ -115,8 +115,8 @@ impl Deletions {
     pub fn prepare<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, log: LogId, removal: Removal) {
         // A log that waits for its name, or that found no directory, has no files.
         let Some(entry) = cx.entry(log) else { return };
-        let name = entry.name.dir_name();
-        let start = entry.start.unwrap_or(0);
+        let name = entry.name().dir_name();
+        let start = entry.checkpointed_start().unwrap_or(0);
         cx.report(Level::Debug, format!("{name}: deleting the log, because {removal}"));
         self.note_removal(now, name, start, removal);
     }
@@ -131,29 +131,29 @@ impl Deletions {
     /// Removes the log's entry, and starts step 1 unless a job has the log.
     pub fn delete<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
         cx.logs.clear_copies();
-        let Some(entry) = cx.logs.remove(log) else {
+        let Some(mut entry) = cx.logs.remove(log) else {
             // The log may still be waiting for its name.
             return self.deleting.values_mut().for_each(|waiting| waiting.retain(|request| request.log != log));
         };
         // In every directory, because the log may have moved.
-        let key = checkpoint_key(&entry.name);
+        let key = checkpoint_key(entry.name());
         cx.dirs.iter_mut().for_each(|dir| dir.forget(&key));
-        let dir = &mut cx.dirs[entry.dir];
-        let name = entry.name.dir_name();
+        let dir = &mut cx.dirs[entry.dir()];
+        let name = entry.name().dir_name();
         self.deleting.get_mut(&name).into_iter().for_each(|waiting| waiting.retain(|request| request.log != log));
         dir.log_count = dir.log_count.saturating_sub(1);
-        if entry.log.is_none() {
+        if entry.log().is_none() {
             // There may be no directory to rename, and then nothing rewrites the checkpoints.
             dir.stale.insert(key);
         }
-        match entry.log {
+        match entry.close() {
             Some(open) => {
                 self.deleting.insert(name.clone(), Vec::new());
                 dir.tasks.push(Task::Delete(Box::new(open), self.setting_aside.remove(&name)));
             }
             // The deletion continues when the job is done.
-            None if entry.in_job => _ = self.deleting.insert(name, Vec::new()),
-            None if dir.online => self.discard(cx, entry.dir, entry.name),
+            None if entry.is_in_job() => _ = self.deleting.insert(name, Vec::new()),
+            None if dir.online => self.discard(cx, entry.dir(), entry.name().clone()),
             None => {}
         }
     }
@@ -216,7 +216,7 @@ impl Deletions {
     ) -> bool {
         let key = checkpoint_key(&name);
         let folder = name.dir_name();
-        if self.deleting.contains_key(&folder) || cx.logs.entries().any(|entry| checkpoint_key(&entry.name) == key) {
+        if self.deleting.contains_key(&folder) || cx.logs.entries().any(|entry| checkpoint_key(entry.name()) == key) {
             return false;
         }
         let state = &mut cx.dirs[dir];

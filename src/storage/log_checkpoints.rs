@@ -6,7 +6,6 @@ use super::context::Cx;
 use super::dir::LogDir;
 use super::hold::Held;
 use super::job::{Work, Worker};
-use super::logs::Entry;
 use super::sync::sync_if_dirty;
 use super::write::write_side_files;
 use crate::event::LogName;
@@ -69,8 +68,8 @@ pub(super) fn request_checkpoint_if_due<D: Disk>(cx: &mut Cx<'_, D>, log: LogId,
 /// Chooses the checkpoints that the recovery points, which are about to be recorded, allow.
 pub(super) fn choose_log_checkpoints<D: Disk>(cx: &mut Cx<'_, D>) {
     for (log, entry) in cx.logs.with_ids_mut() {
-        let Entry { dir, log: Some(open), .. } = entry else { continue };
-        let dir = &mut cx.dirs[*dir];
+        let dir = &mut cx.dirs[entry.dir()];
+        let Some(open) = entry.log_mut() else { continue };
         let was_queued = open.checkpoints.has_chosen();
         if open.choose_checkpoint(dir.recorded_high_watermark(open.name())) && !was_queued {
             dir.log_checkpoints.logs.push_back(log);
@@ -95,7 +94,7 @@ pub(super) fn store_due_log_checkpoints<D: Disk>(cx: &mut Cx<'_, D>, now: Millis
 
 pub(super) fn store_log_checkpoint<D: Disk>(cx: &mut Cx<'_, D>, log: LogId) {
     // The log may have been deleted, closed or truncated since it was queued.
-    let Some(generation) = cx.entry(log).map(|entry| entry.generation) else { return };
+    let Some(generation) = cx.entry(log).map(|entry| entry.generation()) else { return };
     let Ok((dir, open)) = cx.open_log(log, generation) else { return };
     let Some(write) = open.checkpoints.defer_store(&open.segments, &open.epochs, &open.txn_index) else { return };
 

@@ -1,13 +1,18 @@
 //! [`Logs`]: the table of the node's logs. A log has an [`Entry`] from its first open to its deletion.
 //!
 //! The entry has the [`Log`] itself only while the log is open. A job that opens, truncates or promotes the log takes it
-//! out, and the entry meanwhile keeps the offsets that the directory's checkpoints must not lose.
+//! out, and the entry meanwhile keeps the offsets that the directory's checkpoints must not lose. `Entry::new`,
+//! `begin_truncation` and `begin_promotion` start such a job, `on_job_done` ends it, and `install` takes the log back.
+//! A log that is opened again gets a new entry.
 
 use super::LogDir;
+use super::loss::Loss;
+use super::moves::DeferredMove;
+use super::open::OpenRequest;
+use super::start_reasons::KnownStart;
 use crate::event::{LogName, Opened, StorageError};
 use crate::log::{CopyRing, Disk, Log};
 use crate::planted::Flaw;
-use crate::removal::LogStart;
 use crate::types::{LogId, Offset};
 use std::collections::BTreeSet;
 
@@ -23,37 +28,83 @@ pub(super) struct Logs<D: Disk> {
 }
 
 pub(super) struct Entry<D: Disk> {
-    pub generation: u32,
-    pub name: LogName,
-    pub dir: usize,
-    pub log: Option<Log<D>>,
-    /// The checkpointed log start offset. The log is reopened with it, and the checkpoint keeps it meanwhile.
-    pub start: Option<Offset>,
-    /// `None` until the log has been open.
-    pub start_reason: Option<LogStart>,
-    /// The recovery point that the checkpoint keeps while the log is not open, so that an interrupted startup does not
-    /// make the next one scan the whole log.
-    pub recovery_point: Option<Offset>,
-    /// For a log that lost flushed data: its end offset, and the recovery point that proves the loss. The checkpoint
-    /// keeps that recovery point until the log is written to.
-    pub missing_range: Option<(Offset, Offset)>,
-    /// The loss of `missing_range` is neither repaired nor accepted.
-    pub keeps_loss: bool,
-    /// The result of recovery, withheld from the node until the recovered data is on disk.
-    pub unsynced_recovery: Option<Box<Opened>>,
-    /// The checkpoint on disk has a recovery point above 0, so a start would notice that the log's directory is missing.
-    pub is_checkpointed: bool,
+    generation: u32,
+    name: LogName,
+    dir: usize,
+    log: Option<Log<D>>,
     /// A job is opening, truncating or promoting the log.
-    pub in_job: bool,
+    in_job: bool,
     /// The source directory, while the log is being promoted in `dir`. The other one, if that ended in a disk error.
-    pub leaving: Option<usize>,
-    /// Counts the promotions, which reopen the log within a generation.
-    pub promotions: u32,
-    /// The target of a move that starts once the current job is done.
-    pub deferred_move: Option<usize>,
+    leaving: Option<usize>,
+    promotions: u32,
+    checkpointed_start: Option<Offset>,
+    kept_recovery_point: Option<Offset>,
+    /// The checkpoint on disk has a recovery point above 0, so a start would notice that the log's directory is missing.
+    is_checkpointed: bool,
+    /// The result of recovery, withheld from the node until the recovered data is on disk.
+    unsynced_recovery: Option<Box<Opened>>,
+
+    // The state that other modules keep for each log. Its fields are private to them.
+    pub loss: Loss,
+    pub known_start: KnownStart,
+    pub deferred_move: DeferredMove,
 }
 
+/// The state.
 impl<D: Disk> Entry<D> {
+    pub fn generation(&self) -> u32 {
+        self.generation
+    }
+
+    pub fn name(&self) -> &LogName {
+        &self.name
+    }
+
+    /// The index of the log's directory.
+    pub fn dir(&self) -> usize {
+        self.dir
+    }
+
+    /// `None` unless the log is open.
+    pub fn log(&self) -> Option<&Log<D>> {
+        self.log.as_ref()
+    }
+
+    pub fn log_mut(&mut self) -> Option<&mut Log<D>> {
+        self.log.as_mut()
+    }
+
+    /// Whether a job is opening, truncating or promoting the log.
+    pub fn is_in_job(&self) -> bool {
+        self.in_job
+    }
+
+    /// Whether a start could find the log in `dir`. A crash during a promotion may leave it in either directory.
+    pub fn may_be_in(&self, dir: usize) -> bool {
+        self.dir == dir || self.leaving == Some(dir)
+    }
+
+    /// Counts the promotions, which reopen the log within a generation.
+    pub fn promotions(&self) -> u32 {
+        self.promotions
+    }
+
+    /// The checkpointed log start offset. The log is reopened with it, and the checkpoint keeps it meanwhile.
+    pub fn checkpointed_start(&self) -> Option<Offset> {
+        self.checkpointed_start
+    }
+
+    /// The recovery point that the checkpoint keeps while the log is not open, so that an interrupted startup does not
+    /// make the next one scan the whole log.
+    pub fn kept_recovery_point(&self) -> Option<Offset> {
+        self.kept_recovery_point
+    }
+
+    /// Whether the result of the log's recovery is [withheld](Logs::withhold_recovery) from the node.
+    pub fn is_recovery_withheld(&self) -> bool {
+        self.unsynced_recovery.is_some()
+    }
+
     /// Whether the log's records could vanish with its directory, and leave no trace.
     pub fn needs_checkpoint(&self) -> bool {
         let is_sole_replica = self.log.as_ref().is_some_and(|log| log.config().is_sole_replica);
@@ -62,10 +113,120 @@ impl<D: Disk> Entry<D> {
             && self.unsynced_recovery.is_none()
             && !Flaw::FirstSyncUnrecorded.is_planted()
     }
+}
 
-    /// The recovery point to checkpoint for a log that ends at `end` and is synced up to `synced`.
-    pub fn checkpointed_point(&self, end: Offset, synced: Offset) -> Offset {
-        self.missing_range.filter(|range| range.0 == end).map_or(synced, |range| range.1)
+/// The transitions.
+impl<D: Disk> Entry<D> {
+    /// The entry of a log that is about to be opened. It is not `in_job` if its directory is offline.
+    pub fn new(
+        request: &OpenRequest,
+        dir: usize,
+        previous: Option<&Entry<D>>,
+        start: Option<Offset>,
+        recovery_point: Option<Offset>,
+        in_job: bool,
+    ) -> Self {
+        Entry {
+            generation: request.generation,
+            name: request.name.clone(),
+            dir,
+            log: None,
+            in_job,
+            leaving: None,
+            promotions: 0,
+            checkpointed_start: start,
+            kept_recovery_point: recovery_point,
+            is_checkpointed: recovery_point > Some(0),
+            unsynced_recovery: None,
+            loss: Loss::default(),
+            known_start: previous.map(|entry| entry.known_start).unwrap_or_default(),
+            deferred_move: previous.map(|entry| entry.deferred_move).unwrap_or_default(),
+        }
+    }
+
+    /// The checkpointed offsets have turned out to describe another topic of the same name.
+    pub fn on_foreign_log_found(&mut self) {
+        self.checkpointed_start = None;
+        self.kept_recovery_point = None;
+    }
+
+    /// A job has opened, truncated or promoted the log in `dir`, or has failed to. Returns the directory in which a
+    /// promotion has left no copy: its source, or its target if the log was not moved.
+    pub fn on_job_done(&mut self, dir: usize, has_failed: bool) -> Option<usize> {
+        let other = self.leaving.take().map(|source| if dir == source { self.dir } else { source });
+        self.in_job = false;
+        self.dir = dir;
+        if has_failed {
+            // Either copy may be the one that the next start finds, so both keep their log start offset.
+            self.leaving = other;
+            return None;
+        }
+        other
+    }
+
+    /// Takes the log from its job.
+    pub fn install(&mut self, log: Log<D>, opened: &Opened) {
+        let recovery_point = self.kept_recovery_point.take().unwrap_or(0);
+        self.loss.on_opened(opened, recovery_point);
+        self.checkpointed_start = Some(opened.start);
+        self.log = Some(log);
+    }
+
+    /// Takes the log out for good: it is deleted, opened again with a new entry, or closed at shutdown.
+    pub fn close(&mut self) -> Option<Log<D>> {
+        self.log.take()
+    }
+
+    /// Begins a generation, and returns the log for the job that truncates it. The checkpoint keeps `recovery_point`
+    /// meanwhile. If the log is not open or its directory is not usable, the log ends up closed.
+    pub fn begin_truncation(
+        &mut self,
+        generation: u32,
+        recovery_point: Option<Offset>,
+        is_dir_usable: bool,
+    ) -> Option<Log<D>> {
+        let log = self.log.take().filter(|_| is_dir_usable);
+        self.generation = generation;
+        self.in_job = log.is_some();
+        if self.in_job {
+            self.kept_recovery_point = recovery_point;
+        }
+        log
+    }
+
+    pub fn on_truncation_failed(&mut self) {
+        self.in_job = false;
+    }
+
+    /// A truncation has emptied the log, which now begins at `start`.
+    pub fn on_restarted(&mut self, start: Offset) {
+        self.checkpointed_start = Some(start);
+    }
+
+    /// The node asks for a promotion in this generation. Returns the previous generation.
+    pub fn on_promotion_requested(&mut self, generation: u32) -> u32 {
+        std::mem::replace(&mut self.generation, generation)
+    }
+
+    /// Returns the log for the job that replaces it with its copy in `target`.
+    pub fn begin_promotion(&mut self, target: usize) -> Log<D> {
+        let log = self.log.take().expect("only an open log is promoted");
+        self.leaving = Some(self.dir);
+        self.dir = target;
+        self.checkpointed_start = Some(log.start());
+        self.in_job = true;
+        self.promotions = self.promotions.wrapping_add(1);
+        log
+    }
+
+    /// A round has written this log start offset.
+    pub fn on_start_checkpointed(&mut self, start: Offset) {
+        self.checkpointed_start = self.checkpointed_start.max(Some(start));
+    }
+
+    /// A round has written a recovery point above 0.
+    pub fn on_first_sync_checkpointed(&mut self) {
+        self.is_checkpointed = true;
     }
 }
 

@@ -24,7 +24,7 @@ pub(super) struct Snapshot<D: Disk> {
 impl<D: Disk> Snapshot<D> {
     /// A snapshot of an open log, from the segment of offset `from` on.
     pub fn take(cx: &mut Cx<'_, D>, id: LogId, from: Offset) -> Result<Snapshot<D>, StorageError> {
-        let (generation, promotions) = cx.entry(id).map_or((0, 0), |entry| (entry.generation, entry.promotions));
+        let (generation, promotions) = cx.entry(id).map_or((0, 0), |entry| (entry.generation(), entry.promotions()));
         let (dir, open) = cx.open_log(id, generation)?;
         Ok(Snapshot { id, generation, promotions, dir, log: open.segments.snapshot(from) })
     }
@@ -32,15 +32,15 @@ impl<D: Disk> Snapshot<D> {
     /// Whether the log has changed since, so that what a job has verified in the snapshot no longer counts.
     pub fn is_outdated(&self, logs: &Logs<D>) -> bool {
         logs.get(self.id).is_some_and(|entry| {
-            (entry.generation, entry.promotions) != (self.generation, self.promotions)
-                || entry.log.as_ref().is_some_and(|open| open.segments.was_rewritten_since(&self.log))
+            (entry.generation(), entry.promotions()) != (self.generation, self.promotions)
+                || entry.log().is_some_and(|open| open.segments.was_rewritten_since(&self.log))
         })
     }
 
     /// Whether a promotion has begun since, so that the snapshot's files may be gone.
     pub fn was_promoted(&self, logs: &Logs<D>) -> bool {
         logs.get(self.id)
-            .is_some_and(|entry| entry.generation == self.generation && entry.promotions != self.promotions)
+            .is_some_and(|entry| entry.generation() == self.generation && entry.promotions() != self.promotions)
     }
 
     /// Gives the log the indexes that a job has loaded, and returns the damage that the job has found. Fails if the log

@@ -3,8 +3,40 @@
 
 use super::context::Cx;
 use super::flush::Task;
+use crate::event::Opened;
 use crate::log::{DirEpoch, Disk, DiskErrorKind, DiskResult};
-use crate::types::LogId;
+use crate::types::{LogId, Offset};
+
+/// The flushed records that one log has lost.
+#[derive(Default)]
+pub(super) struct Loss {
+    /// The log end offset, and the recovery point that proves the loss. The checkpoint keeps that recovery point until
+    /// the log is written to.
+    missing_range: Option<(Offset, Offset)>,
+    is_unresolved: bool,
+}
+
+impl Loss {
+    /// Whether the log was found to lack flushed records when it was opened.
+    pub fn has_missing_records(&self) -> bool {
+        self.missing_range.is_some()
+    }
+
+    /// Whether the node has asked to keep the evidence, because the loss is neither repaired nor accepted.
+    pub fn is_unresolved(&self) -> bool {
+        self.is_unresolved
+    }
+
+    /// The recovery point to checkpoint for a log that ends at `end` and is synced up to `synced`.
+    pub fn recovery_point(&self, end: Offset, synced: Offset) -> Offset {
+        self.missing_range.filter(|range| range.0 == end).map_or(synced, |range| range.1)
+    }
+
+    /// `recovery_point` is the one that the checkpoint had before the log was opened.
+    pub fn on_opened(&mut self, opened: &Opened, recovery_point: Offset) {
+        self.missing_range = if opened.damaged { Some((opened.end, recovery_point.max(opened.end + 1))) } else { None };
+    }
+}
 
 pub(super) fn save_dir_epoch<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, epoch: DirEpoch) {
     cx.dirs[dir].epoch = Some(epoch);
@@ -38,18 +70,17 @@ pub(super) fn dir_epoch_written<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, result:
 pub(super) fn keep_loss<D: Disk>(cx: &mut Cx<'_, D>, log: LogId) {
     // A log that was deleted, or that found no directory, has no checkpoint entries.
     let Some(entry) = cx.entry(log) else { return };
-    entry.keeps_loss = true;
-    let dir = entry.dir;
+    entry.loss.is_unresolved = true;
+    let dir = entry.dir();
     rewrite_checkpoints(cx, dir);
 }
 
 pub(super) fn forget_loss<D: Disk>(cx: &mut Cx<'_, D>, log: LogId) {
-    let Some(entry) = cx.entry(log).filter(|entry| entry.keeps_loss || entry.missing_range.is_some()) else {
+    let Some(entry) = cx.entry(log).filter(|entry| entry.loss.is_unresolved || entry.loss.has_missing_records()) else {
         return;
     };
-    entry.keeps_loss = false;
-    entry.missing_range = None;
-    let dir = entry.dir;
+    entry.loss = Loss::default();
+    let dir = entry.dir();
     rewrite_checkpoints(cx, dir);
 }
 

@@ -76,42 +76,23 @@ impl Opener {
     pub fn open<D: Disk>(&self, cx: &mut Cx<'_, D>, now: Millis, request: OpenRequest) {
         let log = request.log;
         let generation = request.generation;
-        let previous = cx.logs.take_for_reopening(log);
+        let mut previous = cx.logs.take_for_reopening(log);
         let is_new = previous.is_none() && candidates(cx.dirs, &request).next().is_none();
-        let dir = previous.as_ref().map(|entry| entry.dir).or_else(|| self.choose_dir(cx, &request));
+        let dir = previous.as_ref().map(|entry| entry.dir()).or_else(|| self.choose_dir(cx, &request));
         if let Some(dir) = dir {
             let key = checkpoint_key(&request.name);
             if is_new && cx.dirs[dir].has_orphan_entry(&key) {
                 cx.dirs[dir].mark_stale(key.clone());
             }
             let has_candidates = previous.is_none() && candidates(cx.dirs, &request).next().is_some();
-            let deferred_move = previous.as_ref().and_then(|entry| entry.deferred_move);
-            let start_reason = previous.as_ref().and_then(|entry| entry.start_reason);
             if let Some(entry) = &previous {
                 // Recovery may truncate the log.
-                cx.dirs[dir].tasks.push(Task::CancelAppends(entry.name.dir_name()));
+                cx.dirs[dir].tasks.push(Task::CancelAppends(entry.name().dir_name()));
             }
-            let (mode, start, recovery_point) = open_mode(&cx.dirs[dir], &request.name, previous);
+            let (mode, start, recovery_point) = open_mode(&cx.dirs[dir], &request.name, previous.as_deref_mut());
             // An offline directory gets the entry too: a checkpoint that is still written there must keep the start.
             let online = cx.dirs[dir].online;
-            let entry = Entry {
-                generation,
-                name: request.name.clone(),
-                dir,
-                log: None,
-                start,
-                recovery_point,
-                missing_range: None,
-                keeps_loss: false,
-                start_reason,
-                unsynced_recovery: None,
-                is_checkpointed: recovery_point > Some(0),
-                in_job: online,
-                leaving: None,
-                promotions: 0,
-                deferred_move,
-            };
-            cx.logs.insert(log, entry);
+            cx.logs.insert(log, Entry::new(&request, dir, previous.as_deref(), start, recovery_point, online));
             if online {
                 let disk = cx.dirs[dir].disk.clone();
                 let metadata_is_current = self.metadata_is_current;
@@ -184,25 +165,25 @@ impl Opener {
 fn open_mode<D: Disk>(
     state: &LogDir<D>,
     name: &LogName,
-    mut previous: Option<Box<Entry<D>>>,
+    mut previous: Option<&mut Entry<D>>,
 ) -> (OpenMode<D>, Option<Offset>, Option<Offset>) {
     if let Some(entry) = &mut previous
-        && let Some(log) = entry.log.take()
+        && let Some(log) = entry.close()
     {
         // The checkpointed start, because the node must not learn of one that is not durable.
-        let start = entry.start.unwrap_or(0);
-        let expected_end = entry.checkpointed_point(log.end(), 0);
+        let start = entry.checkpointed_start().unwrap_or(0);
+        let expected_end = entry.loss.recovery_point(log.end(), 0);
         let recovery_point = log.recovery_point().max(expected_end);
         return (OpenMode::Reopen { log: Box::new(log), start, expected_end }, Some(start), Some(recovery_point));
     }
     let key = checkpoint_key(name);
     // After an earlier attempt, what the last shutdown left may no longer be true.
     let recovery_point = match &previous {
-        Some(entry) => entry.recovery_point,
+        Some(entry) => entry.kept_recovery_point(),
         None => state.recovery_points.get(&key).copied(),
     };
     let clean = previous.is_none() && recovery_point.is_some() && state.was_clean;
-    let start = previous.and_then(|entry| entry.start).or_else(|| state.log_starts.get(&key).copied());
+    let start = previous.and_then(|entry| entry.checkpointed_start()).or_else(|| state.log_starts.get(&key).copied());
     let opening = Opening { clean, recovery_point: recovery_point.unwrap_or(0), log_start: start.unwrap_or(0) };
     let high_watermark = state.high_watermarks.get(&key).copied().unwrap_or(0);
     (OpenMode::Recover { opening, high_watermark, has_start: start.is_some() }, start, recovery_point)
@@ -217,14 +198,13 @@ fn candidates<D: Disk>(dirs: &[LogDir<D>], request: &OpenRequest) -> impl Iterat
 /// The job has found another topic under the log's name in `dir`. Returns the request to try next, which looks in the
 /// next candidate, or else creates the log here once the checkpoints have dropped the name.
 pub(super) fn found_foreign<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, mut request: OpenRequest) -> Option<OpenRequest> {
-    let entry = cx.logs.get_mut(request.log).filter(|entry| entry.generation == request.generation)?;
+    let entry = cx.logs.get_mut(request.log).filter(|entry| entry.generation() == request.generation)?;
     if request.must_exist || candidates(cx.dirs, &request).next().is_some() {
         cx.logs.take_for_reopening(request.log);
         cx.dirs[dir].unopened.insert(request.name.dir_name());
         request.searched.push(dir);
     } else {
-        entry.start = None;
-        entry.recovery_point = None;
+        entry.on_foreign_log_found();
         cx.dirs[dir].mark_stale(checkpoint_key(&request.name));
     }
     Some(request)
@@ -251,15 +231,8 @@ pub(super) fn finish_open<D: Disk>(cx: &mut Cx<'_, D>, done: OpenResult<D>) -> b
     // The checkpoint entries under a restored log's name describe the log that took its place.
     cx.dirs[dir].due.recovery_points |= done.restored;
     cx.dirs[dir].due.log_starts |= done.restored;
-    let Some(entry) = cx.entry(log).filter(|entry| entry.generation == generation) else { return false };
-    // After a failed move, this is the source directory again.
-    let abandoned = entry.leaving.take().map(|source| if dir == source { entry.dir } else { source });
-    entry.in_job = false;
-    entry.dir = dir;
-    if done.result.is_err() {
-        // Either copy may be the one that the next start finds, so both keep their log start offset.
-        entry.leaving = abandoned;
-    } else if let Some(other) = abandoned {
+    let Some(entry) = cx.entry(log).filter(|entry| entry.generation() == generation) else { return false };
+    if let Some(other) = entry.on_job_done(dir, done.result.is_err()) {
         left_dir(cx, other, &done.name);
     }
 
@@ -335,7 +308,7 @@ fn install<D: Disk>(
     }
     record_found_start(cx, log, opened.start);
     let entry = cx.logs.get_mut(log).expect("only a log with an entry is installed");
-    let recovery_point = entry.recovery_point.take().unwrap_or(0);
+    let recovery_point = entry.kept_recovery_point().unwrap_or(0);
     let findings = Findings {
         is_new: is_new && log != META_LOG,
         is_short: lacks_appends || (opened.damaged && opened.end < recovery_point),
@@ -345,9 +318,7 @@ fn install<D: Disk>(
     if findings != Findings::default() {
         cx.out.inputs.push(Input::Recovered { log, generation, findings });
     }
-    entry.missing_range = if opened.damaged { Some((opened.end, recovery_point.max(opened.end + 1))) } else { None };
-    entry.start = Some(opened.start);
-    entry.log = Some(open);
+    entry.install(open, &opened);
     if must_wait {
         cx.logs.withhold_recovery(log, opened);
     } else {

@@ -363,7 +363,7 @@ impl<D: Disk> Reads<D> {
                     let size = open.size_bytes();
                     bytes += size.min(u64::from(read.max_bytes));
                     cold.push(*read);
-                    if let Some(dir) = cx.entry(read.log).map(|entry| entry.dir) {
+                    if let Some(dir) = cx.entry(read.log).map(|entry| entry.dir()) {
                         // A read counts as cold once half of what was loaded ahead is used up.
                         cx.dirs[dir].health.loaded_bytes += size.min(u64::from(read.max_bytes) + ahead_bytes / 2);
                     }
@@ -479,8 +479,8 @@ fn read_job<D: Disk>(cx: &mut Cx<'_, D>, token: u64, read: &Read) -> Result<Opti
     let Some(range) = with_log(cx, read, |open| open.segments.next_run(read))? else { return Ok(None) };
     let file =
         file_of(cx.logs, &range).map_err(StorageError::new).inspect_err(|error| report_failed_read(cx, error))?;
-    let dir_name = cx.entry(read.log).map(|entry| entry.name.dir_name()).unwrap_or_default();
-    let dir = cx.entry(read.log).map(|entry| entry.dir);
+    let dir_name = cx.entry(read.log).map(|entry| entry.name().dir_name()).unwrap_or_default();
+    let dir = cx.entry(read.log).map(|entry| entry.dir());
     Ok(Some(ReadJob { dir, token, dir_name, file, range, offsets: read.offset..read.upto }))
 }
 
@@ -494,7 +494,7 @@ fn with_log<D: Disk, T>(
     read: &Read,
     run: impl FnOnce(&mut Log<D>) -> DiskResult<T>,
 ) -> Result<T, StorageError> {
-    let generation = cx.entry(read.log).map_or(0, |entry| entry.generation);
+    let generation = cx.entry(read.log).map_or(0, |entry| entry.generation());
     let (dir, open) = cx.open_log(read.log, generation)?;
     run(open).map_err(|error| {
         let first = read.offset..read.offset.saturating_add(1);

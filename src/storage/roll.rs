@@ -5,7 +5,6 @@ use super::context::Cx;
 use super::flush::Task;
 use super::hold::Held;
 use super::job::{Work, Worker};
-use super::logs::Entry;
 use super::reserve::{make_room_after, release_part};
 use super::storage_error;
 use super::write::write_side_files;
@@ -63,10 +62,9 @@ pub(super) fn finish_roll<D: Disk>(
     generation: u32,
     held: &mut VecDeque<Held>,
 ) {
-    let Some(Entry { dir, log: Some(open), .. }) = cx.entry(log) else {
+    let Some((dir, open)) = cx.entry(log).and_then(|entry| Some((entry.dir(), entry.log_mut()?))) else {
         return cx.out.report_bug(log, "the log was closed during a roll");
     };
-    let dir = *dir;
     let rolled = open.finish_roll(now);
     let end = open.end();
     match rolled.and_then(|()| write_side_files(cx, log)) {
@@ -94,9 +92,9 @@ pub(super) fn finish_roll<D: Disk>(
 /// Preallocates the active segment of the metadata log, so that a topic can still be deleted on a full disk.
 pub(super) fn reserve_metadata_space<D: Disk>(cx: &mut Cx<'_, D>) {
     let entry = cx.entry(META_LOG).expect("the metadata log was just opened or rolled");
-    let open = entry.log.as_ref().expect("the metadata log was just opened or rolled");
+    let open = entry.log().expect("the metadata log was just opened or rolled");
     let (base, _) = open.segments.sizes().last().expect("a log has an active segment");
-    let dir = entry.dir;
+    let dir = entry.dir();
     let path = format!("{}/{base:020}.log", open.name().dir_name());
     let bytes = u64::from(open.config().segment_bytes);
     cx.dirs[dir].tasks.push(Task::Reserve { path, bytes });

@@ -297,7 +297,7 @@ impl<D: Disk> StorageManager<D> {
             Ok(_) => self.moves.checkpoint_future_log(cx!(self), log),
             // The log was truncated or reopened meanwhile, so the copy is stale.
             Err(_) => {
-                let current = self.logs.get(log).map_or(generation, |entry| entry.generation);
+                let current = self.logs.get(log).map_or(generation, |entry| entry.generation());
                 self.moves.start(cx!(self), log, current, dir);
             }
         }

@@ -172,11 +172,13 @@ pub(super) fn job_done<D: Disk>(cx: &mut Cx<'_, D>, SetAsideResult { mut event, 
 
 /// Has the flushers remove every remaining copy of a topic's deleted records.
 pub(super) fn erase<D: Disk>(cx: &mut Cx<'_, D>, token: u64, topic: &str) {
-    for entry in cx.logs.entries_mut().filter(|entry| entry.name.topic == topic) {
-        let Some(open) = &mut entry.log else { continue };
-        let is_checkpointed = entry.start >= Some(open.start());
+    for entry in cx.logs.entries_mut().filter(|entry| entry.name().topic == topic) {
+        let dir = entry.dir();
+        let checkpointed_start = entry.checkpointed_start();
+        let Some(open) = entry.log_mut() else { continue };
+        let is_checkpointed = checkpointed_start >= Some(open.start());
         let sweep = if is_checkpointed { open.defer_sweep(Millis::MAX, Some(open.start())) } else { None };
-        cx.dirs[entry.dir].tasks.extend(sweep.into_iter().chain([open.defer_erase_lost()]).map(Task::Deferred));
+        cx.dirs[dir].tasks.extend(sweep.into_iter().chain([open.defer_erase_lost()]).map(Task::Deferred));
     }
     cx.logs.clear_copies();
     cx.dirs.iter_mut().for_each(|dir| dir.tasks.push(Task::Erase(token)));

@@ -18,7 +18,7 @@ impl<D: Disk> StorageManager<D> {
     /// Whether [`StorageManager::close`] may be called. A node that never became ready after a crash or a data loss must
     /// not leave a clean-shutdown file, which would hide that from the controller.
     pub fn may_close_cleanly(&self, logs_loaded: bool) -> bool {
-        let is_intact = || self.logs.entries().all(|entry| entry.missing_range.is_none());
+        let is_intact = || self.logs.entries().all(|entry| !entry.loss.has_missing_records());
         self.opener.is_metadata_current() || (logs_loaded && self.dirs.iter().all(|dir| dir.was_clean) && is_intact())
     }
 
@@ -78,7 +78,7 @@ fn close_dir<D: Disk>(cx: &mut Cx<'_, D>, moves: &Moves<D>, dir: usize) -> DiskR
     let state = &cx.dirs[dir];
     let disk = state.disk.clone();
     Flusher::close(&state.flusher, &disk)?;
-    let together = cx.logs.entries().filter(|entry| entry.dir == dir).count() >= SYNC_TOGETHER_LOGS;
+    let together = cx.logs.entries().filter(|entry| entry.dir() == dir).count() >= SYNC_TOGETHER_LOGS;
     let starts = log_starts(cx, moves, dir);
     let reasons = super::start_reasons::start_reasons(cx, dir, &starts);
     // The clean-shutdown file vouches for every log that has a recovery point.
@@ -86,17 +86,17 @@ fn close_dir<D: Disk>(cx: &mut Cx<'_, D>, moves: &Moves<D>, dir: usize) -> DiskR
     let mut epochs = Vec::new();
     let mut checkpoints = Vec::new();
     let mut all_closed = true;
-    for (log, entry) in cx.logs.with_ids_mut().filter(|(_, entry)| entry.dir == dir) {
-        let Some(mut open) = entry.log.take() else {
+    for (log, entry) in cx.logs.with_ids_mut().filter(|(_, entry)| entry.dir() == dir) {
+        let Some(mut open) = entry.close() else {
             all_closed = false;
-            points.extend(entry.recovery_point.map(|point| (checkpoint_key(&entry.name), point)));
+            points.extend(entry.kept_recovery_point().map(|point| (checkpoint_key(entry.name()), point)));
             continue;
         };
         checkpoints.extend(open.checkpoints.defer_store_last(
             &open.segments,
             &open.epochs,
             &open.txn_index,
-            state.recorded_high_watermark(&entry.name),
+            state.recorded_high_watermark(entry.name()),
         ));
         let end = if together {
             epochs.extend(open.finish()?.epochs);
@@ -105,8 +105,9 @@ fn close_dir<D: Disk>(cx: &mut Cx<'_, D>, moves: &Moves<D>, dir: usize) -> DiskR
             open.close()?
         };
         // Any other loss has been reported to the controller, which handles it.
-        let point = if log == META_LOG || entry.keeps_loss { entry.checkpointed_point(end, end) } else { end };
-        points.insert(checkpoint_key(&entry.name), point);
+        let point =
+            if log == META_LOG || entry.loss.is_unresolved() { entry.loss.recovery_point(end, end) } else { end };
+        points.insert(checkpoint_key(entry.name()), point);
     }
     if together {
         sync_everything(&disk)?;

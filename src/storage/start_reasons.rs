@@ -9,6 +9,16 @@ use crate::removal::{LogStart, StartReason};
 use crate::step::Input;
 use crate::types::{LogId, META_LOG, Offset};
 
+/// A log's start offset with its reason. `None` until the log has been open.
+#[derive(Clone, Copy, Default)]
+pub(super) struct KnownStart(Option<LogStart>);
+
+impl KnownStart {
+    pub fn offset(self) -> Offset {
+        self.0.unwrap_or_default().offset()
+    }
+}
+
 /// Call this when the records below `offset` leave a log.
 pub(super) fn record_moved_start<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, offset: Offset, reason: StartReason) {
     update_start_reason(cx, log, |known| known.moved_to(offset, reason));
@@ -21,7 +31,7 @@ pub(super) fn record_found_start<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, offset
 
 pub(super) fn mark_older_records<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, are_kept: bool) {
     update_start_reason(cx, log, |known| known.before_leader(are_kept));
-    if let Some(dir) = cx.entry(log).map(|entry| entry.dir) {
+    if let Some(dir) = cx.entry(log).map(|entry| entry.dir()) {
         cx.dirs[dir].due.log_starts = true;
     }
 }
@@ -29,8 +39,8 @@ pub(super) fn mark_older_records<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, are_ke
 /// The reasons for a directory's checkpoint of `starts`.
 pub(super) fn start_reasons<D: Disk>(cx: &Cx<'_, D>, dir: usize, starts: &Offsets) -> StartReasons {
     let mut reasons = cx.dirs[dir].start_reasons.clone();
-    for entry in cx.logs.entries().filter(|entry| !entry.keeps_loss) {
-        reasons.extend(entry.start_reason.map(|start| (checkpoint_key(&entry.name), start)));
+    for entry in cx.logs.entries().filter(|entry| !entry.loss.is_unresolved()) {
+        reasons.extend(entry.known_start.0.map(|start| (checkpoint_key(entry.name()), start)));
     }
     reasons.retain(|key, start| (start.offset() > 0 || start.is_before_leader()) && starts.contains_key(key));
     reasons
@@ -43,9 +53,9 @@ fn update_start_reason<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, change: impl FnO
     }
     // An effect may follow the deletion of its log.
     let Some(entry) = cx.logs.get_mut(log) else { return };
-    let stored = || cx.dirs[entry.dir].start_reasons.get(&checkpoint_key(&entry.name)).copied();
-    let start = change(entry.start_reason.or_else(stored).unwrap_or_default());
-    if entry.start_reason.replace(start).unwrap_or_default() != start {
+    let stored = || cx.dirs[entry.dir()].start_reasons.get(&checkpoint_key(entry.name())).copied();
+    let start = change(entry.known_start.0.or_else(stored).unwrap_or_default());
+    if entry.known_start.0.replace(start).unwrap_or_default() != start {
         cx.out.inputs.push(Input::StartReason { log, start });
     }
 }

@@ -29,8 +29,8 @@ pub(super) fn find_strays<D: Disk>(cx: &mut Cx<'_, D>) {
     rename_duplicate_logs(cx);
     forget_absent_logs(cx);
     // A log that could not be opened for lack of space is tried again.
-    let closed = cx.logs.entries().filter(|entry| entry.log.is_none());
-    let wanted: BTreeSet<String> = closed.map(|entry| aside_dir_name(&entry.name)).collect();
+    let closed = cx.logs.entries().filter(|entry| entry.log().is_none());
+    let wanted: BTreeSet<String> = closed.map(|entry| aside_dir_name(entry.name())).collect();
     for index in 0..cx.dirs.len() {
         if cx.dirs[index].replayed.is_damaged {
             // If this fails, the next start reports the damage again.
@@ -44,7 +44,7 @@ pub(super) fn find_strays<D: Disk>(cx: &mut Cx<'_, D>) {
 /// Drops the recovery points of logs that are neither on disk nor wanted by the node. A crash after a log was set
 /// aside leaves one, and a later topic of that name would count as damaged.
 fn forget_absent_logs<D: Disk>(cx: &mut Cx<'_, D>) {
-    let wanted: BTreeSet<_> = cx.logs.entries().map(|entry| checkpoint_key(&entry.name)).collect();
+    let wanted: BTreeSet<_> = cx.logs.entries().map(|entry| checkpoint_key(entry.name())).collect();
     for dir in cx.dirs.iter_mut() {
         let present = dir.of_unopened(&dir.recovery_points);
         let absent = dir.recovery_points.keys().filter(|key| !wanted.contains(*key) && !present.contains_key(*key));
@@ -58,11 +58,11 @@ fn forget_absent_logs<D: Disk>(cx: &mut Cx<'_, D>) {
 /// falls behind from now on, and would be served whenever the other disk is missing. Blocks, so that no write
 /// comes first.
 fn rename_duplicate_logs<D: Disk>(cx: &mut Cx<'_, D>) {
-    for entry in cx.logs.entries().filter(|entry| entry.log.is_some()) {
-        let name = entry.name.dir_name();
+    for entry in cx.logs.entries().filter(|entry| entry.log().is_some()) {
+        let name = entry.name().dir_name();
         for dir in cx.dirs.iter_mut().filter(|dir| dir.online && dir.unopened.contains(&name)) {
             // A crash during its creation leaves a directory without a topic ID, which this topic would adopt too.
-            if topic_id_of(&dir.disk, &name).is_ok_and(|id| id.is_some_and(|id| id != entry.name.topic_id)) {
+            if topic_id_of(&dir.disk, &name).is_ok_and(|id| id.is_some_and(|id| id != entry.name().topic_id)) {
                 continue;
             }
             let path = dir.path.join(&name).display().to_string();

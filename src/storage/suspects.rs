@@ -31,7 +31,7 @@ impl Suspects {
     pub fn add<D: Disk>(&mut self, now: Millis, logs: &Logs<D>, log: LogId, offsets: &Range<Offset>) {
         let Some(entry) = logs.get(log) else { return };
         let first = offsets.start..offsets.start.saturating_add(1);
-        let Some(open) = entry.log.as_ref().filter(|open| open.segments.check_readable(first).is_ok()) else { return };
+        let Some(open) = entry.log().filter(|open| open.segments.check_readable(first).is_ok()) else { return };
         let segments = open.segments.whole_segments(offsets);
         let key = (log, segments.start);
         self.recent.retain(|_, at| now - *at < SUSPECT_AGAIN_MS);
@@ -39,7 +39,7 @@ impl Suspects {
             return;
         }
         self.recent.insert(key, now);
-        self.queued.push(Suspect { log, dir: entry.dir, segments, since: now });
+        self.queued.push(Suspect { log, dir: entry.dir(), segments, since: now });
     }
 
     /// When the scrubber has to run, to take the queue.

@@ -3,7 +3,6 @@
 
 use super::context::Cx;
 use super::flush::Task;
-use super::logs::Entry;
 use crate::log::Disk;
 use crate::types::Millis;
 
@@ -43,12 +42,14 @@ impl Sweeper {
     fn sweep<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, due: Millis, only_dir: Option<usize>) {
         let mut budget = SWEEP_LOGS_MAX;
         for entry in cx.logs.entries_mut() {
-            let Entry { dir, log: Some(open), start, .. } = entry else { continue };
-            let state = &mut cx.dirs[*dir];
-            if !state.online || only_dir.is_some_and(|only| only != *dir) {
+            let dir = entry.dir();
+            let start = entry.checkpointed_start();
+            let Some(open) = entry.log_mut() else { continue };
+            let state = &mut cx.dirs[dir];
+            if !state.online || only_dir.is_some_and(|only| only != dir) {
                 continue;
             }
-            let is_checkpointed = *start >= Some(open.start());
+            let is_checkpointed = start >= Some(open.start());
             let due = if state.health.is_full && is_checkpointed { Millis::MAX } else { due };
             if open.deleted.sweep_due(&open.segments).is_some_and(|at| at <= due) {
                 if budget == 0 {
@@ -57,7 +58,7 @@ impl Sweeper {
                 }
                 budget -= 1;
             }
-            if let Some(removal) = open.defer_sweep(due, *start) {
+            if let Some(removal) = open.defer_sweep(due, start) {
                 state.tasks.push(Task::Deferred(removal));
                 // The files must not go a round before their checkpoint.
                 state.due.log_starts |= !is_checkpointed && !state.due.advanced_starts.is_empty();

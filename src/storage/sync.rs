@@ -104,8 +104,11 @@ pub(super) fn report_syncs<D: Disk>(cx: &mut Cx<'_, D>, moves: &Moves<D>, result
     let sync_error = result.failure.as_ref().map(storage_error);
     // A full disk may have refused the checkpoint. The records are on disk all the same, and coordinators must go on.
     for FirstSync { synced: (log, generation, end), is_checkpointed } in std::mem::take(&mut result.first_syncs) {
-        if let Some(entry) = cx.entry(log).filter(|entry| entry.generation == generation) {
-            entry.is_checkpointed |= is_checkpointed && result.has_recorded_recovery_points;
+        if is_checkpointed
+            && result.has_recorded_recovery_points
+            && let Some(entry) = cx.entry(log).filter(|entry| entry.generation() == generation)
+        {
+            entry.on_first_sync_checkpointed();
         }
         cx.out.inputs.push(Input::Synced { log, generation, result: sync_error.clone().map_or(Ok(end), Err) });
     }
@@ -118,9 +121,9 @@ pub(super) fn report_syncs<D: Disk>(cx: &mut Cx<'_, D>, moves: &Moves<D>, result
         if let (None, Ok((_, open))) = (&sync_error, cx.open_log(log, generation)) {
             open.synced(end);
         }
-        let entry = cx.logs.get(log).filter(|entry| entry.generation == generation);
+        let entry = cx.logs.get(log).filter(|entry| entry.generation() == generation);
         // A log that has moved away meanwhile was synced in its new directory.
-        let has_left = entry.is_some_and(|entry| entry.dir != dir);
+        let has_left = entry.is_some_and(|entry| entry.dir() != dir);
         let result = if has_left { Ok(()) } else { sync_error.clone().map_or(Ok(()), Err) };
         if result.is_ok() && end > 0 && entry.is_some_and(|entry| entry.needs_checkpoint()) && !has_left {
             let due = &mut cx.dirs[dir].due;

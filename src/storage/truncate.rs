@@ -17,7 +17,7 @@ use crate::log::checkpoint::HIGH_WATERMARKS;
 use crate::log::{Disk, DiskResult, Log, LogSeed, Truncation};
 use crate::removal::{Cause, Removal, StartReason};
 use crate::step::Input;
-use crate::types::{LogId, Millis};
+use crate::types::{LogId, Millis, Offset};
 
 /// A log on its way through truncation.
 pub(super) struct TruncatedLog<D: Disk> {
@@ -67,31 +67,18 @@ pub(super) fn start_truncation<D: Disk>(
     assert!(!cx.holds.contains(log), "a truncation meets no write, roll or promotion of its log");
     // The log may have been deleted while the truncation was held. The node then expects no answer.
     let Some(entry) = cx.logs.get_mut(log) else { return false };
-    entry.generation = generation;
-    entry.in_job = false;
-    let dir = entry.dir;
+    let dir = entry.dir();
     let marked = cx.dirs[dir].mark_in_use();
     let is_usable = marked.is_ok() && cx.dirs[dir].online;
-    let (Some(open), true) = (entry.log.take(), is_usable) else {
-        let not_open = StorageError::new(format!("cannot truncate {}: the log is not open", entry.name.dir_name()));
+    let recovery_point = entry.log().and_then(|open| recovery_point_during(open, truncation));
+    let Some(open) = entry.begin_truncation(generation, recovery_point, is_usable) else {
+        let not_open = StorageError::new(format!("cannot truncate {}: the log is not open", entry.name().dir_name()));
         if let Err(error) = marked {
             cx.disk_failed(dir, &error);
         }
         cx.out.inputs.push(Input::Opened { log, generation, result: Err(not_open) });
         return false;
     };
-    let intact_end = match truncation {
-        Truncation::From(to) => open
-            .segments
-            .sizes()
-            .map(|(base, _)| base)
-            .chain(open.checkpoints.stored_offset())
-            .filter(|offset| *offset <= to)
-            .max(),
-        Truncation::All(_) => None,
-    };
-    entry.recovery_point = intact_end.map(|offset| offset.min(open.recovery_point()));
-    entry.in_job = true;
     // After a crash, a log that ends below its checkpointed high watermark would count as damaged.
     let (Truncation::From(end) | Truncation::All(end)) = truncation;
     let state = &mut cx.dirs[dir];
@@ -115,6 +102,14 @@ pub(super) fn start_truncation<D: Disk>(
     true
 }
 
+/// The recovery point to checkpoint while a log is truncated.
+fn recovery_point_during<D: Disk>(open: &Log<D>, truncation: Truncation) -> Option<Offset> {
+    let Truncation::From(to) = truncation else { return None };
+    let bases = open.segments.sizes().map(|(base, _)| base);
+    let intact_end = bases.chain(open.checkpoints.stored_offset()).filter(|offset| *offset <= to).max()?;
+    Some(intact_end.min(open.recovery_point()))
+}
+
 /// Starts the job that rebuilds the log's state, or reports the failure. If the truncation has failed and the log was
 /// deleted meanwhile, returns its log directory and its name, to be discarded.
 pub(super) fn finish_truncation<D: Disk>(
@@ -131,17 +126,17 @@ pub(super) fn finish_truncation<D: Disk>(
         if deletions.is_deleting(&open.name().dir_name()) {
             return Some((dir, open.name().clone()));
         }
-        if let Some(entry) = cx.entry(log).filter(|entry| entry.generation == generation) {
-            entry.in_job = false;
+        if let Some(entry) = cx.entry(log).filter(|entry| entry.generation() == generation) {
+            entry.on_truncation_failed();
         }
         cx.out.inputs.push(Input::Opened { log, generation, result: Err(storage_error(&error)) });
         return None;
     }
     if let (Some(entry), Truncation::All(start)) = (cx.entry(log), truncation)
-        && entry.generation == generation
+        && entry.generation() == generation
     {
-        entry.start = Some(start);
-        let has_advanced = start > entry.start_reason.unwrap_or_default().offset();
+        entry.on_restarted(start);
+        let has_advanced = start > entry.known_start.offset();
         if has_advanced && removal.cause() != Some(Cause::LogStart) {
             record_moved_start(cx, log, start, StartReason::Source);
         }

@@ -63,7 +63,7 @@ pub(super) fn write_side_files<D: Disk>(cx: &mut Cx<'_, D>, log: LogId) -> DiskR
 /// Starts a job for the appends and the log's queued index writes, if there are any.
 pub(super) fn spawn_write<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, appends: Option<Appends<D::File>>) {
     // Held operations are also released for a log that is deleted or closed. Its appends have failed by now.
-    let Some(generation) = cx.entry(log).map(|entry| entry.generation) else { return };
+    let Some(generation) = cx.entry(log).map(|entry| entry.generation()) else { return };
     let Ok((dir, open)) = cx.open_log(log, generation) else { return };
     let side = open.side_writes.take(&open.segments);
     if side.is_none() && appends.is_none() {

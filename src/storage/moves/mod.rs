@@ -52,6 +52,16 @@ pub(super) struct Moves<D: Disk> {
     promotions: BTreeMap<LogId, Promotion<D>>,
 }
 
+/// The target directory of a log's move that starts once the log's current job is done.
+#[derive(Clone, Copy, Default)]
+pub(super) struct DeferredMove(Option<usize>);
+
+impl DeferredMove {
+    pub fn is_waiting(self) -> bool {
+        self.0.is_some()
+    }
+}
+
 /// A copy that has nearly caught up, or the reason why there is none.
 pub(super) struct FutureLog<D: Disk> {
     log: LogId,
@@ -192,13 +202,13 @@ impl<D: Disk> Moves<D> {
         let is_online = cx.dirs.get(dir).is_some_and(|dir| dir.online);
         // The log may have been deleted since the move was requested.
         let Some(entry) = cx.entry(log) else { return };
-        let name = entry.name.clone();
+        let name = entry.name().clone();
         if !is_online {
             let message = format!("cannot move {}: the target log directory is offline", name.dir_name());
             return cx.report(Level::Warn, message);
         }
-        if is_busy || entry.log.as_ref().is_none_or(|open| open.compactor.has_unfinished_swap()) {
-            entry.deferred_move = Some(dir);
+        if is_busy || entry.log().is_none_or(|open| open.compactor.has_unfinished_swap()) {
+            entry.deferred_move.0 = Some(dir);
             return;
         }
         let Ok((from, open)) = cx.open_log(log, generation) else { return };
@@ -248,7 +258,8 @@ impl<D: Disk> Moves<D> {
         }
         for mut job in std::mem::take(&mut self.pacer.waiting) {
             let log_bytes = cx.open_log(job.log, job.generation).map(|(_, open)| open.size_bytes());
-            let is_redirected = cx.entry(job.log).and_then(|entry| entry.deferred_move).is_some_and(|to| to != job.dir);
+            let is_redirected =
+                cx.entry(job.log).and_then(|entry| entry.deferred_move.0).is_some_and(|to| to != job.dir);
             let log_bytes = match log_bytes {
                 Ok(bytes) if !is_redirected && cx.dirs[job.dir].online => bytes,
                 _ => {
@@ -280,8 +291,8 @@ impl<D: Disk> Moves<D> {
 
     pub fn start_deferred(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
         let Some(entry) = cx.entry(log) else { return };
-        if let Some(dir) = entry.deferred_move.take() {
-            let generation = entry.generation;
+        if let Some(dir) = entry.deferred_move.0.take() {
+            let generation = entry.generation();
             self.start(cx, log, generation, dir);
         }
     }
@@ -306,8 +317,8 @@ impl<D: Disk> Moves<D> {
         };
         self.future_logs.insert(log, future);
         let Some(entry) = cx.entry(log) else { return self.abandon_future_log(cx, log) };
-        let name = entry.name.dir_name();
-        let is_redirected = entry.deferred_move.is_some_and(|other| other != dir);
+        let name = entry.name().dir_name();
+        let is_redirected = entry.deferred_move.0.is_some_and(|other| other != dir);
         if let Some(reason) = failure {
             cx.report(Level::Error, format!("cannot move {name} to {}: {reason}", cx.dirs[dir].path.display()));
         } else if !is_redirected {

@@ -151,7 +151,7 @@ impl<D: Disk> Moves<D> {
     /// Postpones the deletion of a log until its promotion is done. Returns its directory's name, if it has a promotion.
     pub fn postpone_deletion(&mut self, cx: &mut Cx<'_, D>, log: LogId) -> Option<String> {
         let promotion = self.promotions.get_mut(&log)?;
-        promotion.deleted = Some(cx.entry(log)?.name.dir_name());
+        promotion.deleted = Some(cx.entry(log)?.name().dir_name());
         promotion.deleted.clone()
     }
 
@@ -174,8 +174,8 @@ impl<D: Disk> Moves<D> {
     pub fn promote_future_log(&mut self, cx: &mut Cx<'_, D>, log: LogId, generation: u32) {
         // The log may have been deleted while the effect was held.
         let Some(entry) = cx.entry(log) else { return };
-        let previous = std::mem::replace(&mut entry.generation, generation);
-        let name = entry.name.dir_name();
+        let previous = entry.on_promotion_requested(generation);
+        let name = entry.name().dir_name();
         match self.future_logs.get_mut(&log).filter(|future| future.generation == previous) {
             Some(future) => {
                 future.generation = generation;
@@ -212,18 +212,12 @@ impl<D: Disk> Moves<D> {
         log: LogId,
         checkpoint_error: Option<DiskError>,
     ) {
-        let future = self.future_logs.remove(&log);
-        let entry = cx.entry(log).expect("an open log has an entry");
-        let (Some(old), Some(FutureLog { generation, name, dir, copy: Ok(copy), .. })) = (entry.log.take(), future)
-        else {
-            unreachable!("only an open log with a copy is promoted");
+        let Some(FutureLog { generation, name, dir, copy: Ok(copy), .. }) = self.future_logs.remove(&log) else {
+            unreachable!("only a log with a copy is promoted");
         };
-        let from = entry.dir;
-        entry.dir = dir;
-        entry.leaving = Some(from);
-        entry.start = Some(old.start());
-        entry.in_job = true;
-        entry.promotions = entry.promotions.wrapping_add(1);
+        let entry = cx.entry(log).expect("an open log has an entry");
+        let from = entry.dir();
+        let old = entry.begin_promotion(dir);
         // A later log of this name is created there only after a round, and so after the cancellation.
         cx.dirs[from].tasks.push(Task::CancelAppends(name.dir_name()));
         cx.dirs[from].stale.insert(checkpoint_key(&name));

@@ -57,8 +57,8 @@ impl<D: Disk> Moves<D> {
             .map(|(log, _, open)| (log, open.size_bytes()));
         let Some((log, bytes)) = choose_log(sizes, excess) else { return };
         let entry = cx.entry(log).expect("an open log has an entry");
-        let name = entry.name.dir_name();
-        let generation = entry.generation;
+        let name = entry.name().dir_name();
+        let generation = entry.generation();
         let message = format!(
             "self-healing moves {name} ({bytes} bytes) out of {}: its disk has exceeded \
              self.healing.disk.percent={limit}, and is {}% full",
@@ -76,7 +76,7 @@ impl<D: Disk> Moves<D> {
             return false;
         }
         if let Some((log, to)) = self.relief.current.take() {
-            let has_failed = cx.entry(log).is_some_and(|entry| entry.dir != to);
+            let has_failed = cx.entry(log).is_some_and(|entry| entry.dir() != to);
             let backoff_ms = if has_failed { cx.options.healing.delay_ms } else { 0 };
             self.relief.not_before = now.saturating_add(backoff_ms.max(cx.options.healing.probe_interval_ms() * 3 / 2));
         }

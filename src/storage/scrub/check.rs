@@ -99,8 +99,7 @@ impl Scrubber {
         offsets: &Range<Offset>,
         purpose: Purpose,
     ) {
-        let found =
-            cx.entry(log).and_then(|entry| Some((entry.dir, entry.log.as_ref()?.segments.whole_segments(offsets))));
+        let found = cx.entry(log).and_then(|entry| Some((entry.dir(), entry.log()?.segments.whole_segments(offsets))));
         let Some((dir, left)) = found else { return end_check(cx, log, purpose, false) };
         self.push_check(dir, log, left, purpose);
     }

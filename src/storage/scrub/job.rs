@@ -132,7 +132,7 @@ impl Scrubber {
 
 /// `None` unless the log is open and online.
 pub(super) fn layout_of<D: Disk>(cx: &mut Cx<'_, D>, log: LogId) -> Option<Layout> {
-    let (generation, promotions) = cx.entry(log).map(|entry| (entry.generation, entry.promotions))?;
+    let (generation, promotions) = cx.entry(log).map(|entry| (entry.generation(), entry.promotions()))?;
     let (dir, open) = cx.open_log(log, generation).ok()?;
     Some(Layout { name: open.name().clone(), dir, generation, promotions, version: open.segments.layout_version() })
 }

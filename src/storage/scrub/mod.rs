@@ -139,7 +139,7 @@ impl Scrubber {
         if open.segments.damage().has_regions() || self.reported.contains_key(&log) {
             self.reported.insert(log, None);
         }
-        if has_gap && let Some(generation) = cx.entry(log).map(|entry| entry.generation) {
+        if has_gap && let Some(generation) = cx.entry(log).map(|entry| entry.generation()) {
             self.incomplete.insert(log, generation);
         }
     }
@@ -147,10 +147,10 @@ impl Scrubber {
     /// Asks the node to reopen the logs whose producer state can now be completed.
     fn request_replays<D: Disk>(&mut self, cx: &mut Cx<'_, D>) {
         for (log, generation) in std::mem::take(&mut self.incomplete) {
-            let Some(entry) = cx.entry(log).filter(|entry| entry.generation == generation) else { continue };
-            let is_ready = entry.unsynced_recovery.is_none()
-                && entry.log.as_ref().is_some_and(|open| !open.gaps.is_still_damaged(&open.segments));
-            let dir = entry.dir;
+            let Some(entry) = cx.entry(log).filter(|entry| entry.generation() == generation) else { continue };
+            let is_ready = !entry.is_recovery_withheld()
+                && entry.log().is_some_and(|open| !open.gaps.is_still_damaged(&open.segments));
+            let dir = entry.dir();
             // Reopening would end the check that indexes the repaired batches.
             let DirScrubber { has_job, checks, .. } = &self.dirs[dir];
             if is_ready && !*has_job && !checks.iter().any(|check| check.confirms_repair_of(log)) {
@@ -167,10 +167,15 @@ impl Scrubber {
         let mut has_damaged_regions = false;
         if let Some(entry) = cx.logs.get_mut(log) {
             // The node must learn first that the log is open.
-            let (Some(open), None) = (&mut entry.log, &entry.unsynced_recovery) else { return };
-            cx.dirs[entry.dir].tasks.extend(open.defer_save_damaged_regions().map(Task::Deferred));
+            if entry.is_recovery_withheld() {
+                return;
+            }
+            let dir = entry.dir();
+            let checkpointed_start = entry.checkpointed_start();
+            let Some(open) = entry.log_mut() else { return };
+            cx.dirs[dir].tasks.extend(open.defer_save_damaged_regions().map(Task::Deferred));
             // A restart needs the damaged metadata until the new log start offset is checkpointed.
-            let start = if log == META_LOG { entry.start.unwrap_or(open.start()) } else { open.start() };
+            let start = if log == META_LOG { checkpointed_start.unwrap_or(open.start()) } else { open.start() };
             ranges.extend(open.segments.damage().ranges_from(start));
             has_damaged_regions = open.segments.damage().has_regions();
         }

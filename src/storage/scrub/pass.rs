@@ -195,7 +195,7 @@ impl Scrubber {
 
     /// Whether a job is opening, truncating or promoting a log. If so, the scrubber looks again soon.
     pub(super) fn waits_for_log<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, log: LogId) -> bool {
-        let dir = cx.entry(log).filter(|entry| entry.in_job).map(|entry| entry.dir);
+        let dir = cx.entry(log).filter(|entry| entry.is_in_job()).map(|entry| entry.dir());
         let waits = dir.is_some_and(|dir| cx.dirs[dir].online);
         if waits {
             self.wake(now + RETRY_MS);
@@ -255,8 +255,8 @@ impl Scrubber {
 }
 
 fn ranked_logs<D: Disk>(cx: &Cx<'_, D>, dir: usize, salt: i64) -> Vec<(i64, LogId)> {
-    let in_dir = cx.logs.with_ids().filter(|(_, entry)| entry.dir == dir);
-    let ranked = in_dir.map(|(log, entry)| (rank(&entry.name, salt), log));
+    let in_dir = cx.logs.with_ids().filter(|(_, entry)| entry.dir() == dir);
+    let ranked = in_dir.map(|(log, entry)| (rank(entry.name(), salt), log));
     let mut logs: Vec<(i64, LogId)> = ranked.collect();
     logs.shared_sort_by_key(|log| std::cmp::Reverse(*log));
     logs
