@@ -26,10 +26,10 @@ pub(super) fn dir_for_new_log<D: Disk>(dirs: &[LogDir<D>], log: LogId) -> Option
     let load = |dir: &LogDir<D>| {
         let space = match dir.health.space {
             Some(space) if has_sizes => space,
-            _ => return dir.log_count as u128,
+            _ => return dir.inventory.log_count() as u128,
         };
         let sharing = online().filter(|(_, other)| other.health.file_system == dir.health.file_system).count();
-        (((dir.log_count * sharing) as u128) << 64) / u128::from(space.total_bytes.max(1))
+        (((dir.inventory.log_count() * sharing) as u128) << 64) / u128::from(space.total_bytes.max(1))
     };
     let best = online().min_by_key(|&(_, dir)| (dir.cordoned, !dir.is_responsive(), dir.health.is_full, load(dir)));
     best.map(|(index, _)| index)
@@ -61,9 +61,9 @@ mod tests {
         manager.dirs[2].health.is_full = true;
         for _ in 0..40 {
             let dir = dir_for_new_log(&manager.dirs, LogId(1)).unwrap();
-            manager.dirs[dir].log_count += 1;
+            manager.dirs[dir].inventory.on_log_created();
         }
-        assert_eq!([0, 1, 2].map(|dir| manager.dirs[dir].log_count), [10, 30, 0]);
+        assert_eq!([0, 1, 2].map(|dir| manager.dirs[dir].inventory.log_count()), [10, 30, 0]);
     }
 
     #[test]

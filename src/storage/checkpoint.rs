@@ -1,9 +1,8 @@
 //! A log directory's offset checkpoints: when they are rewritten, and what they contain.
 //!
-//! A part that changes an offset only flags the file in the directory's [`DueCheckpoints`](super::dir::DueCheckpoints).
-//! Before each round of group commit, [`queue_due_checkpoints`] builds the flagged files from the logs, so that a file is
-//! written once however many logs changed. [`Checkpoints`] has the two timers that set flags: for the periodic checkpoint
-//! of the recovery points, and for a retry on a full disk.
+//! Each directory's [`OffsetCheckpoints`](super::offset_checkpoints::OffsetCheckpoints) knows which files are due. Before
+//! each round of group commit, [`queue_due_checkpoints`] builds those from the logs. [`Checkpoints`] has the two timers:
+//! for the periodic checkpoint of the recovery points, and for a retry on a full disk.
 
 use super::context::Cx;
 use super::flush::{FirstSync, LogOffset, Task};
@@ -14,8 +13,8 @@ use super::start_reasons::start_reasons;
 use super::wal::Request;
 use super::{checkpoint_key, storage_error};
 use crate::collections::CollectMap;
-use crate::log::checkpoint::{CLEANED, HIGH_WATERMARKS, Offsets, RECOVERY_POINTS};
-use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, LogCheckpoint, parse_dir_name};
+use crate::log::checkpoint::{CLEANED, Offsets, RECOVERY_POINTS};
+use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, LogCheckpoint};
 use crate::planted::Flaw;
 use crate::step::Input;
 use crate::types::{LogId, Millis, Offset};
@@ -72,17 +71,17 @@ impl Checkpoints {
         error: &DiskError,
         advanced: Vec<LogOffset>,
     ) {
-        cx.dirs[dir].failed.log_starts = true;
+        let is_full = error.kind == DiskErrorKind::Full;
+        cx.dirs[dir].checkpoints.on_write_failed(if is_full { advanced } else { Vec::new() });
         cx.disk_failed(dir, error);
-        if error.kind == DiskErrorKind::Full {
-            cx.dirs[dir].failed.advanced_starts.extend(advanced);
+        if is_full {
             self.retry_at.get_or_insert(now + RETRY_MS);
         }
     }
 
     /// The checkpoints still mention the deleted log of this name, so after a crash a new log would inherit its entries.
     pub fn retry_deletion<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, dir: usize, name: String) {
-        cx.dirs[dir].failed.deleted.push(name);
+        cx.dirs[dir].checkpoints.on_deletion_failed(name);
         self.retry_at.get_or_insert(now + RETRY_MS);
     }
 
@@ -128,21 +127,13 @@ impl Checkpoints {
 
 /// Adds the checkpoint files that are due to the directory's next round.
 pub(super) fn queue_due_checkpoints<D: Disk>(cx: &mut Cx<'_, D>, moves: &Moves<D>, dir: usize) {
-    let state = &mut cx.dirs[dir];
-    if state.is_writing_starts && state.due.has_only_advanced_starts() && state.opens_after_checkpoint.is_empty() {
-        return;
-    }
-    state.is_writing_starts |= !state.due.advanced_starts.is_empty();
-    let due = std::mem::take(&mut state.due);
-    // A later topic of the same name must not inherit any checkpoint entry of a deleted one.
-    let opens = std::mem::take(&mut cx.dirs[dir].opens_after_checkpoint);
-    let has_deletions = !due.deleted.is_empty() || !opens.is_empty();
+    let Some(due) = cx.dirs[dir].checkpoints.take_due() else { return };
     let mut tasks = Vec::new();
-    if due.log_starts || has_deletions || !due.advanced_starts.is_empty() {
+    if due.log_starts {
         let starts = log_starts(cx, moves, dir);
         tasks.push(Task::LogStarts { reasons: start_reasons(cx, dir, &starts), starts, advanced: due.advanced_starts });
     }
-    if due.recovery_points || has_deletions {
+    if due.recovery_points {
         let points = recovery_points(cx, dir);
         for synced in due.first_syncs {
             let point = cx.entry(synced.0).and_then(|entry| points.get(&checkpoint_key(entry.name())));
@@ -150,20 +141,16 @@ pub(super) fn queue_due_checkpoints<D: Disk>(cx: &mut Cx<'_, D>, moves: &Moves<D
         }
         tasks.push(Task::Checkpoint(RECOVERY_POINTS, points));
     }
-    if due.cleaner_offsets || has_deletions {
+    if due.cleaner_offsets {
         tasks.push(Task::Checkpoint(CLEANED, cleaner_offsets(cx, dir)));
     }
     let state = &mut cx.dirs[dir];
-    let before = state.high_watermarks.len();
-    for (topic, partition) in due.deleted.iter().filter_map(|name| parse_dir_name(name)) {
-        state.high_watermarks.remove(&(topic.to_owned(), partition));
-    }
-    if state.high_watermarks.len() < before || !opens.is_empty() {
-        tasks.push(Task::Checkpoint(HIGH_WATERMARKS, state.high_watermarks.clone()));
+    if due.high_watermarks {
+        tasks.push(state.checkpoints.high_watermarks_task());
     }
     state.tasks.append(&mut tasks);
     state.tasks.extend(due.deleted.into_iter().map(Task::Release));
-    state.tasks.extend(opens.into_iter().map(Task::Open));
+    state.tasks.extend(due.opens.into_iter().map(Task::Open));
 }
 
 /// Reports the log start offsets that a round has checkpointed, or the `error` that prevented it.
@@ -179,19 +166,15 @@ pub(super) fn report_advanced_starts<D: Disk>(cx: &mut Cx<'_, D>, advanced: &[Lo
 
 fn checkpoint_recovery_points<D: Disk>(cx: &mut Cx<'_, D>) {
     for dir in cx.dirs.iter_mut().filter(|dir| dir.online) {
-        dir.due.recovery_points = true;
+        dir.checkpoints.on_interval();
         dir.tasks.push(Task::WriteAhead(Request::Checkpoint));
-        dir.due.log_starts |= std::mem::take(&mut dir.failed.log_starts);
     }
 }
 
 fn retry_checkpoints<D: Disk>(cx: &mut Cx<'_, D>) {
-    for dir in 0..cx.dirs.len() {
-        let mut starts = std::mem::take(&mut cx.dirs[dir].failed.advanced_starts);
-        starts.retain(|(log, generation, _)| cx.entry(*log).is_some_and(|entry| entry.generation() == *generation));
-        let state = &mut cx.dirs[dir];
-        state.due.advanced_starts.append(&mut starts);
-        state.due.deleted.append(&mut state.failed.deleted);
+    let logs = &*cx.logs;
+    for dir in cx.dirs.iter_mut() {
+        dir.checkpoints.retry(|log, generation| logs.get(log).is_some_and(|entry| entry.generation() == generation));
     }
 }
 
@@ -204,26 +187,21 @@ pub(super) fn save_high_watermarks<D: Disk>(cx: &mut Cx<'_, D>, offsets: &[(LogI
         }
     }
     for (dir, offsets) in cx.dirs.iter_mut().zip(by_dir) {
-        if dir.online && dir.high_watermarks != offsets {
-            dir.high_watermarks.clone_from(&offsets);
-            dir.tasks.push(Task::Checkpoint(HIGH_WATERMARKS, offsets));
+        if dir.online {
+            dir.tasks.extend(dir.checkpoints.replace_high_watermarks(offsets));
         }
     }
 }
 
 pub(super) fn log_starts<D: Disk>(cx: &Cx<'_, D>, moves: &Moves<D>, dir: usize) -> Offsets {
+    let stored = &cx.dirs[dir].checkpoints.stored().log_starts;
     let start = |entry: &Entry<D>| match entry.log() {
         // An operator may put the missing partition directory back.
-        Some(log) if entry.loss.is_unresolved() && log.end() == 0 => {
-            cx.dirs[dir].log_starts.get(&checkpoint_key(entry.name())).copied()
-        }
+        Some(log) if entry.loss.is_unresolved() && log.end() == 0 => stored.get(&checkpoint_key(entry.name())).copied(),
         log => log.map(Log::start).or(entry.checkpointed_start()),
     };
     let arriving = moves.future_log_starts(dir);
-    offsets_in(cx.logs, dir, start)
-        .chain(cx.dirs[dir].of_unopened(&cx.dirs[dir].log_starts))
-        .chain(arriving)
-        .collect_map()
+    offsets_in(cx.logs, dir, start).chain(cx.dirs[dir].inventory.of_unopened(stored)).chain(arriving).collect_map()
 }
 
 fn recovery_points<D: Disk>(cx: &Cx<'_, D>, dir: usize) -> Offsets {
@@ -232,11 +210,12 @@ fn recovery_points<D: Disk>(cx: &Cx<'_, D>, dir: usize) -> Offsets {
         Some(log) => Some(entry.loss.recovery_point(log.end(), log.recordable_recovery_point())),
         None => entry.kept_recovery_point(),
     };
-    offsets_in(cx.logs, dir, point).chain(cx.dirs[dir].of_unopened(&cx.dirs[dir].recovery_points)).collect_map()
+    let stored = &cx.dirs[dir].checkpoints.stored().recovery_points;
+    offsets_in(cx.logs, dir, point).chain(cx.dirs[dir].inventory.of_unopened(stored)).collect_map()
 }
 
 fn cleaner_offsets<D: Disk>(cx: &Cx<'_, D>, dir: usize) -> Offsets {
-    let mut offsets = cx.dirs[dir].cleaner_offsets.clone();
+    let mut offsets = cx.dirs[dir].checkpoints.stored().cleaner_offsets.clone();
     offsets.extend(offsets_in(cx.logs, dir, |entry| entry.log().map(|open| open.compactor.cleaned_to())));
     offsets
 }

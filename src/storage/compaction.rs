@@ -618,8 +618,7 @@ impl<D: Disk> Cleaner<D> {
         open.finish_swap();
         let key = checkpoint_key(open.name());
         let cleaned_to = open.compactor.cleaned_to();
-        cx.dirs[dir].cleaner_offsets.insert(key, cleaned_to);
-        cx.dirs[dir].due.cleaner_offsets = true;
+        cx.dirs[dir].checkpoints.on_compacted(key, cleaned_to);
         if !self.installing.contains_key(&log) {
             cx.report(Level::Info, swap.summary.clone());
         }

@@ -137,14 +137,14 @@ impl Deletions {
         };
         // In every directory, because the log may have moved.
         let key = checkpoint_key(entry.name());
-        cx.dirs.iter_mut().for_each(|dir| dir.forget(&key));
+        cx.dirs.iter_mut().for_each(|dir| dir.checkpoints.drop_entries(&key));
         let dir = &mut cx.dirs[entry.dir()];
         let name = entry.name().dir_name();
         self.deleting.get_mut(&name).into_iter().for_each(|waiting| waiting.retain(|request| request.log != log));
-        dir.log_count = dir.log_count.saturating_sub(1);
+        dir.inventory.on_log_removed();
         if entry.log().is_none() {
             // There may be no directory to rename, and then nothing rewrites the checkpoints.
-            dir.stale.insert(key);
+            dir.checkpoints.rewrite_before_reuse(key);
         }
         match entry.close() {
             Some(open) => {
@@ -189,7 +189,7 @@ impl Deletions {
             if deletes {
                 state.strays.queue_discard(stray, removal);
             }
-        } else if !state.unopened.contains(folder) {
+        } else if !state.inventory.unopened().contains(folder) {
             return;
         } else if self.discard_unopened(cx, now, dir, stray.name.clone(), removal) {
             if deletes {
@@ -220,10 +220,10 @@ impl Deletions {
             return false;
         }
         let state = &mut cx.dirs[dir];
-        state.unopened.remove(&folder);
-        state.log_count = state.log_count.saturating_sub(1);
-        let start = state.log_starts.get(&key).copied().unwrap_or(0);
-        state.mark_stale(key);
+        state.inventory.claim(&folder);
+        state.inventory.on_log_removed();
+        let start = state.checkpoints.stored().log_starts.get(&key).copied().unwrap_or(0);
+        state.checkpoints.invalidate(key);
         self.note_removal(now, folder, start, removal);
         self.discard(cx, dir, name);
         true
@@ -258,7 +258,7 @@ impl Deletions {
 
     /// Starts step 2.
     pub fn renamed<D: Disk>(&mut self, cx: &mut Cx<'_, D>, dir: usize, name: String, renamed: String) {
-        cx.dirs[dir].due.deleted.push(name.clone());
+        cx.dirs[dir].checkpoints.on_deleted(name.clone());
         self.emptied.insert(name, renamed.clone());
         let removal = DirRemoval::files_only(cx.dirs[dir].disk.clone(), renamed);
         cx.spawn(Worker::Recovery(dir), Work::Remove(removal));

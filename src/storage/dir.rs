@@ -2,23 +2,23 @@
 
 use super::context::Options;
 use super::delete::DirRemoval;
-use super::flush::{FlushJob, FlushResult, Flusher, LogOffset, Task};
+use super::flush::{FlushJob, FlushResult, Flusher, Task};
 use super::ignore_missing;
+use super::inventory::Inventory;
 use super::log_checkpoints::CheckpointQueue;
-use super::recover::OpenJob;
+use super::offset_checkpoints::{OffsetCheckpoints, StoredOffsets};
 use super::reserve::{Purpose, Reserve, make_room, release_file};
 use super::set_aside::Strays;
 use super::wal::{self, Background};
-use crate::collections::CollectMap;
 use crate::event::StorageError;
 use crate::flow::Gathering;
 use crate::log::checkpoint::{
-    CACHE_TRUSTED, CLEAN_SHUTDOWN, CLEANED, HIGH_WATERMARKS, LOG_STARTS, LastRun, MetaProperties, Offsets,
-    RECOVERY_POINTS, read_last_run, read_offsets, remove_clean_shutdown, write_clean_shutdown, write_offsets,
+    CACHE_TRUSTED, CLEAN_SHUTDOWN, CLEANED, HIGH_WATERMARKS, LOG_STARTS, LastRun, MetaProperties, RECOVERY_POINTS,
+    read_last_run, read_offsets, remove_clean_shutdown, write_clean_shutdown, write_offsets,
 };
-use crate::log::start_reasons::{self, StartReasons};
+use crate::log::start_reasons;
 use crate::log::{DirEpoch, Disk, DiskErrorKind, DiskFile, DiskResult, is_deleted_dir, parse_dir_name};
-use crate::types::{Millis, Partition};
+use crate::types::Millis;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -42,60 +42,20 @@ pub struct LogDir<D: Disk> {
     pub(super) wal: Background<D::File>,
     pub(super) gathering: Gathering,
     pub(super) log_checkpoints: CheckpointQueue,
-    /// As of startup.
-    pub(super) recovery_points: Offsets,
-    /// As of startup.
-    pub(super) log_starts: Offsets,
-    /// As of startup.
-    pub(super) start_reasons: StartReasons,
+    pub(super) checkpoints: OffsetCheckpoints<D>,
     /// As it was found, and then as the node wants it stored.
     pub(super) epoch: Option<DirEpoch>,
     pub(super) is_epoch_due: bool,
-    /// The offset up to which each log is compacted.
-    pub(super) cleaner_offsets: Offsets,
-    /// As last written. Only logs with several replicas have one.
-    pub(super) high_watermarks: Offsets,
-    /// Partition directories found at startup that the node has not opened yet.
-    pub(super) unopened: BTreeSet<String>,
-    pub(super) log_count: usize,
+    pub(super) inventory: Inventory,
     pub(super) strays: Strays,
     pub(super) reserve: Reserve,
-    /// Partitions whose entries in the checkpoint files describe an earlier topic of the same name. The files are
-    /// rewritten before such a log is created, or a crash would let it inherit the entries.
-    pub(super) stale: BTreeSet<(String, Partition)>,
-    pub(super) opens_after_checkpoint: Vec<Box<OpenJob<D>>>,
     /// Deleted logs found at startup.
     pub(super) leftovers: Vec<DirRemoval<D>>,
     /// Tasks for the next flush job.
     pub(super) tasks: Vec<Task<D>>,
-    pub(super) due: DueCheckpoints,
-    /// A flush job is writing advanced log start offsets. The next ones wait for it, and share one checkpoint.
-    pub(super) is_writing_starts: bool,
-    /// Checkpoint updates that failed on a full disk.
-    pub(super) failed: DueCheckpoints,
     pub(super) in_use: Arc<InUseMarker>,
     /// Locked by the running flush job.
     pub(super) flusher: Arc<Mutex<Flusher<D>>>,
-}
-
-/// Checkpoint files to rewrite with the next flush job: once each, however many logs changed.
-#[derive(Default)]
-pub(super) struct DueCheckpoints {
-    pub recovery_points: bool,
-    pub log_starts: bool,
-    pub cleaner_offsets: bool,
-    /// Log start offsets that the node is told about once they are durable.
-    pub advanced_starts: Vec<LogOffset>,
-    /// The first syncs of sole replicas, which the node learns of once the recovery points are durable.
-    pub first_syncs: Vec<LogOffset>,
-    /// Deleted logs that the checkpoints still mention.
-    pub deleted: Vec<String>,
-}
-
-impl DueCheckpoints {
-    pub fn has_only_advanced_starts(&self) -> bool {
-        !(self.recovery_points || self.log_starts || self.cleaner_offsets) && self.deleted.is_empty()
-    }
 }
 
 /// The first write to a directory: `meta.properties` if the directory is new, and a sync that makes the removal of the
@@ -162,6 +122,13 @@ impl<D: Disk> LogDir<D> {
         let last_run = read_last_run(&disk);
         let lacks_start_reasons =
             stored.has_old_dot_files || epoch.as_ref().is_none_or(|stored| last_run.broker_epoch > Some(stored.epoch));
+        let offsets = StoredOffsets {
+            recovery_points,
+            start_reasons: start_reasons::read(&disk, &log_starts, lacks_start_reasons)?,
+            log_starts,
+            cleaner_offsets: read_offsets(&disk, CLEANED)?,
+            high_watermarks: read_offsets(&disk, HIGH_WATERMARKS)?,
+        };
         Ok(LogDir {
             path,
             online: true,
@@ -172,24 +139,14 @@ impl<D: Disk> LogDir<D> {
             wal: Background::new(),
             gathering: Gathering::default(),
             log_checkpoints: CheckpointQueue::default(),
-            recovery_points,
-            start_reasons: start_reasons::read(&disk, &log_starts, lacks_start_reasons)?,
-            log_starts,
+            checkpoints: OffsetCheckpoints::new(offsets, stale),
             epoch,
             is_epoch_due: false,
-            cleaner_offsets: read_offsets(&disk, CLEANED)?,
-            high_watermarks: read_offsets(&disk, HIGH_WATERMARKS)?,
-            log_count: unopened.len(),
+            inventory: Inventory::new(unopened),
             strays: Strays::default(),
             reserve: Reserve::default(),
-            unopened,
-            stale,
-            opens_after_checkpoint: Vec::new(),
             leftovers: deleted.into_iter().map(|name| remove(disk.clone(), name)).collect(),
             tasks: Vec::new(),
-            due: DueCheckpoints::default(),
-            is_writing_starts: false,
-            failed: DueCheckpoints::default(),
             in_use: Arc::new(InUseMarker { meta: new_meta, result: OnceLock::new() }),
             flusher: Arc::new(Mutex::new(Flusher::new())),
             last_run,
@@ -226,7 +183,7 @@ impl<D: Disk> LogDir<D> {
 
     /// The names of the partition directories that were found.
     pub fn partitions(&self) -> &BTreeSet<String> {
-        &self.unopened
+        self.inventory.unopened()
     }
 
     /// Restores the clean-shutdown file when startup is abandoned before any log was opened.
@@ -263,41 +220,12 @@ impl<D: Disk> LogDir<D> {
 
     /// Ends the waits for a round.
     pub(super) fn round_done(&mut self, now: Millis, result: &FlushResult<D>) {
-        self.is_writing_starts &= result.advanced_starts.is_empty();
+        self.checkpoints.on_round_done(&result.advanced_starts);
         if result.has_recorded_recovery_points {
             self.log_checkpoints.recovery_points_recorded();
         }
         let copy_round_us = result.wal.as_ref().and_then(|report| report.copy_round_us);
         self.gathering.note_round(now, result.jobs, copy_round_us);
-    }
-
-    /// The entries of `offsets` for logs that are not opened yet: a node may stop before it knows its topics.
-    pub(super) fn of_unopened(&self, offsets: &Offsets) -> Offsets {
-        let keys = self.unopened.iter().filter_map(|name| parse_dir_name(name));
-        let keys = keys.map(|(topic, partition)| (topic.to_owned(), partition));
-        keys.filter_map(|key| offsets.get(&key).map(|offset| (key, *offset))).collect_map()
-    }
-
-    /// Drops a log's checkpoint entries, so that a later log of the same name does not inherit them.
-    pub(super) fn forget(&mut self, key: &(String, Partition)) {
-        self.start_reasons.remove(key);
-        let maps = [&mut self.recovery_points, &mut self.log_starts, &mut self.cleaner_offsets];
-        if maps.map(|offsets| offsets.remove(key)).iter().any(Option::is_some) {
-            self.stale.insert(key.clone());
-        }
-    }
-
-    /// Whether a checkpoint has an entry for a partition that was never flushed here.
-    pub(super) fn has_orphan_entry(&self, key: &(String, Partition)) -> bool {
-        let has = |offsets: &Offsets| offsets.get(key).is_some_and(|offset| *offset > 0);
-        !has(&self.recovery_points)
-            && [&self.log_starts, &self.cleaner_offsets, &self.high_watermarks].into_iter().any(has)
-    }
-
-    pub(super) fn mark_stale(&mut self, key: (String, Partition)) {
-        self.forget(&key);
-        self.high_watermarks.remove(&key);
-        self.stale.insert(key);
     }
 
     /// After a failed write, the page cache may hold data that never reached the disk and treat it as clean. Removing

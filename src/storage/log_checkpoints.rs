@@ -3,15 +3,13 @@
 
 use super::checkpoint_key;
 use super::context::Cx;
-use super::dir::LogDir;
 use super::hold::Held;
 use super::job::{Work, Worker};
 use super::sync::sync_if_dirty;
 use super::write::write_side_files;
-use crate::event::LogName;
 use crate::log::{Disk, DiskErrorKind, DiskResult};
 use crate::step::Input;
-use crate::types::{LogId, META_LOG, Millis, Offset};
+use crate::types::{LogId, META_LOG, Millis};
 use std::collections::VecDeque;
 
 /// The distance between two checkpoints of a log.
@@ -49,13 +47,6 @@ impl CheckpointQueue {
     }
 }
 
-impl<D: Disk> LogDir<D> {
-    /// A log without a recorded high watermark has a single replica, and is never truncated.
-    pub(super) fn recorded_high_watermark(&self, name: &LogName) -> Offset {
-        self.high_watermarks.get(&checkpoint_key(name)).copied().unwrap_or(Offset::MAX)
-    }
-}
-
 pub(super) fn request_checkpoint_if_due<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, generation: u32) {
     if log != META_LOG
         && let Some(interval_bytes) = cx.options.checkpoint_interval_bytes
@@ -71,7 +62,8 @@ pub(super) fn choose_log_checkpoints<D: Disk>(cx: &mut Cx<'_, D>) {
         let dir = &mut cx.dirs[entry.dir()];
         let Some(open) = entry.log_mut() else { continue };
         let was_queued = open.checkpoints.has_chosen();
-        if open.choose_checkpoint(dir.recorded_high_watermark(open.name())) && !was_queued {
+        let high_watermark = dir.checkpoints.recorded_high_watermark(&checkpoint_key(open.name()));
+        if open.choose_checkpoint(high_watermark) && !was_queued {
             dir.log_checkpoints.logs.push_back(log);
         }
         dir.log_checkpoints.awaits_recovery_points = true;

@@ -48,7 +48,7 @@ pub(super) fn write_due_dir_epoch<D: Disk>(cx: &mut Cx<'_, D>, dir: usize) {
     let state = &mut cx.dirs[dir];
     if std::mem::take(&mut state.is_epoch_due) && state.online {
         // Once it has an epoch, a directory needs reasons for its log start offsets.
-        state.due.log_starts = true;
+        state.checkpoints.request_log_starts();
         state.tasks.extend(state.epoch.clone().map(Task::DirEpoch));
     }
 }
@@ -85,7 +85,6 @@ pub(super) fn forget_loss<D: Disk>(cx: &mut Cx<'_, D>, log: LogId) {
 }
 
 fn rewrite_checkpoints<D: Disk>(cx: &mut Cx<'_, D>, dir: usize) {
-    let due = &mut cx.dirs[dir].due;
-    due.log_starts = true;
-    due.recovery_points = true;
+    cx.dirs[dir].checkpoints.request_log_starts();
+    cx.dirs[dir].checkpoints.request_recovery_points();
 }

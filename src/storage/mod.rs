@@ -40,6 +40,7 @@ mod dir;
 mod flush;
 mod hold;
 mod invariants;
+mod inventory;
 mod job;
 mod log_checkpoints;
 mod logs;
@@ -47,6 +48,7 @@ mod lookup;
 mod loss;
 mod monitoring;
 mod moves;
+mod offset_checkpoints;
 mod open;
 mod probe;
 mod read_job;
@@ -83,10 +85,11 @@ use crate::flow::Tuning;
 use crate::log::{DirEpoch, Disk, DiskError, DiskErrorKind, DiskResult, Log};
 use crate::memory::MemoryLimit;
 use crate::step::{Effect, Input};
-use crate::types::{FileRange, LogId, Millis, Partition};
+use crate::types::{FileRange, LogId, Millis};
 use compaction::CleanRequest;
 use context::{Options, cx};
 use job::{Outcome, Work};
+use offset_checkpoints::CheckpointKey;
 use reads::parts;
 use std::path::{Path, PathBuf};
 
@@ -562,7 +565,7 @@ impl<D: Disk> StorageManager<D> {
 }
 
 /// A log's key in the checkpoint files.
-fn checkpoint_key(name: &LogName) -> (String, Partition) {
+fn checkpoint_key(name: &LogName) -> CheckpointKey {
     (name.topic.clone(), name.partition)
 }
 

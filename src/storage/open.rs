@@ -19,7 +19,6 @@ use super::set_aside::list_strays;
 use super::start_reasons::record_found_start;
 use super::{LogDir, checkpoint_key, storage_error};
 use crate::event::{Level, LogName, Opened, StorageError};
-use crate::log::checkpoint::HIGH_WATERMARKS;
 use crate::log::{Checks, DiskErrorKind};
 use crate::log::{Disk, Log, LogConfig, Opening, aside_dir_name};
 use crate::removal::Cause;
@@ -81,8 +80,8 @@ impl Opener {
         let dir = previous.as_ref().map(|entry| entry.dir()).or_else(|| self.choose_dir(cx, &request));
         if let Some(dir) = dir {
             let key = checkpoint_key(&request.name);
-            if is_new && cx.dirs[dir].has_orphan_entry(&key) {
-                cx.dirs[dir].mark_stale(key.clone());
+            if is_new {
+                cx.dirs[dir].checkpoints.invalidate_if_orphaned(&key);
             }
             let has_candidates = previous.is_none() && candidates(cx.dirs, &request).next().is_some();
             if let Some(entry) = &previous {
@@ -114,10 +113,10 @@ impl Opener {
                     has_candidates,
                     checkpoint_error: None,
                 });
-                if cx.dirs[dir].stale.contains(&key) && job.is_empty_by_checkpoints() {
-                    return cx.dirs[dir].opens_after_checkpoint.push(job);
+                if let Some(job) = cx.dirs[dir].checkpoints.admit_open(&key, job) {
+                    cx.spawn(Worker::Recovery(dir), Work::Open(job));
                 }
-                return cx.spawn(Worker::Recovery(dir), Work::Open(job));
+                return;
             }
         }
         let message = match request.must_exist {
@@ -137,7 +136,7 @@ impl Opener {
         let is_assigned = |dir: &usize| Some(*dir) == assigned;
         let found = candidates(cx.dirs, request).min_by_key(|dir| !is_assigned(dir));
         if let Some(dir) = found {
-            cx.dirs[dir].unopened.remove(&name);
+            cx.dirs[dir].inventory.claim(&name);
             list_strays(cx, dir);
             return Some(dir);
         }
@@ -156,7 +155,7 @@ impl Opener {
             return None;
         }
         let dir = assigned.or_else(|| dir_for_new_log(cx.dirs, request.log))?;
-        cx.dirs[dir].log_count += 1;
+        cx.dirs[dir].inventory.on_log_created();
         Some(dir)
     }
 }
@@ -177,22 +176,24 @@ fn open_mode<D: Disk>(
         return (OpenMode::Reopen { log: Box::new(log), start, expected_end }, Some(start), Some(recovery_point));
     }
     let key = checkpoint_key(name);
+    let stored = state.checkpoints.stored();
     // After an earlier attempt, what the last shutdown left may no longer be true.
     let recovery_point = match &previous {
         Some(entry) => entry.kept_recovery_point(),
-        None => state.recovery_points.get(&key).copied(),
+        None => stored.recovery_points.get(&key).copied(),
     };
     let clean = previous.is_none() && recovery_point.is_some() && state.was_clean;
-    let start = previous.and_then(|entry| entry.checkpointed_start()).or_else(|| state.log_starts.get(&key).copied());
+    let start = previous.and_then(|entry| entry.checkpointed_start()).or_else(|| stored.log_starts.get(&key).copied());
     let opening = Opening { clean, recovery_point: recovery_point.unwrap_or(0), log_start: start.unwrap_or(0) };
-    let high_watermark = state.high_watermarks.get(&key).copied().unwrap_or(0);
+    let high_watermark = stored.high_watermarks.get(&key).copied().unwrap_or(0);
     (OpenMode::Recover { opening, high_watermark, has_start: start.is_some() }, start, recovery_point)
 }
 
 /// The log directories that have an unopened partition directory with the log's name.
 fn candidates<D: Disk>(dirs: &[LogDir<D>], request: &OpenRequest) -> impl Iterator<Item = usize> {
     let name = request.name.dir_name();
-    (0..dirs.len()).filter(move |dir| dirs[*dir].unopened.contains(&name) && !request.searched.contains(dir))
+    (0..dirs.len())
+        .filter(move |dir| dirs[*dir].inventory.unopened().contains(&name) && !request.searched.contains(dir))
 }
 
 /// The job has found another topic under the log's name in `dir`. Returns the request to try next, which looks in the
@@ -201,11 +202,11 @@ pub(super) fn found_foreign<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, mut request
     let entry = cx.logs.get_mut(request.log).filter(|entry| entry.generation() == request.generation)?;
     if request.must_exist || candidates(cx.dirs, &request).next().is_some() {
         cx.logs.take_for_reopening(request.log);
-        cx.dirs[dir].unopened.insert(request.name.dir_name());
+        cx.dirs[dir].inventory.unclaim(request.name.dir_name());
         request.searched.push(dir);
     } else {
         entry.on_foreign_log_found();
-        cx.dirs[dir].mark_stale(checkpoint_key(&request.name));
+        cx.dirs[dir].checkpoints.invalidate(checkpoint_key(&request.name));
     }
     Some(request)
 }
@@ -228,9 +229,11 @@ pub(super) fn finish_open<D: Disk>(cx: &mut Cx<'_, D>, done: OpenResult<D>) -> b
     let log = done.log;
     let generation = done.generation;
     let dir = done.dir;
-    // The checkpoint entries under a restored log's name describe the log that took its place.
-    cx.dirs[dir].due.recovery_points |= done.restored;
-    cx.dirs[dir].due.log_starts |= done.restored;
+    if done.restored {
+        // The checkpoint entries under its name describe the log that took its place.
+        cx.dirs[dir].checkpoints.request_recovery_points();
+        cx.dirs[dir].checkpoints.request_log_starts();
+    }
     let Some(entry) = cx.entry(log).filter(|entry| entry.generation() == generation) else { return false };
     if let Some(other) = entry.on_job_done(dir, done.result.is_err()) {
         left_dir(cx, other, &done.name);
@@ -270,27 +273,10 @@ fn install<D: Disk>(
     let lacks_appends =
         log != META_LOG && ((state.replayed.is_damaged && opened.unclean) || replayed_end > Some(opened.end));
     opened.damaged |= lacks_appends;
-    let mut had_high_watermark = false;
-    if open.end() == 0 && !opened.damaged {
-        // The checkpoints may have entries of an earlier topic of this name.
-        state.due.recovery_points |= state.recovery_points.get(&key).is_some_and(|point| *point > 0);
-        state.due.cleaner_offsets |= state.cleaner_offsets.remove(&key).is_some_and(|offset| offset > 0);
-        if opened.high_watermark == 0 && state.high_watermarks.remove(&key).is_some_and(|offset| offset > 0) {
-            state.tasks.push(Task::Checkpoint(HIGH_WATERMARKS, state.high_watermarks.clone()));
-            had_high_watermark = true;
-        }
-    }
-    // So may the log start checkpoint, if a crash interrupted the deletion of that topic.
-    state.due.log_starts |= state.log_starts.get(&key).is_some_and(|start| *start > opened.start);
-    // Only a recorded start shows that segments are missing. The next periodic checkpoint adds it.
-    state.failed.log_starts |= !state.log_starts.contains_key(&key);
-    let cleaned_to = state.cleaner_offsets.get(&key).copied().unwrap_or(0);
-    open.compactor.set_cleaned_to(cleaned_to.min(open.end()));
-    if cleaned_to > open.end() {
-        // The records that replace the lost tail are not compacted.
-        state.cleaner_offsets.insert(key, open.end());
-        state.due.cleaner_offsets = true;
-    }
+    let high_watermark_removal = state.checkpoints.on_opened(&key, &opened, open.end());
+    let had_high_watermark = high_watermark_removal.is_some();
+    state.tasks.extend(high_watermark_removal);
+    open.compactor.set_cleaned_to(state.checkpoints.stored().cleaner_offsets.get(&key).copied().unwrap_or(0));
     // The node may use the log only once recovered data is on disk and a stale high watermark is gone.
     let must_wait = had_high_watermark || open.recovery_point() < open.end();
     // A new log is synced too, although nothing waits for it yet.

@@ -16,7 +16,7 @@ pub(super) fn advance_log_start<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, generat
         Ok((dir, open)) => {
             let start = open.segments.trim(trim.start());
             record_moved_start(cx, log, start.min(trim.start()), trim.reason());
-            cx.dirs[dir].due.advanced_starts.push((log, generation, start));
+            cx.dirs[dir].checkpoints.on_start_advanced((log, generation, start));
             // A snapshot of the records must be on disk before the records go.
             sync_if_dirty(cx, log, generation);
         }
@@ -53,7 +53,7 @@ pub(super) fn apply_retention<D: Disk>(
         let applied = Retention { ms: open.config().retention_ms, bytes: open.config().retention_bytes };
         record_moved_start(cx, log, start, cleanup.start_reason(applied));
     }
-    cx.dirs[dir].due.advanced_starts.push((log, generation, start));
+    cx.dirs[dir].checkpoints.on_start_advanced((log, generation, start));
     changes.record(now, Change::info("segments deleted", &name.dir_name(), reason), |line| {
         let line = line.field("topic", &name.topic).field("partition", name.partition);
         line.field("bytes", old_bytes.saturating_sub(bytes)).field("log_start_offset", start)

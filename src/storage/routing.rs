@@ -430,7 +430,7 @@ impl<D: Disk> StorageManager<D> {
         }
         for mut job in result.opens {
             if checkpoint_error.is_none() {
-                self.dirs[dir].stale.remove(&checkpoint_key(&job.request.name));
+                self.dirs[dir].checkpoints.on_stale_entries_removed(&checkpoint_key(&job.request.name));
             }
             job.checkpoint_error.clone_from(&checkpoint_error);
             self.out.jobs.push(Job { worker: Worker::Recovery(dir), work: Work::Open(Box::new(job)) });

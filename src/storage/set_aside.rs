@@ -141,13 +141,13 @@ pub(super) fn list_strays<D: Disk>(cx: &mut Cx<'_, D>, dir: usize) {
         let strays = Strays { known: Some(known.clone()), discards, wanted, ..Strays::default() };
         // A clean stop checkpoints every log.
         let is_checkpointed = |name: &String| {
-            parse_dir_name(name)
-                .is_none_or(|(topic, index)| state.recovery_points.contains_key(&(topic.to_owned(), index)))
+            parse_dir_name(name).is_none_or(|(topic, index)| {
+                state.checkpoints.stored().recovery_points.contains_key(&(topic.to_owned(), index))
+            })
         };
-        let put_back =
-            state.unopened.iter().filter(|name| state.was_clean && !is_checkpointed(name)).cloned().collect();
-        let job =
-            SetAsideJob::List { dir, disk: state.disk.clone(), strays, unopened: state.unopened.clone(), put_back };
+        let unopened = state.inventory.unopened().clone();
+        let put_back = unopened.iter().filter(|name| state.was_clean && !is_checkpointed(name)).cloned().collect();
+        let job = SetAsideJob::List { dir, disk: state.disk.clone(), strays, unopened, put_back };
         cx.spawn(Worker::Recovery(dir), Work::SetAside(Box::new(job)));
     }
 }
@@ -156,10 +156,11 @@ pub(super) fn job_done<D: Disk>(cx: &mut Cx<'_, D>, SetAsideResult { mut event, 
     warnings.into_iter().for_each(|warning| cx.report(Level::Warn, warning));
     if let SetAsideEvent::Listed { dir, strays } = &mut event {
         let state = &mut cx.dirs[*dir];
-        strays.retain(|stray| is_stray_dir(&stray.folder) || state.unopened.contains(&stray.folder));
+        strays.retain(|stray| is_stray_dir(&stray.folder) || state.inventory.unopened().contains(&stray.folder));
+        let reasons = &state.checkpoints.stored().start_reasons;
         for stray in strays.iter_mut().filter(|stray| !is_stray_dir(&stray.folder)) {
             stray.has_older_records =
-                state.start_reasons.get(&checkpoint_key(&stray.name)).is_some_and(|start| start.is_before_leader());
+                reasons.get(&checkpoint_key(&stray.name)).is_some_and(|start| start.is_before_leader());
         }
         state.strays.known = Some(strays.clone());
         state.strays.is_listing = false;

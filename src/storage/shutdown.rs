@@ -81,8 +81,9 @@ fn close_dir<D: Disk>(cx: &mut Cx<'_, D>, moves: &Moves<D>, dir: usize) -> DiskR
     let together = cx.logs.entries().filter(|entry| entry.dir() == dir).count() >= SYNC_TOGETHER_LOGS;
     let starts = log_starts(cx, moves, dir);
     let reasons = super::start_reasons::start_reasons(cx, dir, &starts);
-    // The clean-shutdown file vouches for every log that has a recovery point.
-    let mut points = if state.was_clean { state.of_unopened(&state.recovery_points) } else { Offsets::new() };
+    // The clean-shutdown file declares every log that has a recovery point to be intact.
+    let stored = &state.checkpoints.stored().recovery_points;
+    let mut points = if state.was_clean { state.inventory.of_unopened(stored) } else { Offsets::new() };
     let mut epochs = Vec::new();
     let mut checkpoints = Vec::new();
     let mut all_closed = true;
@@ -96,7 +97,7 @@ fn close_dir<D: Disk>(cx: &mut Cx<'_, D>, moves: &Moves<D>, dir: usize) -> DiskR
             &open.segments,
             &open.epochs,
             &open.txn_index,
-            state.recorded_high_watermark(entry.name()),
+            state.checkpoints.recorded_high_watermark(&checkpoint_key(entry.name())),
         ));
         let end = if together {
             epochs.extend(open.finish()?.epochs);

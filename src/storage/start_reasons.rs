@@ -32,13 +32,13 @@ pub(super) fn record_found_start<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, offset
 pub(super) fn mark_older_records<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, are_kept: bool) {
     update_start_reason(cx, log, |known| known.before_leader(are_kept));
     if let Some(dir) = cx.entry(log).map(|entry| entry.dir()) {
-        cx.dirs[dir].due.log_starts = true;
+        cx.dirs[dir].checkpoints.request_log_starts();
     }
 }
 
 /// The reasons for a directory's checkpoint of `starts`.
 pub(super) fn start_reasons<D: Disk>(cx: &Cx<'_, D>, dir: usize, starts: &Offsets) -> StartReasons {
-    let mut reasons = cx.dirs[dir].start_reasons.clone();
+    let mut reasons = cx.dirs[dir].checkpoints.stored().start_reasons.clone();
     for entry in cx.logs.entries().filter(|entry| !entry.loss.is_unresolved()) {
         reasons.extend(entry.known_start.0.map(|start| (checkpoint_key(entry.name()), start)));
     }
@@ -53,7 +53,7 @@ fn update_start_reason<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, change: impl FnO
     }
     // An effect may follow the deletion of its log.
     let Some(entry) = cx.logs.get_mut(log) else { return };
-    let stored = || cx.dirs[entry.dir()].start_reasons.get(&checkpoint_key(entry.name())).copied();
+    let stored = || cx.dirs[entry.dir()].checkpoints.stored().start_reasons.get(&checkpoint_key(entry.name())).copied();
     let start = change(entry.known_start.0.or_else(stored).unwrap_or_default());
     if entry.known_start.0.replace(start).unwrap_or_default() != start {
         cx.out.inputs.push(Input::StartReason { log, start });

@@ -46,10 +46,11 @@ pub(super) fn find_strays<D: Disk>(cx: &mut Cx<'_, D>) {
 fn forget_absent_logs<D: Disk>(cx: &mut Cx<'_, D>) {
     let wanted: BTreeSet<_> = cx.logs.entries().map(|entry| checkpoint_key(entry.name())).collect();
     for dir in cx.dirs.iter_mut() {
-        let present = dir.of_unopened(&dir.recovery_points);
-        let absent = dir.recovery_points.keys().filter(|key| !wanted.contains(*key) && !present.contains_key(*key));
+        let points = &dir.checkpoints.stored().recovery_points;
+        let present = dir.inventory.of_unopened(points);
+        let absent = points.keys().filter(|key| !wanted.contains(*key) && !present.contains_key(*key));
         for key in absent.cloned().collect::<Vec<_>>() {
-            dir.mark_stale(key);
+            dir.checkpoints.invalidate(key);
         }
     }
 }
@@ -60,7 +61,7 @@ fn forget_absent_logs<D: Disk>(cx: &mut Cx<'_, D>) {
 fn rename_duplicate_logs<D: Disk>(cx: &mut Cx<'_, D>) {
     for entry in cx.logs.entries().filter(|entry| entry.log().is_some()) {
         let name = entry.name().dir_name();
-        for dir in cx.dirs.iter_mut().filter(|dir| dir.online && dir.unopened.contains(&name)) {
+        for dir in cx.dirs.iter_mut().filter(|dir| dir.online && dir.inventory.unopened().contains(&name)) {
             // A crash during its creation leaves a directory without a topic ID, which this topic would adopt too.
             if topic_id_of(&dir.disk, &name).is_ok_and(|id| id.is_some_and(|id| id != entry.name().topic_id)) {
                 continue;
@@ -84,7 +85,7 @@ fn rename_duplicate_logs<D: Disk>(cx: &mut Cx<'_, D>) {
 pub(super) fn rename_unopened_logs<D: Disk>(cx: &mut Cx<'_, D>) {
     for dir in cx.dirs.iter_mut() {
         let aside = dir.disk.list("").unwrap_or_default().into_iter().filter(|name| is_aside_dir(name));
-        for name in dir.unopened.clone().into_iter().chain(aside) {
+        for name in dir.inventory.unopened().clone().into_iter().chain(aside) {
             let path = dir.path.join(&name).display().to_string();
             let message = match dir.rename_to_stray(&name) {
                 Ok(stray) => format!("{path} belongs to no topic and was renamed to {stray}"),
@@ -104,11 +105,9 @@ impl<D: Disk> LogDir<D> {
         self.disk.rename(name, &stray)?;
         self.disk.sync_dir("")?;
         if let Some((topic, partition)) = parse_dir_name(name)
-            && self.unopened.remove(name)
+            && self.inventory.claim(name)
         {
-            self.forget(&(topic.to_owned(), partition));
-            self.due.recovery_points = true;
-            self.due.log_starts = true;
+            self.checkpoints.on_renamed_to_stray(&(topic.to_owned(), partition));
         }
         Ok(stray)
     }

@@ -60,10 +60,7 @@ impl Sweeper {
             }
             if let Some(removal) = open.defer_sweep(due, start) {
                 state.tasks.push(Task::Deferred(removal));
-                // The files must not go a round before their checkpoint.
-                state.due.log_starts |= !is_checkpointed && !state.due.advanced_starts.is_empty();
-                // There may then be space for a log start checkpoint that failed.
-                state.due.log_starts |= std::mem::take(&mut state.failed.log_starts);
+                state.checkpoints.on_sweep_queued(is_checkpointed);
             }
             if let Some(next) = open.deleted.sweep_due(&open.segments).map(|next| next.max(now + 1)) {
                 self.due_at = Some(self.due_at.map_or(next, |at| at.min(next)));

@@ -126,9 +126,7 @@ pub(super) fn report_syncs<D: Disk>(cx: &mut Cx<'_, D>, moves: &Moves<D>, result
         let has_left = entry.is_some_and(|entry| entry.dir() != dir);
         let result = if has_left { Ok(()) } else { sync_error.clone().map_or(Ok(()), Err) };
         if result.is_ok() && end > 0 && entry.is_some_and(|entry| entry.needs_checkpoint()) && !has_left {
-            let due = &mut cx.dirs[dir].due;
-            due.recovery_points = true;
-            due.first_syncs.push((log, generation, end));
+            cx.dirs[dir].checkpoints.on_first_sync((log, generation, end));
             continue;
         }
         let input = match cx.logs.release_recovery(log, generation) {

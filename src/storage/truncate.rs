@@ -13,7 +13,6 @@ use super::set_aside::report_set_aside;
 use super::start_reasons::record_moved_start;
 use super::{checkpoint_key, storage_error};
 use crate::event::{LogName, StorageError};
-use crate::log::checkpoint::HIGH_WATERMARKS;
 use crate::log::{Disk, DiskResult, Log, LogSeed, Truncation};
 use crate::removal::{Cause, Removal, StartReason};
 use crate::step::Input;
@@ -79,16 +78,11 @@ pub(super) fn start_truncation<D: Disk>(
         cx.out.inputs.push(Input::Opened { log, generation, result: Err(not_open) });
         return false;
     };
-    // After a crash, a log that ends below its checkpointed high watermark would count as damaged.
     let (Truncation::From(end) | Truncation::All(end)) = truncation;
     let state = &mut cx.dirs[dir];
-    if let Some(offset) = state.high_watermarks.get_mut(&checkpoint_key(open.name())).filter(|at| **at > end) {
-        *offset = end;
-        state.tasks.push(Task::Checkpoint(HIGH_WATERMARKS, state.high_watermarks.clone()));
-    }
+    state.tasks.extend(state.checkpoints.before_truncation(&checkpoint_key(open.name()), end));
     state.tasks.push(Task::CancelAppends(open.name().dir_name()));
-    cx.dirs[dir].due.recovery_points = true;
-    cx.dirs[dir].tasks.push(Task::Truncate(Box::new(TruncatedLog {
+    state.tasks.push(Task::Truncate(Box::new(TruncatedLog {
         log,
         generation,
         dir,
@@ -140,14 +134,9 @@ pub(super) fn finish_truncation<D: Disk>(
         if has_advanced && removal.cause() != Some(Cause::LogStart) {
             record_moved_start(cx, log, start, StartReason::Source);
         }
-        cx.dirs[dir].due.log_starts = true;
+        cx.dirs[dir].checkpoints.request_log_starts();
     }
-    let state = &mut cx.dirs[dir];
-    if let Some(offset) = state.cleaner_offsets.get_mut(&checkpoint_key(open.name())).filter(|at| **at > open.end()) {
-        // The records that replace the tail are not compacted.
-        *offset = open.end();
-        state.due.cleaner_offsets = true;
-    }
+    cx.dirs[dir].checkpoints.on_tail_removed(&checkpoint_key(open.name()), open.end());
     cx.spawn(Worker::Recovery(dir), Work::Reload(truncated));
     None
 }

@@ -338,7 +338,7 @@ impl<D: Disk> Moves<D> {
         let Some(FutureLog { name, dir, copy, checkpoint, .. }) = self.future_logs.remove(&log) else { return };
         self.targets.remove(&log);
         if checkpoint.is_some() {
-            forget_in_checkpoints(cx, dir, &name);
+            cx.dirs[dir].checkpoints.on_moved(&checkpoint_key(&name));
         }
         if let Ok(copy) = copy {
             cx.spawn(Worker::Mover(dir), Work::AbandonCopy(Box::new(copy)));
@@ -358,16 +358,6 @@ fn spawn_copy<D: Disk>(cx: &mut Cx<'_, D>, mut job: Box<CopyJob<D>>, step_bytes:
 
 /// A promotion has ended with the log in another directory than `dir`.
 pub(super) fn left_dir<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, name: &LogName) {
-    cx.dirs[dir].log_count = cx.dirs[dir].log_count.saturating_sub(1);
-    forget_in_checkpoints(cx, dir, name);
-}
-
-fn forget_in_checkpoints<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, name: &LogName) {
-    let dir = &mut cx.dirs[dir];
-    let key = checkpoint_key(name);
-    dir.forget(&key);
-    dir.high_watermarks.remove(&key);
-    dir.due.log_starts = true;
-    dir.due.recovery_points = true;
-    dir.due.cleaner_offsets = true;
+    cx.dirs[dir].inventory.on_log_removed();
+    cx.dirs[dir].checkpoints.on_moved(&checkpoint_key(name));
 }

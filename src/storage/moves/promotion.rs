@@ -4,7 +4,7 @@
 //! rest and opens the copy. The log's operations are [held](crate::storage::hold) meanwhile, and so are its queries. The node
 //! keeps its generation and its state, and only sees the results later.
 
-use super::{FutureLog, Moves, forget_in_checkpoints};
+use super::{FutureLog, Moves};
 use crate::event::{Opened, StorageError};
 use crate::log::Checks;
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, LogConfig, Opening, Transfer};
@@ -199,8 +199,7 @@ impl<D: Disk> Moves<D> {
         };
         future.checkpoint = Some((id, start));
         let dir = future.dir;
-        let name = future.name.clone();
-        forget_in_checkpoints(cx, dir, &name);
+        cx.dirs[dir].checkpoints.on_moved(&checkpoint_key(&future.name));
         cx.dirs[dir].tasks.push(Task::Promote { log, id });
     }
 
@@ -220,12 +219,8 @@ impl<D: Disk> Moves<D> {
         let old = entry.begin_promotion(dir);
         // A later log of this name is created there only after a round, and so after the cancellation.
         cx.dirs[from].tasks.push(Task::CancelAppends(name.dir_name()));
-        cx.dirs[from].stale.insert(checkpoint_key(&name));
-        // The copy may replace a stale directory of the same name.
-        let target = &mut cx.dirs[dir];
-        target.log_count -= usize::from(target.unopened.remove(&name.dir_name()));
-        // Until the job is done, the log counts in both directories.
-        target.log_count += 1;
+        cx.dirs[from].checkpoints.rewrite_before_reuse(checkpoint_key(&name));
+        cx.dirs[dir].inventory.on_log_moved_in(&name.dir_name());
         let source = (from, cx.dirs[from].disk.clone());
         let target = (dir, cx.dirs[dir].disk.clone());
         let [source_flusher, target_flusher] = [from, dir].map(|index| Arc::clone(&cx.dirs[index].flusher));
