@@ -163,7 +163,7 @@ impl Appender {
             Some(Ok(written)) => {
                 open.commit_write(&written);
                 let end = open.end();
-                if cx.dirs[dir].online {
+                if cx.dirs[dir].is_online() {
                     return self.report_appended(cx, log, generation, written.count(), end);
                 }
                 cx.dirs[dir].offline_error()

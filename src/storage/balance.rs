@@ -4,34 +4,24 @@ use super::LogDir;
 use crate::log::Disk;
 use crate::types::{LogId, META_LOG};
 
-impl<D: Disk> LogDir<D> {
-    pub(super) fn serves_partitions(&self) -> bool {
-        self.online && !self.is_metadata_only
-    }
-
-    pub(super) fn is_responsive(&self) -> bool {
-        self.online && self.health.stalled_since.is_none()
-    }
-}
-
 /// The directory with the fewest logs for its capacity. Full, stalled and cordoned ones are a last resort.
 pub(super) fn dir_for_new_log<D: Disk>(dirs: &[LogDir<D>], log: LogId) -> Option<usize> {
     if log == META_LOG {
         // The driver lists the directory of the metadata log first. A cordon only applies to partitions.
-        return dirs.first().filter(|dir| dir.online).map(|_| 0);
+        return dirs.first().filter(|dir| dir.is_online()).map(|_| 0);
     }
 
     let online = || dirs.iter().enumerate().filter(|(_, dir)| dir.serves_partitions());
-    let has_sizes = online().all(|(_, dir)| dir.health.space.is_some());
+    let has_sizes = online().all(|(_, dir)| dir.reserve.space().is_some());
     let load = |dir: &LogDir<D>| {
-        let space = match dir.health.space {
+        let space = match dir.reserve.space() {
             Some(space) if has_sizes => space,
             _ => return dir.inventory.log_count() as u128,
         };
-        let sharing = online().filter(|(_, other)| other.health.file_system == dir.health.file_system).count();
+        let sharing = online().filter(|(_, other)| other.observed.file_system() == dir.observed.file_system()).count();
         (((dir.inventory.log_count() * sharing) as u128) << 64) / u128::from(space.total_bytes.max(1))
     };
-    let best = online().min_by_key(|&(_, dir)| (dir.cordoned, !dir.is_responsive(), dir.health.is_full, load(dir)));
+    let best = online().min_by_key(|&(_, dir)| (dir.cordoned, !dir.is_responsive(), dir.reserve.is_full(), load(dir)));
     best.map(|(index, _)| index)
 }
 
@@ -43,13 +33,16 @@ mod tests {
     use crate::log::memory::MemoryDisk;
     use crate::storage::StorageManager;
     use crate::storage::moves::relief_target;
+    use crate::storage::reserve::Reserve;
+    use crate::storage::watch::Observations;
 
-    /// Each disk has its total and its free GiB.
+    /// Each disk has its total and its free GiB. One without free space is full.
     fn manager(disks: &[(u64, u64)]) -> StorageManager<MemoryDisk> {
         let dirs = (0_u64..).zip(disks).map(|(index, &(total, free))| {
             let mut dir = LogDir::load(format!("/disk{index}").into(), MemoryDisk::new(), None).unwrap();
-            dir.health.space = Some(DiskSpace { total_bytes: total << 30, usable_bytes: free << 30 });
-            dir.health.file_system = index;
+            let space = DiskSpace { total_bytes: total << 30, usable_bytes: free << 30 };
+            dir.reserve = Reserve::sampled(space, free == 0);
+            dir.observed = Observations::on_file_system(index);
             dir
         });
         StorageManager::new(dirs.collect(), Vec::new(), Vec::new(), &BrokerSettings::default())
@@ -58,7 +51,6 @@ mod tests {
     #[test]
     fn new_logs_follow_capacity_and_avoid_a_full_directory() {
         let mut manager = manager(&[(100, 50), (300, 50), (900, 0)]);
-        manager.dirs[2].health.is_full = true;
         for _ in 0..40 {
             let dir = dir_for_new_log(&manager.dirs, LogId(1)).unwrap();
             manager.dirs[dir].inventory.on_log_created();
@@ -69,13 +61,14 @@ mod tests {
     #[test]
     fn a_separate_metadata_directory_is_no_last_resort_for_partitions() {
         let mut manager = manager(&[(100, 90), (100, 10)]);
-        manager.dirs[0].is_metadata_only = true;
+        let first = manager.dirs.remove(0);
+        manager.dirs.insert(0, first.for_metadata_only());
         manager.dirs[1].cordoned = true;
         assert_eq!(dir_for_new_log(&manager.dirs, META_LOG), Some(0));
         assert_eq!(dir_for_new_log(&manager.dirs, LogId(1)), Some(1));
         assert_eq!(relief_target(&manager.dirs, &manager.options.healing, 1, 70), None);
 
-        manager.dirs[1].online = false;
+        manager.dirs[1].take_offline();
         assert_eq!(dir_for_new_log(&manager.dirs, LogId(1)), None);
         assert!(manager.all_dirs_offline());
     }

@@ -165,7 +165,7 @@ pub(super) fn report_advanced_starts<D: Disk>(cx: &mut Cx<'_, D>, advanced: &[Lo
 }
 
 fn checkpoint_recovery_points<D: Disk>(cx: &mut Cx<'_, D>) {
-    for dir in cx.dirs.iter_mut().filter(|dir| dir.online) {
+    for dir in cx.dirs.iter_mut().filter(|dir| dir.is_online()) {
         dir.checkpoints.on_interval();
         dir.tasks.push(Task::WriteAhead(Request::Checkpoint));
     }
@@ -187,7 +187,7 @@ pub(super) fn save_high_watermarks<D: Disk>(cx: &mut Cx<'_, D>, offsets: &[(LogI
         }
     }
     for (dir, offsets) in cx.dirs.iter_mut().zip(by_dir) {
-        if dir.online {
+        if dir.is_online() {
             dir.tasks.extend(dir.checkpoints.replace_high_watermarks(offsets));
         }
     }

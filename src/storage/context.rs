@@ -10,6 +10,7 @@ use super::{LogDir, StorageOutput, wal};
 use crate::config::HealingSettings;
 use crate::event::{Level, StorageError};
 use crate::flow::Tuning;
+use crate::health::DirHealth;
 use crate::log::{Disk, DiskError, DiskErrorKind, Log};
 use crate::step::Input;
 use crate::types::{LogId, META_LOG, Millis, Offset};
@@ -92,8 +93,17 @@ impl<D: Disk> Cx<'_, D> {
     }
 
     pub fn report_dir_health(&mut self, dir: usize) {
-        self.dirs[dir].health.has_metadata = self.logs.dir_of(META_LOG) == Some(dir);
-        self.out.inputs.push(Input::DirHealth { dir, health: Box::new(self.dirs[dir].health.clone()) });
+        let state = &self.dirs[dir];
+        let health = DirHealth {
+            space: state.reserve.space(),
+            is_full: state.reserve.is_full(),
+            has_metadata: self.logs.dir_of(META_LOG) == Some(dir),
+            loaded_bytes: state.loaded_bytes,
+            epoch: state.epoch.written_epoch(),
+            has_outdated_logs: state.epoch.has_outdated_logs(),
+            ..state.observed.health()
+        };
+        self.out.inputs.push(Input::DirHealth { dir, health: Box::new(health) });
     }
 
     /// Asks the scrubber to check the segments of offsets that a reader has failed on.
@@ -105,7 +115,7 @@ impl<D: Disk> Cx<'_, D> {
     pub fn disk_failed(&mut self, dir: usize, error: &DiskError) {
         self.report(Level::Error, error.what.clone());
         sample_space_after(self, dir, error);
-        if error.kind == DiskErrorKind::Io && self.dirs[dir].online {
+        if error.kind == DiskErrorKind::Io && self.dirs[dir].is_online() {
             self.take_dir_offline(dir);
             let path = self.dirs[dir].path.display();
             let message =
@@ -117,11 +127,11 @@ impl<D: Disk> Cx<'_, D> {
 
     /// A failing disk may hang as well, so its flusher does the I/O, unless the node is about to exit.
     fn take_dir_offline(&mut self, dir: usize) {
-        self.dirs[dir].online = false;
+        self.dirs[dir].take_offline();
         if !self.options.watches_dirs {
-            self.dirs[dir].take_offline();
+            self.dirs[dir].distrust_cache();
         } else if !self.dirs.iter().any(LogDir::serves_partitions) || self.logs.dir_of(META_LOG) == Some(dir) {
-            self.dirs.iter_mut().filter(|dir| !dir.online).for_each(|dir| dir.take_offline());
+            self.dirs.iter().filter(|dir| !dir.is_online()).for_each(|dir| dir.distrust_cache());
         } else {
             self.dirs[dir].tasks.push(Task::DistrustCache);
         }

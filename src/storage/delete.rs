@@ -153,7 +153,7 @@ impl Deletions {
             }
             // The deletion continues when the job is done.
             None if entry.is_in_job() => _ = self.deleting.insert(name, Vec::new()),
-            None if dir.online => self.discard(cx, entry.dir(), entry.name().clone()),
+            None if dir.is_online() => self.discard(cx, entry.dir(), entry.name().clone()),
             None => {}
         }
     }
@@ -179,7 +179,7 @@ impl Deletions {
         removal: Removal,
     ) {
         let state = &mut cx.dirs[dir];
-        if !state.online {
+        if !state.is_online() {
             return;
         }
         // The broker decides from a listing, which may be outdated.

@@ -1,4 +1,5 @@
-//! One log directory: its checkpoints as loaded at startup, and the work queued for its flusher.
+//! [`LogDir`]: one log directory. It is loaded at startup, and then has the state that each part of the manager keeps
+//! for it, and the queue of its flusher.
 
 use super::context::Options;
 use super::delete::DirRemoval;
@@ -6,10 +7,12 @@ use super::flush::{FlushJob, FlushResult, Flusher, Task};
 use super::ignore_missing;
 use super::inventory::Inventory;
 use super::log_checkpoints::CheckpointQueue;
+use super::loss::EpochFile;
 use super::offset_checkpoints::{OffsetCheckpoints, StoredOffsets};
 use super::reserve::{Purpose, Reserve, make_room, release_file};
 use super::set_aside::Strays;
 use super::wal::{self, Background};
+use super::watch::Observations;
 use crate::event::StorageError;
 use crate::flow::Gathering;
 use crate::log::checkpoint::{
@@ -28,30 +31,35 @@ pub struct LogDir<D: Disk> {
     pub(super) path: PathBuf,
     pub(super) disk: D,
     /// An IO error takes the directory offline until restart.
-    pub(super) online: bool,
-    pub(super) health: crate::health::DirHealth,
-    /// New logs go elsewhere if possible.
-    pub(super) cordoned: bool,
+    online: bool,
     /// A `metadata.log.dir` outside `log.dirs`, which gets no partitions.
-    pub(super) is_metadata_only: bool,
-    /// The last shutdown was clean.
-    pub(super) was_clean: bool,
-    /// From the clean-shutdown file that was found, and then for the next one.
-    pub(super) last_run: LastRun,
+    is_metadata_only: bool,
+    was_clean: bool,
+
+    // The state of the parts. Its fields are private to their modules.
+    pub(super) inventory: Inventory,
+    pub(super) checkpoints: OffsetCheckpoints<D>,
+    pub(super) log_checkpoints: CheckpointQueue,
+    pub(super) epoch: EpochFile,
+    pub(super) observed: Observations,
+    pub(super) reserve: Reserve,
+    pub(super) strays: Strays,
     pub(super) replayed: wal::Replayed,
     pub(super) wal: Background<D::File>,
     pub(super) gathering: Gathering,
-    pub(super) log_checkpoints: CheckpointQueue,
-    pub(super) checkpoints: OffsetCheckpoints<D>,
-    /// As it was found, and then as the node wants it stored.
-    pub(super) epoch: Option<DirEpoch>,
-    pub(super) is_epoch_due: bool,
-    pub(super) inventory: Inventory,
-    pub(super) strays: Strays,
-    pub(super) reserve: Reserve,
+    /// About how many bytes fetches have loaded from the disk. `Reads` counts them.
+    pub(super) loaded_bytes: u64,
+
+    // What the manager itself sets.
+    /// New logs go elsewhere if possible.
+    pub(super) cordoned: bool,
+    /// From the clean-shutdown file that was found, and then for the next one.
+    pub(super) last_run: LastRun,
     /// Deleted logs found at startup.
     pub(super) leftovers: Vec<DirRemoval<D>>,
-    /// Tasks for the next flush job.
+
+    // The flusher.
+    /// Tasks for the next flush job. Any part may add to them.
     pub(super) tasks: Vec<Task<D>>,
     pub(super) in_use: Arc<InUseMarker>,
     /// Locked by the running flush job.
@@ -132,7 +140,8 @@ impl<D: Disk> LogDir<D> {
         Ok(LogDir {
             path,
             online: true,
-            health: Default::default(),
+            observed: Observations::default(),
+            loaded_bytes: 0,
             cordoned: false,
             is_metadata_only: false,
             replayed,
@@ -140,8 +149,7 @@ impl<D: Disk> LogDir<D> {
             gathering: Gathering::default(),
             log_checkpoints: CheckpointQueue::default(),
             checkpoints: OffsetCheckpoints::new(offsets, stale),
-            epoch,
-            is_epoch_due: false,
+            epoch: EpochFile::new(epoch),
             inventory: Inventory::new(unopened),
             strays: Strays::default(),
             reserve: Reserve::default(),
@@ -194,6 +202,18 @@ impl<D: Disk> LogDir<D> {
         }
     }
 
+    pub(super) fn is_online(&self) -> bool {
+        self.online
+    }
+
+    pub(super) fn serves_partitions(&self) -> bool {
+        self.online && !self.is_metadata_only
+    }
+
+    pub(super) fn is_responsive(&self) -> bool {
+        self.online && !self.observed.is_stalled()
+    }
+
     pub(super) fn offline_error(&self) -> StorageError {
         StorageError::new(format!("log directory {} is offline", self.path.display()))
     }
@@ -228,10 +248,14 @@ impl<D: Disk> LogDir<D> {
         self.gathering.note_round(now, result.jobs, copy_round_us);
     }
 
-    /// After a failed write, the page cache may hold data that never reached the disk and treat it as clean. Removing
-    /// the marker makes the next startup read from the disk.
+    /// The directory stays offline until restart. [`LogDir::distrust_cache`] has to follow, on any thread.
     pub(super) fn take_offline(&mut self) {
         self.online = false;
+    }
+
+    /// After a failed write, the page cache may hold data that never reached the disk and treat it as clean. Removing
+    /// the marker makes the next startup read from the disk.
+    pub(super) fn distrust_cache(&self) {
         // This works on a full disk. If it fails, the file system needs a remount, which empties the cache anyway.
         let _ = self.disk.remove(CACHE_TRUSTED);
     }

@@ -94,7 +94,7 @@ pub(super) enum Task<D: Disk> {
     Open(Box<OpenJob<D>>),
     /// End the round with a [`Probe`].
     Probe,
-    /// The I/O of [`LogDir::take_offline`](super::LogDir::take_offline).
+    /// The I/O of [`LogDir::distrust_cache`](super::LogDir::distrust_cache).
     DistrustCache,
 }
 

@@ -297,7 +297,7 @@ impl<D: Disk> Logs<D> {
             return Err(StorageError::new(format!("{} was reopened", entry.name.dir_name())));
         }
         let dir = &dirs[entry.dir];
-        if !dir.online {
+        if !dir.is_online() {
             return Err(dir.offline_error());
         }
         match &mut entry.log {

@@ -38,31 +38,60 @@ impl Loss {
     }
 }
 
+/// A log directory's epoch, and the progress of its write.
+pub(super) struct EpochFile {
+    latest: Option<DirEpoch>,
+    is_due: bool,
+    written_epoch: Option<i64>,
+    has_outdated_logs: bool,
+}
+
+impl EpochFile {
+    pub fn new(found: Option<DirEpoch>) -> EpochFile {
+        EpochFile { latest: found, is_due: false, written_epoch: None, has_outdated_logs: false }
+    }
+
+    /// As it was found, and then as the node wants it stored.
+    pub fn latest(&self) -> Option<&DirEpoch> {
+        self.latest.as_ref()
+    }
+
+    /// The broker epoch that this process has written.
+    pub fn written_epoch(&self) -> Option<i64> {
+        self.written_epoch
+    }
+
+    /// Whether that write has listed logs from an outdated copy of the directory.
+    pub fn has_outdated_logs(&self) -> bool {
+        self.has_outdated_logs
+    }
+}
+
 pub(super) fn save_dir_epoch<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, epoch: DirEpoch) {
-    cx.dirs[dir].epoch = Some(epoch);
-    cx.dirs[dir].is_epoch_due = true;
+    cx.dirs[dir].epoch.latest = Some(epoch);
+    cx.dirs[dir].epoch.is_due = true;
     write_due_dir_epoch(cx, dir);
 }
 
 pub(super) fn write_due_dir_epoch<D: Disk>(cx: &mut Cx<'_, D>, dir: usize) {
     let state = &mut cx.dirs[dir];
-    if std::mem::take(&mut state.is_epoch_due) && state.online {
+    if std::mem::take(&mut state.epoch.is_due) && state.is_online() {
         // Once it has an epoch, a directory needs reasons for its log start offsets.
         state.checkpoints.request_log_starts();
-        state.tasks.extend(state.epoch.clone().map(Task::DirEpoch));
+        state.tasks.extend(state.epoch.latest.clone().map(Task::DirEpoch));
     }
 }
 
 pub(super) fn dir_epoch_written<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, result: DiskResult<DirEpoch>) {
     match result {
         Ok(written) => {
-            let health = &mut cx.dirs[dir].health;
-            health.epoch = Some(written.epoch);
-            health.has_outdated_logs = !written.outdated_logs.is_empty();
+            let file = &mut cx.dirs[dir].epoch;
+            file.written_epoch = Some(written.epoch);
+            file.has_outdated_logs = !written.outdated_logs.is_empty();
             cx.report_dir_health(dir);
         }
         // The next probe tries again.
-        Err(error) if error.kind == DiskErrorKind::Full => cx.dirs[dir].is_epoch_due = true,
+        Err(error) if error.kind == DiskErrorKind::Full => cx.dirs[dir].epoch.is_due = true,
         Err(error) => cx.disk_failed(dir, &error),
     }
 }

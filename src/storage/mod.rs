@@ -15,6 +15,9 @@
 //! `routing` passes that on. A step with no state of its own, such as a sync, a roll or a truncation, is a
 //! function of the `Cx`.
 //!
+//! State for each directory or log lies in its [`LogDir`] or `logs::Entry`, in types with private fields. A part reports
+//! an event to such a type, or queues a task for the flusher, and cannot assign to the state of another part.
+//!
 //! | Part | Decides |
 //! |---|---|
 //! | `open::Opener` | In which directory a log is opened, and how much of it is recovered |
@@ -180,22 +183,8 @@ impl<D: Disk> StorageManager<D> {
             // An empty round marks the directory as in use. Startup continues meanwhile: reads do not depend on it.
             manager.start_flush(dir);
             let cx = cx!(manager);
-            if let logs @ 1.. = cx.dirs[dir].replayed.logs {
-                let path = cx.dirs[dir].path.display();
-                cx.report(Level::Info, format!("replayed the write-ahead log in {path} for {logs} partitions"));
-            }
-            for warning in std::mem::take(&mut cx.dirs[dir].replayed.warnings) {
-                let path = cx.dirs[dir].path.display();
-                cx.report(Level::Warn, format!("the write-ahead log in {path} {warning}"));
-            }
-            if cx.dirs[dir].replayed.is_damaged {
-                let message = format!(
-                    "the write-ahead log in {} is damaged, so any partition there may have lost its last records; those \
-                     with other replicas copy them from there (hint: check the disk, and never delete write-ahead.* files)",
-                    cx.dirs[dir].path.display()
-                );
-                cx.report(Level::Error, message);
-            }
+            let state = &mut cx.dirs[dir];
+            cx.out.log_events.extend(state.replayed.take_log_events(&state.path));
             for removal in std::mem::take(&mut cx.dirs[dir].leftovers) {
                 cx.spawn(Worker::Recovery(dir), Work::Remove(removal));
             }
@@ -438,7 +427,7 @@ impl<D: Disk> StorageManager<D> {
             .chain(self.dirs.iter().filter_map(|dir| dir.log_checkpoints.deadline()))
             .chain(self.cleaner.deadline())
             .chain(self.scrubber.deadline())
-            .chain(self.dirs.iter().filter(|dir| dir.online).filter_map(|dir| dir.wal.deadline()))
+            .chain(self.dirs.iter().filter(|dir| dir.is_online()).filter_map(|dir| dir.wal.deadline()))
             .chain(self.dirs.iter().filter_map(|dir| dir.gathering.deadline(&self.options.tuning.gather)))
             .min()
     }
@@ -504,14 +493,14 @@ impl<D: Disk> StorageManager<D> {
 
     /// The path of each configured directory, and whether it is online.
     pub fn dir_states(&self) -> impl Iterator<Item = (&Path, bool)> {
-        let loaded = self.dirs.iter().map(|dir| (dir.path.as_path(), dir.online));
+        let loaded = self.dirs.iter().map(|dir| (dir.path.as_path(), dir.is_online()));
         loaded.chain(self.options.unusable_dirs.iter().map(|path| (path.as_path(), false)))
     }
 
     /// What each directory had stored at startup. Release 0.5.0 has left an epoch only at a clean shutdown.
     pub(crate) fn dir_epochs(&self) -> Vec<Option<DirEpoch>> {
         let of_shutdown = |epoch| DirEpoch { epoch, ..DirEpoch::default() };
-        self.dirs.iter().map(|dir| dir.epoch.clone().or(dir.last_run.broker_epoch.map(of_shutdown))).collect()
+        self.dirs.iter().map(|dir| dir.epoch.latest().cloned().or(dir.last_run.broker_epoch.map(of_shutdown))).collect()
     }
 
     pub fn disks(&self) -> Vec<D> {
@@ -520,7 +509,7 @@ impl<D: Disk> StorageManager<D> {
 
     /// The first directory that is stalled. [`StorageManager::close`] would wait for it.
     pub fn stalled_dir(&self) -> Option<&Path> {
-        self.dirs.iter().find(|dir| dir.health.stalled_since.is_some()).map(|dir| dir.path.as_path())
+        self.dirs.iter().find(|dir| dir.observed.is_stalled()).map(|dir| dir.path.as_path())
     }
 
     /// `log.dir.stall.timeout.ms`.

@@ -90,7 +90,7 @@ impl Opener {
             }
             let (mode, start, recovery_point) = open_mode(&cx.dirs[dir], &request.name, previous.as_deref_mut());
             // An offline directory gets the entry too: a checkpoint that is still written there must keep the start.
-            let online = cx.dirs[dir].online;
+            let online = cx.dirs[dir].is_online();
             cx.logs.insert(log, Entry::new(&request, dir, previous.as_deref(), start, recovery_point, online));
             if online {
                 let disk = cx.dirs[dir].disk.clone();
@@ -131,7 +131,7 @@ impl Opener {
     /// The directory that holds the log; the one that the metadata names if several do. A new log goes where the
     /// metadata wants it, or else to [`dir_for_new_log`].
     fn choose_dir<D: Disk>(&self, cx: &mut Cx<'_, D>, request: &OpenRequest) -> Option<usize> {
-        let assigned = request.dir.filter(|dir| cx.dirs.get(*dir).is_some_and(|dir| !dir.is_metadata_only));
+        let assigned = request.dir.filter(|dir| cx.dirs.get(*dir).is_some_and(|dir| !dir.is_metadata_only()));
         let name = request.name.dir_name();
         let is_assigned = |dir: &usize| Some(*dir) == assigned;
         let found = candidates(cx.dirs, request).min_by_key(|dir| !is_assigned(dir));
@@ -145,7 +145,7 @@ impl Opener {
             if let Some(dir) = cx
                 .dirs
                 .iter()
-                .position(|dir| dir.online && dir.disk.is_dir(&aside))
+                .position(|dir| dir.is_online() && dir.disk.is_dir(&aside))
                 .filter(|dir| !request.searched.contains(dir))
             {
                 return Some(dir);
@@ -182,7 +182,7 @@ fn open_mode<D: Disk>(
         Some(entry) => entry.kept_recovery_point(),
         None => stored.recovery_points.get(&key).copied(),
     };
-    let clean = previous.is_none() && recovery_point.is_some() && state.was_clean;
+    let clean = previous.is_none() && recovery_point.is_some() && state.was_clean();
     let start = previous.and_then(|entry| entry.checkpointed_start()).or_else(|| stored.log_starts.get(&key).copied());
     let opening = Opening { clean, recovery_point: recovery_point.unwrap_or(0), log_start: start.unwrap_or(0) };
     let high_watermark = stored.high_watermarks.get(&key).copied().unwrap_or(0);
@@ -240,7 +240,7 @@ pub(super) fn finish_open<D: Disk>(cx: &mut Cx<'_, D>, done: OpenResult<D>) -> b
     }
 
     let fault = match done.result {
-        Ok(_) if !cx.dirs[dir].online => cx.dirs[dir].offline_error(),
+        Ok(_) if !cx.dirs[dir].is_online() => cx.dirs[dir].offline_error(),
         Ok((open, opened)) => {
             install(cx, log, generation, open, opened, done.is_new);
             return true;
@@ -269,9 +269,7 @@ fn install<D: Disk>(
 ) {
     let state = &mut cx.dirs[opened.dir];
     let key = checkpoint_key(open.name());
-    let replayed_end = state.replayed.missing_logs.remove(&(open.name().topic_id, open.name().partition));
-    let lacks_appends =
-        log != META_LOG && ((state.replayed.is_damaged && opened.unclean) || replayed_end > Some(opened.end));
+    let lacks_appends = state.replayed.on_opened(open.name(), &opened) && log != META_LOG;
     opened.damaged |= lacks_appends;
     let high_watermark_removal = state.checkpoints.on_opened(&key, &opened, open.end());
     let had_high_watermark = high_watermark_removal.is_some();

@@ -5,7 +5,7 @@ use crate::log::{Disk, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 const PROBE_FILE: &str = ".kq_probe";
 
 pub(super) struct Probe {
-    pub privileged_bytes: u64,
+    privileged_bytes: u64,
     /// The duration of the write and its sync.
     pub elapsed_us: DiskResult<u64>,
     pub space: DiskResult<Option<DiskSpace>>,
@@ -23,6 +23,12 @@ impl Probe {
             file_system: disk.file_system(),
             allocation: disk.check_allocation(),
         }
+    }
+
+    /// The size of the file system without the space for privileged users, if it is known.
+    pub fn unprivileged_space(&self) -> Option<DiskSpace> {
+        let Ok(Some(space)) = self.space else { return None };
+        Some(space.without(self.privileged_bytes))
     }
 }
 

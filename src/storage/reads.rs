@@ -365,7 +365,7 @@ impl<D: Disk> Reads<D> {
                     cold.push(*read);
                     if let Some(dir) = cx.entry(read.log).map(|entry| entry.dir()) {
                         // A read counts as cold once half of what was loaded ahead is used up.
-                        cx.dirs[dir].health.loaded_bytes += size.min(u64::from(read.max_bytes) + ahead_bytes / 2);
+                        cx.dirs[dir].loaded_bytes += size.min(u64::from(read.max_bytes) + ahead_bytes / 2);
                     }
                 }
             }
@@ -516,7 +516,7 @@ fn usage<D: Disk>(cx: &Cx<'_, D>, moves: &Moves<D>, dir: usize) -> DirUse {
     let logs = cx.logs.open_logs().filter(|(_, other, _)| *other == dir);
     DirUse {
         path: state.path.display().to_string(),
-        online: state.online,
+        online: state.is_online(),
         total_bytes: -1,
         usable_bytes: -1,
         logs: logs.map(|(id, _, log)| (id, signed(log.size_bytes()))).collect(),

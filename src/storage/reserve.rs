@@ -22,9 +22,11 @@ const SAMPLE_BYTES_MIN: u64 = 64 << 10;
 /// How often a full directory is sampled between two probes.
 const SAMPLES_PER_PROBE: Millis = 10;
 
-/// The state of one directory's reserve.
+/// One directory's free space, and the state of its reserve.
 #[derive(Default)]
 pub(super) struct Reserve {
+    space: Option<DiskSpace>,
+    is_full: bool,
     /// The bytes that may be appended before the next sample. `None` while the directory is not watched.
     budget: Option<u64>,
     /// The size of the file. `None` is unknown.
@@ -40,6 +42,21 @@ pub(super) struct Reserve {
 }
 
 impl Reserve {
+    #[cfg(test)]
+    pub fn sampled(space: DiskSpace, is_full: bool) -> Reserve {
+        Reserve { space: Some(space), is_full, ..Reserve::default() }
+    }
+
+    /// The latest sample, without the space for privileged users. `None` is unknown.
+    pub fn space(&self) -> Option<DiskSpace> {
+        self.space
+    }
+
+    /// Whether only the reserve is left, so that producers and replication must not use more space.
+    pub fn is_full(&self) -> bool {
+        self.is_full
+    }
+
     /// When a full directory is sampled next.
     pub fn deadline(&self) -> Option<Millis> {
         self.sample_at
@@ -157,11 +174,12 @@ fn shorten_file<D: Disk>(disk: &D, by_bytes: u64, kept_bytes: u64) -> bool {
     after < before && file.set_len(after).and_then(|()| file.sync()).is_ok()
 }
 
-/// Takes the probe's sample in the directory's health. Returns whether the directory has become full.
-pub(super) fn space_probed<D: Disk>(cx: &mut Cx<'_, D>, now: Millis, dir: usize) -> bool {
+/// Takes a probe's sample. Returns whether the directory has become full.
+pub(super) fn space_probed<D: Disk>(cx: &mut Cx<'_, D>, now: Millis, dir: usize, space: Option<DiskSpace>) -> bool {
+    cx.dirs[dir].reserve.space = space;
     let state = &cx.dirs[dir];
     // The probe may have failed, and some disks report no size.
-    let Some(space) = state.health.space else { return false };
+    let Some(space) = space else { return false };
     let reserve_bytes = cx.options.healing.reserve_of(space.total_bytes);
     let is_file_due = due_file_bytes(space, reserve_bytes, state.reserve.file_bytes).is_some();
     // This sample may be older than the last one of a job, so only the first decides anything.
@@ -172,7 +190,7 @@ pub(super) fn space_probed<D: Disk>(cx: &mut Cx<'_, D>, now: Millis, dir: usize)
         }
         None => apply_sample(cx, now, dir, space),
     };
-    if is_file_due || space.usable_bytes < reserve_bytes || cx.dirs[dir].health.is_full {
+    if is_file_due || space.usable_bytes < reserve_bytes || cx.dirs[dir].reserve.is_full {
         sample_space(cx, dir);
     }
     has_filled_up
@@ -198,7 +216,7 @@ pub(super) fn sample_space_after<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, error:
 /// the reserve, such as the writes of internal topics.
 pub(super) fn make_room_after<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, error: &DiskError) {
     let state = &mut cx.dirs[dir];
-    state.reserve.is_needed |= state.health.is_full && error.kind == DiskErrorKind::Full;
+    state.reserve.is_needed |= state.reserve.is_full && error.kind == DiskErrorKind::Full;
     sample_space_after(cx, dir, error);
 }
 
@@ -212,10 +230,10 @@ pub(super) fn sample_due_space<D: Disk>(cx: &mut Cx<'_, D>, now: Millis) {
 
 pub(super) fn sample_space<D: Disk>(cx: &mut Cx<'_, D>, dir: usize) {
     let state = &mut cx.dirs[dir];
-    if !state.online {
+    if !state.is_online() {
         return;
     }
-    let Some(space) = state.health.space else { return };
+    let Some(space) = state.reserve.space else { return };
     state.reserve.samples_again = std::mem::replace(&mut state.reserve.is_sampling, true);
     if !state.reserve.samples_again {
         let reserve_bytes = cx.options.healing.reserve_of(space.total_bytes);
@@ -236,11 +254,11 @@ pub(super) fn space_job_done<D: Disk>(
     let is_released = file_bytes.is_some() && file_bytes < state.reserve.file_bytes;
     state.reserve.is_sampling = false;
     state.reserve.file_bytes = file_bytes;
-    let has_filled_up = match space.or(state.health.space) {
+    let has_filled_up = match space.or(state.reserve.space) {
         Some(space) => apply_sample(cx, now, dir, space),
         None => false,
     };
-    if is_released && cx.dirs[dir].health.is_full {
+    if is_released && cx.dirs[dir].reserve.is_full {
         let path = cx.dirs[dir].path.display();
         let message = format!("released a part of {path}/{RESERVE_FILE}, because the disk has no other space");
         cx.report(Level::Warn, message);
@@ -263,7 +281,7 @@ fn apply_sample<D: Disk>(cx: &mut Cx<'_, D>, now: Millis, dir: usize, space: Dis
     let budget = sample_budget(cx, space);
     let pause_ms = (cx.options.healing.probe_interval_ms() / SAMPLES_PER_PROBE).max(10);
     let state = &mut cx.dirs[dir];
-    let was_full = state.health.is_full;
+    let was_full = state.reserve.is_full;
     let was_low = state.reserve.is_low;
     let free = space.usable_bytes;
     // The margin keeps temporary files from switching the state back and forth.
@@ -272,9 +290,9 @@ fn apply_sample<D: Disk>(cx: &mut Cx<'_, D>, now: Millis, dir: usize, space: Dis
     let is_low = cx.options.healing.is_reserve_low(space.total_bytes, free);
     let allows_restores =
         |space: DiskSpace| cx.options.healing.has_space_for_restores(space.total_bytes, space.usable_bytes);
-    let stops_restores = state.health.space.is_some_and(allows_restores) && !allows_restores(space);
-    state.health.space = Some(space);
-    state.health.is_full = is_full;
+    let stops_restores = state.reserve.space.is_some_and(allows_restores) && !allows_restores(space);
+    state.reserve.space = Some(space);
+    state.reserve.is_full = is_full;
     state.reserve.budget = Some(budget);
     state.reserve.is_low = is_low;
     state.reserve.sample_at = if is_full { Some(now + pause_ms) } else { None };

@@ -287,7 +287,7 @@ impl<D: Disk> StorageManager<D> {
         // The move may have been cancelled, or a later checkpoint may have replaced this one.
         let Some((generation, dir, start)) = self.moves.checkpointed(log, id) else { return };
         let offline = || DiskError { kind: DiskErrorKind::Io, what: self.dirs[dir].offline_error().message };
-        let error = if error.is_none() && !self.dirs[dir].online { Some(offline()) } else { error };
+        let error = if error.is_none() && !self.dirs[dir].is_online() { Some(offline()) } else { error };
         // The job must not meet a half-created segment. With writers, this call was held until the log had no job.
         self.wait_for_jobs(now, log);
         match self.logs.open_log(&self.dirs, log, generation).map(|(_, open)| open.start()) {
@@ -364,7 +364,7 @@ impl<D: Disk> StorageManager<D> {
         if let Some(probe) = result.probe.take() {
             self.probed(now, dir, probe);
         }
-        if result.is_watch_only && !self.dirs[dir].online {
+        if result.is_watch_only && !self.dirs[dir].is_online() {
             return;
         }
 
@@ -414,7 +414,7 @@ impl<D: Disk> StorageManager<D> {
             (None, None) => {}
         }
         for name in result.released {
-            if self.dirs[dir].online && result.checkpoint_failure.is_some() {
+            if self.dirs[dir].is_online() && result.checkpoint_failure.is_some() {
                 self.checkpoints.retry_deletion(cx!(self), now, dir, name);
             } else {
                 let waiting = self.deletions.finish(cx!(self), dir, &name, checkpoint_error.is_none());
@@ -447,8 +447,9 @@ impl<D: Disk> StorageManager<D> {
     /// A probe is also the occasion for the directory's other periodic work.
     fn probed(&mut self, now: Millis, dir: usize, probe: Probe) {
         let cx = cx!(self);
+        let space = probe.unprivileged_space();
         self.watch.probe_done(cx, now, dir, probe);
-        if reserve::space_probed(cx, now, dir) {
+        if reserve::space_probed(cx, now, dir, space) {
             self.sweeper.sweep_all_dirs(cx, now);
         }
         loss::write_due_dir_epoch(cx, dir);
@@ -460,7 +461,7 @@ impl<D: Disk> StorageManager<D> {
 
     /// Starts the write-ahead logs' background jobs that are due.
     pub(super) fn run_write_ahead_jobs(&mut self, now: Millis) {
-        for (index, dir) in self.dirs.iter_mut().enumerate().filter(|(_, dir)| dir.online) {
+        for (index, dir) in self.dirs.iter_mut().enumerate().filter(|(_, dir)| dir.is_online()) {
             if let Some(job) = dir.wal.next_job(now, index, &dir.disk) {
                 self.out.jobs.push(Job { worker: Worker::Recovery(index), work: Work::WriteAhead(job) });
             }

@@ -130,7 +130,7 @@ pub(super) fn report_set_aside<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, warnings
 /// Call this when the directory may have gained or lost a stray.
 pub(super) fn list_strays<D: Disk>(cx: &mut Cx<'_, D>, dir: usize) {
     let state = &mut cx.dirs[dir];
-    if !state.online {
+    if !state.is_online() {
         return;
     }
     let Some(known) = &state.strays.known else { return };
@@ -146,7 +146,7 @@ pub(super) fn list_strays<D: Disk>(cx: &mut Cx<'_, D>, dir: usize) {
             })
         };
         let unopened = state.inventory.unopened().clone();
-        let put_back = unopened.iter().filter(|name| state.was_clean && !is_checkpointed(name)).cloned().collect();
+        let put_back = unopened.iter().filter(|name| state.was_clean() && !is_checkpointed(name)).cloned().collect();
         let job = SetAsideJob::List { dir, disk: state.disk.clone(), strays, unopened, put_back };
         cx.spawn(Worker::Recovery(dir), Work::SetAside(Box::new(job)));
     }

@@ -19,7 +19,7 @@ impl<D: Disk> StorageManager<D> {
     /// not leave a clean-shutdown file, which would hide that from the controller.
     pub fn may_close_cleanly(&self, logs_loaded: bool) -> bool {
         let is_intact = || self.logs.entries().all(|entry| !entry.loss.has_missing_records());
-        self.opener.is_metadata_current() || (logs_loaded && self.dirs.iter().all(|dir| dir.was_clean) && is_intact())
+        self.opener.is_metadata_current() || (logs_loaded && self.dirs.iter().all(|dir| dir.was_clean()) && is_intact())
     }
 
     /// The oldest broker epoch in the clean-shutdown files that were found.
@@ -61,11 +61,12 @@ impl<D: Disk> StorageManager<D> {
         let mut failures = Vec::new();
         for dir in 0..self.dirs.len() {
             let flush_failure = Flusher::failure(&self.dirs[dir].flusher);
-            if !self.dirs[dir].online {
+            if !self.dirs[dir].is_online() {
                 failures.push(format!("log directory {} is offline", self.dirs[dir].path.display()));
             } else if let Some(error) = flush_failure.or_else(|| close_dir(cx!(self), &self.moves, dir).err()) {
                 if error.kind != DiskErrorKind::Full {
                     self.dirs[dir].take_offline();
+                    self.dirs[dir].distrust_cache();
                 }
                 failures.push(error.what);
             }
@@ -83,7 +84,7 @@ fn close_dir<D: Disk>(cx: &mut Cx<'_, D>, moves: &Moves<D>, dir: usize) -> DiskR
     let reasons = super::start_reasons::start_reasons(cx, dir, &starts);
     // The clean-shutdown file declares every log that has a recovery point to be intact.
     let stored = &state.checkpoints.stored().recovery_points;
-    let mut points = if state.was_clean { state.inventory.of_unopened(stored) } else { Offsets::new() };
+    let mut points = if state.was_clean() { state.inventory.of_unopened(stored) } else { Offsets::new() };
     let mut epochs = Vec::new();
     let mut checkpoints = Vec::new();
     let mut all_closed = true;

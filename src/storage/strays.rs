@@ -32,7 +32,7 @@ pub(super) fn find_strays<D: Disk>(cx: &mut Cx<'_, D>) {
     let closed = cx.logs.entries().filter(|entry| entry.log().is_none());
     let wanted: BTreeSet<String> = closed.map(|entry| aside_dir_name(entry.name())).collect();
     for index in 0..cx.dirs.len() {
-        if cx.dirs[index].replayed.is_damaged {
+        if cx.dirs[index].replayed.is_damaged() {
             // If this fails, the next start reports the damage again.
             let _ = cx.dirs[index].disk.remove(super::wal::DAMAGED_FILE);
         }
@@ -61,7 +61,7 @@ fn forget_absent_logs<D: Disk>(cx: &mut Cx<'_, D>) {
 fn rename_duplicate_logs<D: Disk>(cx: &mut Cx<'_, D>) {
     for entry in cx.logs.entries().filter(|entry| entry.log().is_some()) {
         let name = entry.name().dir_name();
-        for dir in cx.dirs.iter_mut().filter(|dir| dir.online && dir.inventory.unopened().contains(&name)) {
+        for dir in cx.dirs.iter_mut().filter(|dir| dir.is_online() && dir.inventory.unopened().contains(&name)) {
             // A crash during its creation leaves a directory without a topic ID, which this topic would adopt too.
             if topic_id_of(&dir.disk, &name).is_ok_and(|id| id.is_some_and(|id| id != entry.name().topic_id)) {
                 continue;

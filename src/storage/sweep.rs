@@ -46,11 +46,11 @@ impl Sweeper {
             let start = entry.checkpointed_start();
             let Some(open) = entry.log_mut() else { continue };
             let state = &mut cx.dirs[dir];
-            if !state.online || only_dir.is_some_and(|only| only != dir) {
+            if !state.is_online() || only_dir.is_some_and(|only| only != dir) {
                 continue;
             }
             let is_checkpointed = start >= Some(open.start());
-            let due = if state.health.is_full && is_checkpointed { Millis::MAX } else { due };
+            let due = if state.reserve.is_full() && is_checkpointed { Millis::MAX } else { due };
             if open.deleted.sweep_due(&open.segments).is_some_and(|at| at <= due) {
                 if budget == 0 {
                     self.due_at = Some(now + SWEEP_PAUSE_MS);

@@ -68,7 +68,7 @@ pub(super) fn start_truncation<D: Disk>(
     let Some(entry) = cx.logs.get_mut(log) else { return false };
     let dir = entry.dir();
     let marked = cx.dirs[dir].mark_in_use();
-    let is_usable = marked.is_ok() && cx.dirs[dir].online;
+    let is_usable = marked.is_ok() && cx.dirs[dir].is_online();
     let recovery_point = entry.log().and_then(|open| recovery_point_during(open, truncation));
     let Some(open) = entry.begin_truncation(generation, recovery_point, is_usable) else {
         let not_open = StorageError::new(format!("cannot truncate {}: the log is not open", entry.name().dir_name()));

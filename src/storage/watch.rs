@@ -11,6 +11,7 @@ use super::flush::{FlushResult, Task};
 use super::probe::Probe;
 use crate::config::BrokerSettings;
 use crate::event::DirUse;
+use crate::health::DirHealth;
 use crate::log::{Disk, DiskErrorKind};
 use crate::memory::MemoryLimit;
 use crate::step::Input;
@@ -67,6 +68,48 @@ struct DirWatch {
     probes_us: VecDeque<u64>,
 }
 
+/// What the watch has found out about a directory. The fields are those of [`DirHealth`].
+#[derive(Default)]
+pub(super) struct Observations {
+    path: String,
+    synced_at: Option<Millis>,
+    stalled_since: Option<Millis>,
+    only_syncs_stall: bool,
+    probe_ms: Millis,
+    file_system: u64,
+    allocation_error: Option<String>,
+}
+
+impl Observations {
+    #[cfg(test)]
+    pub fn on_file_system(file_system: u64) -> Observations {
+        Observations { file_system, ..Observations::default() }
+    }
+
+    pub fn is_stalled(&self) -> bool {
+        self.stalled_since.is_some()
+    }
+
+    /// Equal for the directories on one file system.
+    pub fn file_system(&self) -> u64 {
+        self.file_system
+    }
+
+    /// The watch's part of a health report.
+    pub fn health(&self) -> DirHealth {
+        DirHealth {
+            path: self.path.clone(),
+            synced_at: self.synced_at,
+            stalled_since: self.stalled_since,
+            only_syncs_stall: self.only_syncs_stall,
+            probe_ms: self.probe_ms,
+            file_system: self.file_system,
+            allocation_error: self.allocation_error.clone(),
+            ..DirHealth::default()
+        }
+    }
+}
+
 impl Watch {
     pub fn new(dirs: usize) -> Watch {
         Watch { dirs: (0..dirs).map(|_| DirWatch::default()).collect(), ..Watch::default() }
@@ -121,8 +164,8 @@ impl Watch {
     pub fn start<D: Disk>(&mut self, cx: &mut Cx<'_, D>) {
         self.check_at = Some(0);
         for (index, dir) in (0..).zip(cx.dirs.iter_mut()) {
-            dir.health.path = dir.path.display().to_string();
-            dir.health.file_system = index;
+            dir.observed.path = dir.path.display().to_string();
+            dir.observed.file_system = index;
         }
     }
 
@@ -155,7 +198,7 @@ impl Watch {
                 self.probe_dir(cx, dir);
             }
         }
-        let is_stalled = |dir: usize| cx.dirs[dir].health.stalled_since.is_some();
+        let is_stalled = |dir: usize| cx.dirs[dir].observed.is_stalled();
         if (0..cx.dirs.len()).any(is_stalled) {
             cx.holds.detach(&self.detached, |log| cx.logs.dir_of(log).is_some_and(is_stalled));
         }
@@ -167,18 +210,18 @@ impl Watch {
 
     /// Queues a probe, unless one is under way.
     fn probe_dir<D: Disk>(&mut self, cx: &mut Cx<'_, D>, dir: usize) {
-        if cx.dirs[dir].online && !std::mem::replace(&mut self.dirs[dir].is_probing, true) {
+        if cx.dirs[dir].is_online() && !std::mem::replace(&mut self.dirs[dir].is_probing, true) {
             cx.dirs[dir].tasks.push(Task::Probe);
         }
     }
 
     pub fn round_done<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, result: &FlushResult<D>) {
         let watch = &mut self.dirs[result.dir];
-        let health = &mut cx.dirs[result.dir].health;
+        let observed = &mut cx.dirs[result.dir].observed;
         watch.flushes_done += result.jobs;
         watch.round_started_at = now;
         if result.failure.is_none() && !result.synced.is_empty() {
-            health.synced_at = Some(now);
+            observed.synced_at = Some(now);
         }
         let head = watch.heads[Queue::Flushes as usize];
         if head.is_some_and(|head| now - head.since >= self.timeout_ms) {
@@ -189,14 +232,13 @@ impl Watch {
     /// Fills in the sizes from the last probes, because a hung file system may not answer. Returns false without them.
     pub fn fill_probed_space<D: Disk>(&self, log_dirs: &[LogDir<D>], usages: &mut [DirUse]) -> bool {
         let dirs = || log_dirs.iter().zip(&self.dirs);
-        let is_starting = dirs()
-            .any(|(dir, watch)| dir.online && dir.health.stalled_since.is_none() && watch.is_accessible.is_none());
+        let is_starting = dirs().any(|(dir, watch)| dir.is_responsive() && watch.is_accessible.is_none());
         if self.check_at.is_none() || is_starting {
             return false;
         }
         for (usage, (dir, watch)) in usages.iter_mut().zip(dirs()) {
             usage.online &= watch.is_accessible != Some(false);
-            if let Some(space) = dir.health.space {
+            if let Some(space) = dir.reserve.space() {
                 usage.total_bytes = i64::try_from(watch.total_bytes).unwrap_or(i64::MAX);
                 usage.usable_bytes = i64::try_from(space.usable_bytes).unwrap_or(i64::MAX);
             }
@@ -240,37 +282,36 @@ impl Watch {
             self.check_by(now + cx.options.tuning.slow_ms);
         }
 
-        let health = &mut cx.dirs[dir].health;
-        let had_only_stalled_syncs = std::mem::replace(&mut health.only_syncs_stall, only_syncs_stall);
-        let has_changed = health.stalled_since.is_some() != stalled_since.is_some();
+        let observed = &mut cx.dirs[dir].observed;
+        let had_only_stalled_syncs = std::mem::replace(&mut observed.only_syncs_stall, only_syncs_stall);
+        let has_changed = observed.stalled_since.is_some() != stalled_since.is_some();
         if has_changed {
-            health.stalled_since = stalled_since;
+            observed.stalled_since = stalled_since;
         }
         has_changed || had_only_stalled_syncs
     }
 
-    /// Records a probe in the directory's health.
+    /// Records a probe. Its sample of the free space is for the [reserve](super::reserve).
     pub fn probe_done<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, dir: usize, probe: Probe) {
         let watch = &mut self.dirs[dir];
-        let health = &mut cx.dirs[dir].health;
+        let observed = &mut cx.dirs[dir].observed;
         watch.is_probing = false;
         watch.is_accessible = Some(probe.space.is_ok());
         let space = probe.space.ok().flatten();
         watch.total_bytes = space.map_or(0, |space| space.total_bytes);
-        health.space = space.map(|space| space.without(probe.privileged_bytes));
-        health.allocation_error = probe.allocation.err().map(|error| error.what);
-        health.file_system = probe.file_system.unwrap_or(health.file_system);
+        observed.allocation_error = probe.allocation.err().map(|error| error.what);
+        observed.file_system = probe.file_system.unwrap_or(observed.file_system);
         match probe.elapsed_us {
             Ok(us) => {
                 watch.probes_us.push_front(us);
                 watch.probes_us.truncate(RECENT_PROBES);
                 let mut sorted: Vec<u64> = watch.probes_us.iter().copied().collect();
                 sorted.sort_unstable();
-                health.probe_ms = (sorted[(sorted.len() - 1) / 2] / 1000) as Millis;
-                health.synced_at = Some(now);
+                observed.probe_ms = (sorted[(sorted.len() - 1) / 2] / 1000) as Millis;
+                observed.synced_at = Some(now);
             }
             // The disk has answered, and lacks only space or a descriptor.
-            Err(error) if error.kind == DiskErrorKind::Full => health.synced_at = Some(now),
+            Err(error) if error.kind == DiskErrorKind::Full => observed.synced_at = Some(now),
             // Any other error means that no file can be written, as in a directory that was removed.
             Err(error) => cx.disk_failed(dir, &error.unsynced()),
         }
@@ -309,10 +350,10 @@ mod tests {
             assert_eq!(manager.stalled_dir(), None);
             manager.tick(START + elapsed_ms);
         }
-        assert_eq!(manager.dirs[0].health.stalled_since, Some(START));
+        assert_eq!(manager.dirs[0].observed.stalled_since, Some(START));
         flush(&mut manager, START + 16_000);
         manager.tick(START + 16_000);
-        assert_eq!((manager.stalled_dir(), manager.dirs[0].health.probe_ms), (None, 7));
+        assert_eq!((manager.stalled_dir(), manager.dirs[0].observed.probe_ms), (None, 7));
     }
 
     #[test]
@@ -323,6 +364,6 @@ mod tests {
         manager.tick(START + 60_000);
         assert_eq!(manager.stalled_dir(), None);
         flush(&mut manager, START + 60_001);
-        assert_eq!((manager.dirs[0].online, manager.dirs[0].health.synced_at), (true, Some(START + 60_001)));
+        assert_eq!((manager.dirs[0].is_online(), manager.dirs[0].observed.synced_at), (true, Some(START + 60_001)));
     }
 }

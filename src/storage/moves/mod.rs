@@ -199,7 +199,7 @@ impl<D: Disk> Moves<D> {
     pub fn start(&mut self, cx: &mut Cx<'_, D>, log: LogId, generation: u32, dir: usize) {
         self.abandon_future_log(cx, log);
         let is_busy = cx.logs.are_segments_locked(log);
-        let is_online = cx.dirs.get(dir).is_some_and(|dir| dir.online);
+        let is_online = cx.dirs.get(dir).is_some_and(|dir| dir.is_online());
         // The log may have been deleted since the move was requested.
         let Some(entry) = cx.entry(log) else { return };
         let name = entry.name().clone();
@@ -261,7 +261,7 @@ impl<D: Disk> Moves<D> {
             let is_redirected =
                 cx.entry(job.log).and_then(|entry| entry.deferred_move.0).is_some_and(|to| to != job.dir);
             let log_bytes = match log_bytes {
-                Ok(bytes) if !is_redirected && cx.dirs[job.dir].online => bytes,
+                Ok(bytes) if !is_redirected && cx.dirs[job.dir].is_online() => bytes,
                 _ => {
                     spawn_copy(cx, job, Some(0));
                     continue;
@@ -308,7 +308,7 @@ impl<D: Disk> Moves<D> {
             // Either disk may be at fault. Normal use will show which.
             Err(error) => Some(error.what.clone()),
             Ok(_) => {
-                if !cx.dirs[dir].online {
+                if !cx.dirs[dir].is_online() {
                     Some("the log directory is offline".to_owned())
                 } else {
                     None
@@ -347,11 +347,11 @@ impl<D: Disk> Moves<D> {
 }
 
 fn spawn_copy<D: Disk>(cx: &mut Cx<'_, D>, mut job: Box<CopyJob<D>>, step_bytes: Option<u64>) {
-    if cx.dirs[job.dir].health.is_full {
+    if cx.dirs[job.dir].reserve.is_full() {
         job.target = Err(at_reserve());
     }
     job.reserve_bytes =
-        cx.dirs[job.dir].health.space.map_or(0, |space| cx.options.healing.reserve_of(space.total_bytes));
+        cx.dirs[job.dir].reserve.space().map_or(0, |space| cx.options.healing.reserve_of(space.total_bytes));
     job.step_bytes = step_bytes;
     cx.spawn(Worker::Mover(job.dir), Work::Copy(job));
 }

@@ -35,7 +35,7 @@ impl<D: Disk> Moves<D> {
 
     /// Carries out an [`Effect::RelieveDir`](crate::step::Effect::RelieveDir).
     pub fn relieve_dir(&mut self, cx: &mut Cx<'_, D>, now: Millis, from: usize) {
-        let Some(usage) = cx.dirs[from].health.space.and_then(usage_of) else { return };
+        let Some(usage) = cx.dirs[from].reserve.space().and_then(usage_of) else { return };
         let limit = cx.options.healing.disk_limit.percent();
         let goal = cx.options.healing.disk_limit.relieved_percent();
         let excess = usage.bytes_above(goal);
@@ -91,13 +91,13 @@ pub(in crate::storage) fn relief_target<D: Disk>(
     from: usize,
     goal: u64,
 ) -> Option<(u64, usize)> {
-    let file_system = dirs[from].health.file_system;
+    let file_system = dirs[from].observed.file_system();
     let targets = dirs.iter().enumerate().filter_map(|(index, dir)| {
-        let is_eligible = dir.is_responsive() && !dir.is_metadata_only && !dir.cordoned && !dir.health.is_full;
-        if !is_eligible || dir.health.file_system == file_system {
+        let is_eligible = dir.is_responsive() && !dir.is_metadata_only() && !dir.cordoned && !dir.reserve.is_full();
+        if !is_eligible || dir.observed.file_system() == file_system {
             return None;
         }
-        let space = dir.health.space?;
+        let space = dir.reserve.space()?;
         let above_reserve = space.usable_bytes.saturating_sub(healing.reserve_of(space.total_bytes));
         Some((usage_of(space)?.bytes_below(goal).min(above_reserve), index))
     });

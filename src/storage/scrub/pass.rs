@@ -128,7 +128,7 @@ impl Scrubber {
         let interval_ms = self.interval_ms;
         let seed = self.seed?;
         let schedule = &mut self.dirs[dir].schedule;
-        if !cx.dirs[dir].online {
+        if !cx.dirs[dir].is_online() {
             return None;
         }
         let loaded_at = schedule.loaded_at?;
@@ -196,7 +196,7 @@ impl Scrubber {
     /// Whether a job is opening, truncating or promoting a log. If so, the scrubber looks again soon.
     pub(super) fn waits_for_log<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, log: LogId) -> bool {
         let dir = cx.entry(log).filter(|entry| entry.is_in_job()).map(|entry| entry.dir());
-        let waits = dir.is_some_and(|dir| cx.dirs[dir].online);
+        let waits = dir.is_some_and(|dir| cx.dirs[dir].is_online());
         if waits {
             self.wake(now + RETRY_MS);
         }
@@ -229,7 +229,7 @@ impl Scrubber {
     }
 
     fn end_pass<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, dir: usize, is_manual: bool) {
-        if self.pass_mut(dir, is_manual).take().is_some_and(|pass| pass.has_all_logs) && cx.dirs[dir].online {
+        if self.pass_mut(dir, is_manual).take().is_some_and(|pass| pass.has_all_logs) && cx.dirs[dir].is_online() {
             let schedule = &mut self.dirs[dir].schedule;
             schedule.saved.completed_at = Some(now);
             schedule.save_at = Some(now);

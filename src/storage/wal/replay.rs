@@ -6,7 +6,7 @@
 
 use super::entries::Entries;
 use super::format::{BLOCK_BYTES, CONTROL_FILE, Control, Record, decode_records};
-use crate::event::LogName;
+use crate::event::{Level, LogName, Opened};
 use crate::log::checkpoint::{META_PROPERTIES, WRITE_AHEAD_PREFIX, has_write_ahead_marker, remove_write_ahead_marker};
 use crate::log::{
     Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, StrayWriter, deleted_dir_name, is_superseded, open_if_active,
@@ -17,6 +17,7 @@ use crate::removal::Cause;
 use crate::types::{Offset, Partition, TopicId};
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::path::Path;
 
 /// Exists from the replay of a damaged write-ahead log until the node has reported its partitions as damaged.
 pub(in crate::storage) const DAMAGED_FILE: &str = "write-ahead.damaged";
@@ -48,12 +49,44 @@ enum Target<D: Disk> {
 
 #[derive(Clone, Debug, Default)]
 pub(in crate::storage) struct Replayed {
-    pub logs: usize,
-    /// Entries were lost, in this start or in one that could not report it. Any log may lack synced data.
-    pub is_damaged: bool,
-    pub warnings: Vec<String>,
+    logs: usize,
+    is_damaged: bool,
+    warnings: Vec<String>,
     /// The logs whose appends had to be set aside, each with the offset after them.
-    pub missing_logs: BTreeMap<(TopicId, Partition), Offset>,
+    missing_logs: BTreeMap<(TopicId, Partition), Offset>,
+}
+
+impl Replayed {
+    /// Whether entries were lost, in this start or in one that could not report it. Any log may lack synced data.
+    pub fn is_damaged(&self) -> bool {
+        self.is_damaged
+    }
+
+    /// Takes the lines for `server.log`. `path` is that of the log directory.
+    pub fn take_log_events(&mut self, path: &Path) -> Vec<(Level, String)> {
+        let path = path.display();
+        let mut events = Vec::new();
+        if let logs @ 1.. = self.logs {
+            events.push((Level::Info, format!("replayed the write-ahead log in {path} for {logs} partitions")));
+        }
+        for warning in std::mem::take(&mut self.warnings) {
+            events.push((Level::Warn, format!("the write-ahead log in {path} {warning}")));
+        }
+        if self.is_damaged {
+            let message = format!(
+                "the write-ahead log in {path} is damaged, so any partition there may have lost its last records; those \
+                 with other replicas copy them from there (hint: check the disk, and never delete write-ahead.* files)"
+            );
+            events.push((Level::Error, message));
+        }
+        events
+    }
+
+    /// Returns whether a log that was opened may lack appends that were in the write-ahead log.
+    pub fn on_opened(&mut self, name: &LogName, opened: &Opened) -> bool {
+        let replayed_end = self.missing_logs.remove(&(name.topic_id, name.partition));
+        (self.is_damaged && opened.unclean) || replayed_end > Some(opened.end)
+    }
 }
 
 /// `others` are the node's other log directories. Without `accepts_damage`, lost entries are an error of the kind
