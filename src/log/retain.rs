@@ -140,6 +140,19 @@ pub(super) fn deletable<D: Disk>(
     Ok(count)
 }
 
+/// The first segment whose timestamps retention or compaction needs at `clock`, and whose indexes are not loaded.
+pub(crate) fn unindexed_for_cleanup<D: Disk>(segments: &Segments<D>, clock: Millis) -> Option<usize> {
+    let config = segments.config();
+    let retention_ms = if config.delete && config.retention_ms >= 0 { Some(config.retention_ms) } else { None };
+    let lag_ms =
+        if config.compact && config.min_compaction_lag_ms > 0 { Some(config.min_compaction_lag_ms) } else { None };
+    let age_ms = retention_ms.into_iter().chain(lag_ms).min()?;
+    // Both stop at the first segment that is too young.
+    let is_young = |(timestamp, _): (Millis, Offset)| clock.saturating_sub(timestamp) < age_ms;
+    let i = segments.all().iter().position(|segment| !segment.indexed || segment.max.is_some_and(is_young))?;
+    if !segments.all()[i].indexed { Some(i) } else { None }
+}
+
 /// Whether the active segment has records and is [`deletable`], so that it must be rolled first.
 pub(super) fn is_active_deletable<D: Disk>(
     segments: &mut Segments<D>,

@@ -13,7 +13,7 @@ use super::names::{
     parse_dir_name, parse_file_name, read_optional, segment_path, stray_dir_name, topic_id_of,
 };
 use super::segment::Segment;
-use super::segments::Segments;
+use super::segments::{Indexer, Segments};
 use crate::event::LogName;
 use crate::removal::Cause;
 use crate::types::{Epoch, Millis, Offset, TopicId};
@@ -290,7 +290,7 @@ pub(super) fn set_aside_tail<D: Disk>(
 ) -> DiskResult<String> {
     let i = segments.floor(offsets.start);
     // The truncation stops at the same batch, or at the same damage.
-    let (kept, end) = segments.index_up_to(i, offsets.start)?;
+    let (kept, end) = Indexer::new(segments, i).index_up_to(offsets.start)?;
     offsets.start = offsets.start.min(end).max(segments.start());
     let bytes = u64::from(kept.size)..u64::from(segments.all()[i].size);
     let write = |segments: &mut Segments<D>| {

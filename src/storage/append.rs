@@ -209,7 +209,7 @@ fn write_on_loop<D: Disk>(
 fn copy_write<D: Disk>(cx: &mut Cx<'_, D>, position: u32, batches: &[PendingAppend<'_>]) {
     let Some(first) = batches.first().filter(|first| first.log != META_LOG) else { return };
     if let Some((open, copies)) = cx.logs.with_copies(first.log) {
-        open.segments.copy_write(copies, position, batches.iter().map(PendingAppend::as_batch));
+        copies.add_write(&mut open.segments, position, batches.iter().map(PendingAppend::as_batch));
     }
 }
 

@@ -7,7 +7,7 @@ use super::job::Outcome;
 use super::logs::Logs;
 use super::reads::LocateQuery;
 use crate::event::{DirUse, Read, StorageError};
-use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, FoundRecord, LogSnapshot, RecordSearch};
+use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, FoundRecord, LogSnapshot, RecordSearch, TimeLookup};
 use crate::types::{LogId, Millis, Offset};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -144,8 +144,8 @@ impl<D: Disk> Lookup<D> {
             }
             Lookup::Time { query, snapshot, found } => {
                 *found = guarded(&mut snapshot.log, |log| match query.timestamp {
-                    Some(timestamp) => log.segments.find_time(timestamp, query.upto),
-                    None => log.segments.max_timestamp(query.upto),
+                    Some(timestamp) => TimeLookup::new(&mut log.segments, query.upto).find_time(timestamp),
+                    None => TimeLookup::new(&mut log.segments, query.upto).max_timestamp(),
                 })
             }
             Lookup::Record { search, snapshot, found, .. } => {

@@ -14,7 +14,7 @@ use super::read_job::ReadJob;
 use super::storage_error;
 use super::watch::Watch;
 use crate::event::{DirUse, Level, QueryResult, Read, StorageError, StorageQuery, locate_each};
-use crate::log::{CopyRing, Disk, DiskErrorKind, DiskResult, Log, RecordSearch};
+use crate::log::{CopyRing, Disk, DiskErrorKind, DiskResult, Log, RecordSearch, unindexed_for_cleanup};
 use crate::record::RecordError;
 use crate::record::inspect::LogValidator;
 use crate::step::Input;
@@ -28,6 +28,8 @@ const LOADED_MAX: usize = 16;
 const COPIED_MAX: usize = 256;
 /// Up to this size, reading the batches costs no more than reading their headers.
 const SHORT_READ_BYTES: u32 = 8 << 10;
+/// The largest read that is loaded while it is located, if the event loop would have to copy it anyway.
+const LOADED_BYTES_MAX: u32 = 64 << 10;
 /// The bytes that are prefetched beyond the reads of one fetch, shared equally within the following limits.
 const FETCH_AHEAD_BYTES: u64 = 32 << 20;
 const AHEAD_BYTES_MIN: u64 = 256 << 10;
@@ -147,7 +149,7 @@ impl<D: Disk> Reads<D> {
     ) -> bool {
         let clock = cx.options.record_clock;
         let Ok((_, open)) = cx.open_log(id, request.generation) else { return false };
-        if open.segments.unindexed_for_cleanup(clock).is_none() {
+        if unindexed_for_cleanup(&open.segments, clock).is_none() {
             return false;
         }
         let snapshot = Snapshot::take(cx, id, 0).expect("the log was just found open");
@@ -349,9 +351,8 @@ impl<D: Disk> Reads<D> {
             let Some((open, copies)) = cx.logs.with_copies(read.log) else { continue };
             let cached = match is_swapping {
                 true => None,
-                false => open
-                    .segments
-                    .copied_bytes_from(copies, read.offset)
+                false => copies
+                    .bytes_from(&open.segments, read.offset)
                     .or_else(|| open.segments.probe(now, read, ahead_bytes)),
             };
             match cached {
@@ -396,25 +397,21 @@ impl<D: Disk> Reads<D> {
     }
 
     fn locate(&mut self, cx: &mut Cx<'_, D>, read: &Read) -> Result<Option<FileRange>, StorageError> {
-        let is_copied = |(open, copies): (&mut Log<D>, &mut CopyRing)| {
-            open.segments.copied_bytes_from(copies, read.offset).is_some()
-        };
+        let is_copied =
+            |(open, copies): (&mut Log<D>, &mut CopyRing)| copies.bytes_from(&open.segments, read.offset).is_some();
         if self.loaded.len() < COPIED_MAX && cx.logs.with_copies(read.log).is_some_and(is_copied) {
             let Some(range) = with_log(cx, read, |open| open.segments.locate(read))? else { return Ok(None) };
             let (open, copies) = cx.logs.with_copies(read.log).expect("the log is open");
             let position = range.position as u32;
-            let copy = open.segments.read_copy(copies, range.segment, position..position + range.len);
+            let copy = copies.read(&open.segments, range.segment, position..position + range.len);
             self.loaded.extend(copy.map(|bytes| (range, bytes)));
             return Ok(Some(range));
         }
 
         let mut bytes = Vec::new();
         // A driver with writers has threads that copy the records, too.
-        let has_threads = cx.options.uses_writers;
-        let load = |open: &mut Log<D>| match has_threads {
-            true => open.segments.load_up_to(SHORT_READ_BYTES, read, &mut bytes),
-            false => open.segments.load(read, &mut bytes),
-        };
+        let bytes_max = if cx.options.uses_writers { SHORT_READ_BYTES } else { LOADED_BYTES_MAX };
+        let load = |open: &mut Log<D>| open.segments.load(bytes_max, read, &mut bytes);
         if self.loaded.len() < LOADED_MAX
             && let Some(range) = with_log(cx, read, load)?
         {

@@ -50,7 +50,7 @@ pub(super) fn sync<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, generation: u32) {
                 return sync_files(cx, log, generation);
             };
             let (open, copies) = cx.logs.with_copies(log).expect("the log is open");
-            append.copy = open.segments.read_copy(copies, append.base, append.positions.clone());
+            append.copy = copies.read(&open.segments, append.base, append.positions.clone());
             cx.dirs[dir].wal.note_append(&append);
             return cx.dirs[dir].tasks.push(Task::Append { log, generation, append });
         }

@@ -15,12 +15,12 @@ impl<D: Disk> Log<D> {
 
     /// The write of the damaged regions, if they have changed.
     pub(crate) fn defer_save_damaged_regions(&mut self) -> Option<DeferredIo<D>> {
-        let text = self.segments.take_damage_text()?;
+        let text = self.segments.damage_mut().take_text()?;
         let write = move |disk: &D, dir: &str| write_damage_file(disk, dir, &text).map(|()| Vec::new());
         Some(self.deferred.push(&self.segments, write))
     }
 
-    /// Overwrites the damaged region with these offsets, if there is one. Pass the outcome to `Segments::commit_mend`.
+    /// Overwrites the damaged region with these offsets, if there is one. Pass the outcome to `DamageMut::commit_mend`.
     pub(crate) fn defer_mend(&mut self, offsets: &Range<Offset>, mend: Mend) -> Option<(PendingMend, DeferredIo<D>)> {
         let cleaned_to = self.compactor.cleaned_to();
         let (pending, write) = MendWrite::plan(&self.segments, offsets, mend, cleaned_to, self.batch_epochs())?;

@@ -5,11 +5,12 @@
 
 use super::Log;
 use crate::log::deferred::DeferredIo;
-use crate::log::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
-use crate::log::names::{METADATA_FILE, remove_optional};
+use crate::log::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
+use crate::log::names::{INDEX, LOG, METADATA_FILE, TIME_INDEX, remove_optional, segment_path};
 use crate::log::producer_snapshot::write_snapshot;
 use crate::log::resume::{CHECKPOINT_FILE, LogCheckpoint};
 use crate::log::segment::open_or_create;
+use crate::log::segments::Segments;
 use crate::log::tail::TailAppend;
 use crate::log::unsynced::DirtyFiles;
 use crate::types::Offset;
@@ -78,7 +79,7 @@ impl<D: Disk> Log<D> {
             self.epochs.stage_again();
             let disk = self.segments.disk();
             let dir = self.segments.dir();
-            self.segments.sync_from(recovery_point)?;
+            sync_segments(&self.segments, recovery_point)?;
             self.txn_index.sync_from(&self.segments, recovery_point)?;
             dirty.sync(disk)?;
             disk.sync_dir(dir)?;
@@ -192,4 +193,17 @@ impl<D: Disk> Log<D> {
         self.unsynced.on_dir_changed();
         remove_optional(self.segments.disk(), &format!("{}/{CHECKPOINT_FILE}", self.segments.dir()))
     }
+}
+
+/// Syncs the active segment, and the closed segments that may have changed since `recovery_point`. Blocks.
+fn sync_segments<D: Disk>(segments: &Segments<D>, recovery_point: Offset) -> DiskResult<()> {
+    let first = segments.floor(recovery_point.saturating_sub(1));
+    let all = segments.all();
+    for segment in &all[first..all.len() - 1] {
+        for ext in [LOG, INDEX, TIME_INDEX] {
+            let file = open_or_create(segments.disk(), &segment_path(segments.dir(), segment.base, ext))?;
+            file.sync().map_err(DiskError::unsynced)?;
+        }
+    }
+    segments.active_file().sync().map_err(DiskError::unsynced)
 }

@@ -184,11 +184,11 @@ impl<D: Disk> LogLoader<'_, D> {
     ) -> DiskResult<Recovered> {
         let mut checkpointed = None;
         if let Some(suspects) = suspects {
-            self.log.segments.load_damaged_regions(suspects, clean_end, opening.recovery_point)?;
+            self.log.segments.damage_mut().load(suspects, clean_end, opening.recovery_point)?;
             checkpointed = self.load_checkpoint(opening.recovery_point, now)?;
         } else if self.log.name().topic_id.is_zero() && self.log.start() < opening.log_start {
             // The metadata log stores no damaged regions, and the damage that a snapshot has replaced must not end it.
-            self.log.segments.check_segment(0, clean_end, &|damage| damage.end <= opening.log_start)?;
+            self.log.segments.damage_mut().check_segment(0, clean_end, &|damage| damage.end <= opening.log_start)?;
         }
 
         let trusted_end = if checks.reads_all { None } else { clean_end };
@@ -198,7 +198,7 @@ impl<D: Disk> LogLoader<'_, D> {
             self.scan(opening.recovery_point, checkpointed, checks, now)?;
         }
         let end = self.log.end();
-        self.log.segments.prune_damaged_regions(end);
+        self.log.segments.damage_mut().prune(end);
         self.report_losses(opening, &known_damage);
 
         let start = self.log.start();

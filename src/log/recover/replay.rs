@@ -224,7 +224,8 @@ fn index_for_replay<D: Disk>(segments: &mut Segments<D>, i: usize) -> DiskResult
 
 /// Checks segment `i`, which a replay could not read. Returns whether there are new damaged regions.
 fn check_for_replay<D: Disk>(segments: &mut Segments<D>, i: usize) -> DiskResult<bool> {
-    Ok(segments.damage().is_kept() && segments.check_segment(i, Some(segments.end()), &|_| true)?)
+    let end = segments.end();
+    Ok(segments.damage().is_kept() && segments.damage_mut().check_segment(i, Some(end), &|_| true)?)
 }
 
 /// Finds the aborts whose marker is in `from..upto` by replaying batch headers.

@@ -1,15 +1,14 @@
-//! The transitions of [`Segments`]: appends, rolls, retention, compaction, truncation and repairs.
+//! The transitions of [`Segments`]: appends, rolls, retention, compaction and truncation.
 //!
 //! Positions in a segment stay valid across appends. Whatever replaces or cuts a segment of a log in use also clears the
 //! read positions, which tells every snapshot that it is outdated.
 
-use super::Segments;
+use super::{Indexer, Segments};
 use crate::log::compact::Output;
 use crate::log::config::LogConfig;
-use crate::log::damage::DamagedRegion;
 use crate::log::disk::{Disk, DiskFile, DiskResult};
 use crate::log::scanner::BatchSummary;
-use crate::log::segment::{LastBatches, Segment, create_segment, remove_segment};
+use crate::log::segment::{Segment, create_segment, remove_segment};
 use crate::log::side_writes::{IndexFile, SideWriteQueue};
 use crate::types::{Millis, Offset};
 use std::sync::Arc;
@@ -64,7 +63,7 @@ impl<D: Disk> Segments<D> {
         queue.push_indexes(self.active(), indexes.map(IndexFile::Closed));
         let old_base = self.active().base;
         let old_file = std::mem::replace(&mut self.active_file, next);
-        self.keep_open(old_base, old_file.clone());
+        self.open_files.insert(old_base, old_file.clone());
         self.list.push(Segment::empty(self.end, now));
         old_file
     }
@@ -126,12 +125,13 @@ impl<D: Disk> Segments<D> {
         assert!((self.start..self.end).contains(&to), "a partial truncation cuts within the log");
         let i = self.floor(to);
         let file = self.file(self.list[i].base)?;
-        let (mut segment, mut end) = self.index_up_to(i, to)?;
+        let (mut segment, mut end) = Indexer::new(self, i).index_up_to(to)?;
+        let log_end = Some(self.end);
         // A damaged header must not take the intact batches after it.
-        if end < to && self.damage.is_kept() && self.check_segment(i, Some(self.end), &|found| found.end <= to)? {
-            (segment, end) = self.index_batches(i, to)?;
+        if end < to && self.damage.is_kept() && self.damage_mut().check_segment(i, log_end, &|found| found.end <= to)? {
+            (segment, end) = Indexer::new(self, i).index_batches(to)?;
         }
-        self.prune_damaged_regions(end);
+        self.damage_mut().prune(end);
         // Compaction may have left a gap before `to`, so the log ends after its last batch.
         let end = end.max(self.start);
         assert!(end <= to, "a truncation keeps no record at or above its offset");
@@ -169,7 +169,7 @@ impl<D: Disk> Segments<D> {
         self.end = start;
         self.size_bytes = 0;
         self.open_files.clear();
-        self.prune_damaged_regions(-1);
+        self.damage_mut().prune(-1);
         Ok(())
     }
 
@@ -177,48 +177,6 @@ impl<D: Disk> Segments<D> {
     pub(in crate::log) fn forget_truncated(&mut self) {
         self.read_positions.clear();
         let active = self.active().base;
-        self.open_files.retain(|(base, _)| *base < active);
-    }
-
-    /// From now on, damage is kept for a repair instead of ending the log.
-    pub(crate) fn keep_damage(&mut self) {
-        self.damage.keep();
-    }
-
-    /// Returns false if the region overlaps another, or its segment is gone.
-    pub(crate) fn add_damaged_region(&mut self, region: DamagedRegion) -> bool {
-        let is_added = region.segment >= self.list[0].base && self.damage.add(region);
-        if is_added {
-            // The cached positions may come from a damaged header.
-            self.read_positions.clear();
-        }
-        is_added
-    }
-
-    /// Drops the damaged regions of deleted segments, and those that end after `end`.
-    pub(in crate::log) fn prune_damaged_regions(&mut self, end: Offset) {
-        self.damage.prune(self.list[0].base, end);
-    }
-
-    /// The new text of the file of damaged regions, if they have changed.
-    pub(in crate::log) fn take_damage_text(&mut self) -> Option<String> {
-        self.prune_damaged_regions(self.end);
-        self.damage.take_text()
-    }
-
-    /// Makes the part of a damaged region readable that has been overwritten, up to this position and offset.
-    pub(crate) fn commit_mend(&mut self, region: &DamagedRegion, (position, offset): (u64, Offset), is_moving: bool) {
-        if !self.damage.shrink(region, position, offset, is_moving) {
-            return;
-        }
-        if let Some(segment) = self.list.iter_mut().find(|segment| segment.base == region.segment) {
-            let grown = position.saturating_sub(u64::from(segment.size));
-            segment.size += grown as u32;
-            self.size_bytes += grown;
-            if grown > 0 {
-                segment.last_batches = LastBatches::Unindexed;
-            }
-        }
-        self.read_positions.clear();
+        self.open_files.close_from(active);
     }
 }

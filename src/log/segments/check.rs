@@ -1,12 +1,11 @@
 //! Verifies the batches and indexes of a segment. All of this blocks.
 //!
 //! The scrub checks a snapshot in steps, and a repair reads verified batches from one. Recovery and truncation check a
-//! whole segment of the log itself.
+//! whole segment of the log itself, with [`DamageMut`](super::damage::DamageMut).
 
-use super::{LogSnapshot, Segments};
+use super::{Indexer, LogSnapshot, Segments};
 use crate::log::damage::{Boundary, DamagedRegion, FileBuffer, Part, Verifier};
 use crate::log::disk::{Disk, DiskErrorKind, DiskResult};
-use crate::log::epochs::read_epochs;
 use crate::log::index::{read_offset_entry, read_time_entry};
 use crate::log::names::{INDEX, LOG, TIME_INDEX};
 use crate::log::scanner::{BatchSummary, SCAN_BYTES};
@@ -103,7 +102,7 @@ impl<D: Disk> LogSnapshot<D> {
         regions.retain(|region| !verifier.regions.contains(region));
         let mut rebuilt = None;
         if is_at_end && regions.is_empty() && (indexes == Indexes::Bad || step.rebuilds_indexes) {
-            rebuilt = Some(self.segments.index_batches(i, Offset::MAX)?.0);
+            rebuilt = Some(Indexer::new(&mut self.segments, i).index_batches(Offset::MAX)?.0);
         }
         let (next, cursor) =
             if is_at_end { (end.offset, None) } else { (at.offset, Some(SegmentCursor { at, indexes })) };
@@ -243,40 +242,10 @@ impl<D: Disk> Segments<D> {
         self.read_positions.clear();
         Some(self.list[i].base)
     }
-
-    /// Checks all of segment `i`, and records the damage that `is_damage` accepts. If the log's `end` is unknown,
-    /// damage that nothing follows is not recorded. Returns whether there are new damaged regions.
-    pub(in crate::log) fn check_segment(
-        &mut self,
-        i: usize,
-        end: Option<Offset>,
-        is_damage: &dyn Fn(&Range<Offset>) -> bool,
-    ) -> DiskResult<bool> {
-        let epochs = read_epochs(&self.disk, &self.dir)?.unwrap_or_default();
-        let Segment { base, size, .. } = self.list[i];
-        let buffer = FileBuffer::new(Some(self.file(base)?), u64::from(size), SCAN_BYTES as u64, true);
-        let mut verifier = verifier_of(self, i, buffer, &epochs);
-        if i + 1 == self.list.len() {
-            verifier.end.offset = end.unwrap_or(verifier.segment.saturating_add(1 << 31));
-        }
-        let has_open_end = end.is_none() && self.list[i + 1..].iter().all(|later| later.size == 0);
-        let mut has_added = false;
-        while let Some(part) = verifier.next_part()? {
-            if let Part::Damage(region) = part
-                && is_damage(&region.offsets)
-                && (!has_open_end || region.bytes.end < verifier.end.position)
-            {
-                has_added |= self.add_damaged_region(region);
-            }
-        }
-        // Recovery may delete these segments.
-        self.open_files.clear();
-        Ok(has_added)
-    }
 }
 
 /// A verifier at the start of segment `i`, whose file is in `buffer`.
-fn verifier_of<'a, D: Disk>(
+pub(super) fn verifier_of<'a, D: Disk>(
     segments: &Segments<D>,
     i: usize,
     buffer: FileBuffer<D::File>,

@@ -86,11 +86,12 @@ impl CopiedWrites {
     }
 }
 
-impl<D: Disk> Segments<D> {
+/// The copies of one log.
+impl CopyRing {
     /// Copies the batches of the write at `position` in the active segment, if it is a small one.
-    pub(crate) fn copy_write<'a>(
+    pub(crate) fn add_write<'a, D: Disk>(
         &mut self,
-        ring: &mut CopyRing,
+        segments: &mut Segments<D>,
         position: u32,
         batches: impl Iterator<Item = AppendBatch<'a>> + Clone,
     ) {
@@ -98,15 +99,15 @@ impl<D: Disk> Segments<D> {
         if !(1..=WRITE_BYTES_MAX).contains(&len) {
             return;
         }
-        let (start, mut rest) = ring.allocate(len);
+        let (start, mut rest) = self.allocate(len);
         for batch in batches {
             let (copy, after) = rest.split_at_mut(batch.bytes.len());
             batch.copy_to(copy);
             rest = after;
         }
 
-        let base = self.active().base;
-        let copies = &mut self.read_positions.copies;
+        let base = segments.active().base;
+        let copies = &mut segments.read_positions.copies;
         copies.begin_write(base, position);
         if copies.writes.len() == WRITES_MAX {
             copies.writes.pop_front();
@@ -115,22 +116,22 @@ impl<D: Disk> Segments<D> {
     }
 
     /// The bytes from the batch with `offset` to the log's end, if the ring has them all.
-    pub(crate) fn copied_bytes_from(&self, ring: &CopyRing, offset: Offset) -> Option<u64> {
-        let segment = self.active();
-        let positions = self.read_positions.recent.position(segment, offset)?..segment.size;
-        self.read_positions.copies.covering(ring, segment.base, &positions)?;
+    pub(crate) fn bytes_from<D: Disk>(&self, segments: &Segments<D>, offset: Offset) -> Option<u64> {
+        let segment = segments.active();
+        let positions = segments.read_positions.recent.position(segment, offset)?..segment.size;
+        segments.read_positions.copies.covering(self, segment.base, &positions)?;
         Some(positions.len() as u64)
     }
 
     /// A part of the segment `base` that has been written, if the ring has it.
-    pub(crate) fn read_copy(&self, ring: &CopyRing, base: Offset, positions: Range<u32>) -> Option<Vec<u8>> {
-        let copies = &self.read_positions.copies;
-        let first = copies.covering(ring, base, &positions)?;
+    pub(crate) fn read<D: Disk>(&self, segments: &Segments<D>, base: Offset, positions: Range<u32>) -> Option<Vec<u8>> {
+        let copies = &segments.read_positions.copies;
+        let first = copies.covering(self, base, &positions)?;
         let mut bytes = Vec::with_capacity(positions.len());
         for write in copies.writes.range(first..).take_while(|write| write.positions.start < positions.end) {
             let from = positions.start.saturating_sub(write.positions.start);
             let to = positions.end.min(write.positions.end) - write.positions.start;
-            bytes.extend_from_slice(&ring.get(write)?[from as usize..to as usize]);
+            bytes.extend_from_slice(&self.get(write)?[from as usize..to as usize]);
         }
         Some(bytes)
     }

@@ -12,96 +12,116 @@ use crate::log::segment::{LastBatches, Segment};
 use crate::planted::Flaw;
 use crate::types::{Millis, Offset};
 
-impl<D: Disk> Segments<D> {
-    /// Loads a closed segment's indexes, rebuilding them if they are missing or corrupt.
-    pub(in crate::log) fn ensure_indexed(&mut self, i: usize) -> DiskResult<()> {
-        let interval = self.config.index_interval_bytes;
-        if self.list[i].indexed {
-            return Ok(());
+/// Builds the indexes of segment `i`, from their files or from its batches. Blocks.
+pub(in crate::log) struct Indexer<'a, D: Disk> {
+    segments: &'a mut Segments<D>,
+    i: usize,
+}
+
+impl<'a, D: Disk> Indexer<'a, D> {
+    pub(in crate::log) fn new(segments: &'a mut Segments<D>, i: usize) -> Self {
+        Indexer { segments, i }
+    }
+
+    /// Loads the indexes, rebuilding them if they are missing or corrupt.
+    fn load(&mut self) -> DiskResult<()> {
+        let Segments { disk, dir, config, list, .. } = &mut *self.segments;
+        if list[self.i].load_indexes(&*disk, dir, config.index_interval_bytes)? {
+            return self.find_end();
         }
-        if self.list[i].load_indexes(&self.disk, &self.dir, interval)? {
-            return self.find_segment_end(i);
-        }
-        let base = self.list[i].base;
-        let size = self.list[i].size;
-        let (segment, end) = self.index_batches(i, Offset::MAX)?;
+        let Segment { base, size, .. } = list[self.i];
+        let (segment, end) = self.index_batches(Offset::MAX)?;
         if segment.size != size {
-            let at = segment.size;
-            return Err(self.corruption_error(&format!("segment {base} is corrupt at byte {at}: invalid batch header")));
+            let message = format!("segment {base} is corrupt at byte {}: invalid batch header", segment.size);
+            return Err(self.segments.corruption_error(&message));
         }
-        self.store_rebuilt_indexes(i, segment)?;
-        self.note_segment_end(i, end);
+        self.store_rebuilt(segment)?;
+        self.note_end(end);
         Ok(())
     }
 
-    /// Replaces segment `i` with one whose index entries are all in memory, and writes them.
-    fn store_rebuilt_indexes(&mut self, i: usize, mut segment: Segment) -> DiskResult<()> {
-        if !self.writes_rebuilt_indexes {
+    /// Replaces the segment with one whose index entries are all in memory, and writes them.
+    fn store_rebuilt(&mut self, mut segment: Segment) -> DiskResult<()> {
+        let segments = &mut *self.segments;
+        if !segments.writes_rebuilt_indexes {
             segment.seal();
-            self.list[i] = segment;
+            segments.list[self.i] = segment;
             return Ok(());
         }
-        match segment.rewrite_indexes(&self.disk, &self.dir) {
+        match segment.rewrite_indexes(&segments.disk, &segments.dir) {
             // On a full disk, the in-memory entries are enough for reads and retention.
             Err(error) if error.kind != DiskErrorKind::Full => return Err(error),
-            Ok(_) | Err(_) => self.list[i] = segment,
+            Ok(_) | Err(_) => segments.list[self.i] = segment,
         }
         Ok(())
     }
 
-    /// Indexes segment `i` again, up to offset `to` or an invalid header outside the damaged regions. Also
-    /// returns its end offset.
-    pub(super) fn index_batches(&mut self, i: usize, to: Offset) -> DiskResult<(Segment, Offset)> {
-        self.index_batches_after(Segment::empty(self.list[i].base, self.list[i].created), i, to)
+    /// Indexes the segment again, up to offset `to` or an invalid header outside the damaged regions. Also returns its
+    /// end offset.
+    pub(super) fn index_batches(&mut self, to: Offset) -> DiskResult<(Segment, Offset)> {
+        let Segment { base, created, .. } = self.segments.list[self.i];
+        self.extend(Segment::empty(base, created), to)
     }
 
-    /// Like [`Segments::index_batches`], but keeps the index entries below `to`, and reads only the batches after them.
-    pub(in crate::log) fn index_up_to(&mut self, i: usize, to: Offset) -> DiskResult<(Segment, Offset)> {
-        let rewound = self.ensure_indexed(i).and_then(|()| self.list[i].rewound(&self.disk, &self.dir, to));
+    /// Like [`Indexer::index_batches`], but keeps the index entries below `to`, and reads only the batches after them.
+    pub(in crate::log) fn index_up_to(&mut self, to: Offset) -> DiskResult<(Segment, Offset)> {
+        let loaded = self.segments.ensure_indexed(self.i);
+        let segments = &*self.segments;
+        let rewound = loaded.and_then(|()| segments.list[self.i].rewound(&segments.disk, &segments.dir, to));
         match rewound {
-            Ok(segment) if self.damage.regions_in(segment.base).is_empty() => self.index_batches_after(segment, i, to),
+            Ok(segment) if segments.damage.regions_in(segment.base).is_empty() => self.extend(segment, to),
             Err(error) if error.kind == DiskErrorKind::Io => Err(error),
-            Ok(_) | Err(_) => self.index_batches(i, to),
+            Ok(_) | Err(_) => self.index_batches(to),
         }
     }
 
     /// Extends `segment`, which is the first part of segment `i`.
-    fn index_batches_after(&mut self, mut segment: Segment, i: usize, to: Offset) -> DiskResult<(Segment, Offset)> {
-        let Segment { base, size, .. } = self.list[i];
-        let file = self.file(base)?;
+    fn extend(&mut self, mut segment: Segment, to: Offset) -> DiskResult<(Segment, Offset)> {
+        let Segment { base, size, .. } = self.segments.list[self.i];
+        let file = self.segments.file(base)?;
+        let damage = &self.segments.damage;
         let mut walk = BatchScanner::new(&file, segment.size.into(), size.into(), HEADER_SCAN_BYTES)
-            .skipping(self.damage.regions_in(base));
-        let mut end = self.damage.skip_regions(&mut segment, to).unwrap_or(base);
+            .skipping(damage.regions_in(base));
+        let mut end = damage.skip_regions(&mut segment, to).unwrap_or(base);
         while let Some((_, head)) = walk.next()? {
             if head.last_offset >= to {
                 break;
             }
-            segment.track_batch(&head, self.config.index_interval_bytes);
-            end = self.damage.skip_regions(&mut segment, to).unwrap_or(head.last_offset + 1);
+            segment.track_batch(&head, self.segments.config.index_interval_bytes);
+            end = damage.skip_regions(&mut segment, to).unwrap_or(head.last_offset + 1);
         }
         Ok((segment, end))
     }
 
-    /// Reads the batches after the last index entry of segment `i`, whose indexes were just loaded.
-    fn find_segment_end(&mut self, i: usize) -> DiskResult<()> {
-        if !self.must_reach_next_segment(i) {
+    /// Reads the batches after the last entry of the indexes, which were just loaded.
+    fn find_end(&mut self) -> DiskResult<()> {
+        let segments = &*self.segments;
+        if !segments.must_reach_next_segment(self.i) {
             return Ok(());
         }
-        let Segment { base, size, .. } = self.list[i];
-        let position = self.list[i].last_indexed(&self.disk, &self.dir)?;
-        let file = self.disk.open(&segment_path(&self.dir, base, LOG))?;
+        let Segment { base, size, .. } = segments.list[self.i];
+        let position = segments.list[self.i].last_indexed(&segments.disk, &segments.dir)?;
+        let file = segments.disk.open(&segment_path(&segments.dir, base, LOG))?;
         match Segment::unread(base, size, 0).catch_up(&file, position) {
             Err(error) if error.kind != DiskErrorKind::Damaged => return Err(error),
-            end => self.note_segment_end(i, end.ok().flatten().unwrap_or(base)),
+            end => self.note_end(end.ok().flatten().unwrap_or(base)),
         }
         Ok(())
     }
 
-    /// `end` follows the last batch of segment `i`.
-    pub(super) fn note_segment_end(&mut self, i: usize, end: Offset) {
-        if self.must_reach_next_segment(i) && end < self.end_of(i) && !Flaw::GapExpired.is_planted() {
-            self.list[i].last_batches = LastBatches::Missing;
+    /// `end` follows the segment's last batch.
+    pub(super) fn note_end(&mut self, end: Offset) {
+        let segments = &mut *self.segments;
+        if segments.must_reach_next_segment(self.i) && end < segments.end_of(self.i) && !Flaw::GapExpired.is_planted() {
+            segments.list[self.i].last_batches = LastBatches::Missing;
         }
+    }
+}
+
+impl<D: Disk> Segments<D> {
+    /// Loads a closed segment's indexes, rebuilding them if they are missing or corrupt.
+    pub(in crate::log) fn ensure_indexed(&mut self, i: usize) -> DiskResult<()> {
+        if self.list[i].indexed { Ok(()) } else { Indexer::new(self, i).load() }
     }
 
     /// The last missing offset of a gap that has not been reported yet.
@@ -109,19 +129,6 @@ impl<D: Disk> Segments<D> {
         let i = self.list.iter().position(|segment| segment.last_batches == LastBatches::Missing)?;
         self.list[i].last_batches = LastBatches::Unindexed;
         if self.must_reach_next_segment(i) { Some(self.end_of(i) - 1) } else { None }
-    }
-
-    /// The first segment whose timestamps retention or compaction needs at `clock`, and whose indexes are not loaded.
-    pub(crate) fn unindexed_for_cleanup(&self, clock: Millis) -> Option<usize> {
-        let config = &self.config;
-        let retention_ms = if config.delete && config.retention_ms >= 0 { Some(config.retention_ms) } else { None };
-        let lag_ms =
-            if config.compact && config.min_compaction_lag_ms > 0 { Some(config.min_compaction_lag_ms) } else { None };
-        let age_ms = retention_ms.into_iter().chain(lag_ms).min()?;
-        // Both stop at the first segment that is too young.
-        let is_young = |(timestamp, _): (Millis, Offset)| clock.saturating_sub(timestamp) < age_ms;
-        let i = self.list.iter().position(|segment| !segment.indexed || segment.max.is_some_and(is_young))?;
-        if !self.list[i].indexed { Some(i) } else { None }
     }
 
     /// The time from which the indexed segment `i` ages. A record without a timestamp is as old as the segment's last

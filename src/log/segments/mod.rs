@@ -4,13 +4,25 @@
 //! does not know what is synced. Reads take `&mut self` because they fill caches and load indexes, but they change
 //! neither the batches nor the offsets. Only the transitions in `change` and the recovery in `scan` do that.
 //!
-//! A thread that may wait for the disk reads from a copy, the [`LogSnapshot`].
+//! A thread that may wait for the disk reads from a copy, the [`LogSnapshot`]. Procedures of several steps are types
+//! that borrow the segments:
+//!
+//! | Type | Work |
+//! |---|---|
+//! | [`DamageMut`] | Finds damage, and records its repair |
+//! | [`Indexer`] | Loads or rebuilds the indexes of one segment |
+//! | [`RecoveryScan`] | Validates the batches after a crash |
+//! | [`TimeLookup`] | Finds an offset by its timestamp |
+//! | `read::RunSearch` | Finds the batches of one read |
+//! | `probe::CacheProbe` | Tells whether a read is in the page cache |
 
 mod cached_ranges;
 mod change;
 mod check;
 mod copies;
+mod damage;
 mod indexes;
+mod open_files;
 mod probe;
 mod read;
 mod read_positions;
@@ -21,23 +33,24 @@ mod time_lookup;
 
 pub(crate) use check::{CheckStep, Checked, SegmentCursor};
 pub(crate) use copies::CopyRing;
+pub(super) use indexes::Indexer;
 pub(super) use scan::RecoveryScan;
 pub(crate) use snapshot::LogSnapshot;
 pub(super) use time_lookup::DECODED_BYTES_MAX;
+pub(crate) use time_lookup::TimeLookup;
 
 use super::config::LogConfig;
 use super::damage::Damage;
-use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
-use super::names::{INDEX, LOG, TIME_INDEX, segment_path};
-use super::segment::{Segment, open_or_create, open_segment_file};
+use super::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
+use super::names::{LOG, segment_path};
+use super::segment::{Segment, open_segment_file};
 use crate::event::LogName;
 use crate::types::{FileRange, Offset};
+use damage::DamageMut;
+use open_files::OpenFiles;
 use read_positions::ReadPositionCache;
 use std::ops::Range;
 use std::sync::Arc;
-
-/// Maximum number of closed segments per log whose files are kept open for reading.
-const OPEN_SEGMENTS_MAX: usize = 4;
 
 /// The segments of one log. A parameter `i` is a position in the list, and `base` is a segment's base offset.
 pub struct Segments<D: Disk> {
@@ -49,8 +62,7 @@ pub struct Segments<D: Disk> {
     /// Oldest first and never empty. The last one is the active segment.
     list: Vec<Segment>,
     active_file: D::File,
-    /// Open files of closed segments, least recently used first.
-    open_files: Vec<(Offset, D::File)>,
+    open_files: OpenFiles<D::File>,
     start: Offset,
     end: Offset,
     size_bytes: u64,
@@ -83,7 +95,7 @@ impl<D: Disk> Segments<D> {
             config,
             list,
             active_file,
-            open_files: Vec::new(),
+            open_files: OpenFiles::new(),
             start,
             end: start,
             size_bytes,
@@ -125,6 +137,10 @@ impl<D: Disk> Segments<D> {
 
     pub(crate) fn damage(&self) -> &Damage {
         &self.damage
+    }
+
+    pub(crate) fn damage_mut(&mut self) -> DamageMut<'_, D> {
+        DamageMut { segments: self }
     }
 
     /// Oldest first and never empty.
@@ -227,27 +243,17 @@ impl<D: Disk> Segments<D> {
         if base == self.active().base {
             return Ok(self.active_file.clone());
         }
-        if let Some(i) = self.open_files.iter().position(|(open, _)| *open == base) {
-            let entry = self.open_files.remove(i);
-            let file = entry.1.clone();
-            self.open_files.push(entry);
+        if let Some(file) = self.open_files.get(base) {
             return Ok(file);
         }
         let file = open_segment_file(&self.disk, &segment_path(&self.dir, base, LOG), self.is_staged(base))?;
-        self.keep_open(base, file.clone());
+        self.open_files.insert(base, file.clone());
         Ok(file)
-    }
-
-    fn keep_open(&mut self, base: Offset, file: D::File) {
-        if self.open_files.len() >= OPEN_SEGMENTS_MAX {
-            self.open_files.remove(0);
-        }
-        self.open_files.push((base, file));
     }
 
     /// Closes the files of the segments below `base`, so that deleting them frees their space.
     pub(super) fn close_files_below(&mut self, base: Offset) {
-        self.open_files.retain(|(open, _)| *open >= base);
+        self.open_files.close_below(base);
     }
 
     /// Whether the files of a segment, which may await deletion, can have temporary names.
@@ -257,18 +263,6 @@ impl<D: Disk> Segments<D> {
             // A snapshot has only the flags of its segments.
             None => self.list[self.floor(base)].is_staged,
         }
-    }
-
-    /// Syncs the active segment, and the closed segments that may have changed since `recovery_point`. Blocks.
-    pub(super) fn sync_from(&self, recovery_point: Offset) -> DiskResult<()> {
-        let first = self.floor(recovery_point.saturating_sub(1));
-        for segment in &self.list[first..self.list.len() - 1] {
-            for ext in [LOG, INDEX, TIME_INDEX] {
-                let file = open_or_create(&self.disk, &segment_path(&self.dir, segment.base, ext))?;
-                file.sync().map_err(DiskError::unsynced)?;
-            }
-        }
-        self.active_file.sync().map_err(DiskError::unsynced)
     }
 }
 

@@ -20,9 +20,10 @@ impl<D: Disk> Segments<D> {
             return Some(0);
         }
         let i = self.floor(read.offset);
-        let left = self.probe_segment(now, i, read, ahead_bytes)?;
-        if self.may_skip_segment(i, left, read) {
-            self.probe_segment(now, i + 1, read, ahead_bytes)?;
+        let mut probe = CacheProbe { segments: self, now, read, ahead_bytes };
+        let left = probe.probe_segment(i)?;
+        if probe.segments.may_skip_segment(i, left, read) {
+            probe.probe_segment(i + 1)?;
         }
         Some(left.min(u64::from(read.max_bytes)))
     }
@@ -30,57 +31,6 @@ impl<D: Disk> Segments<D> {
     /// Whether compaction may have removed the rest of segment `i`, so that `read` starts in the next one.
     pub(super) fn may_skip_segment(&self, i: usize, left_bytes: u64, read: &Read) -> bool {
         self.config.compact && left_bytes <= u64::from(read.max_bytes) && i + 1 < self.list.len()
-    }
-
-    /// If the part of segment `i` that `read` needs is cached, returns the bytes from there to the segment's end.
-    fn probe_segment(&mut self, now: Millis, i: usize, read: &Read, ahead_bytes: u64) -> Option<u64> {
-        let segment = &self.list[i];
-        if !segment.indexed {
-            return None;
-        }
-        let base = segment.base;
-        let size = u64::from(segment.size);
-        let known = self.read_positions.peek(base, read.offset).map(u64::from);
-        let recent = self.read_positions.recent.position(segment, read.offset).map(u64::from);
-        let reads_index = recent.is_none()
-            && known.is_none_or(|position| size.saturating_sub(position) > WALKED_BYTES_MAX)
-            && !segment.offsets.is_buffered(|entry| base + i64::from(read_offset_entry(entry).0) <= read.offset);
-        if reads_index && !self.is_index_cached(now, i) {
-            return None;
-        }
-        let position = recent.or_else(|| self.start_position(i, read.offset).ok())?;
-        if read.offset < self.inherited_end
-            && self.read_positions.verified.end(base, position) < size.min(position + u64::from(read.max_bytes))
-        {
-            return None;
-        }
-        let needed = size.min(position + u64::from(read.max_bytes) + ahead_bytes / 2);
-        let probed = self.read_positions.cached.end(now, (base, LOG), position).unwrap_or(position);
-        if probed < needed {
-            // Probe further than needed, so that the next reads make no system call.
-            let end = size.min(needed + ahead_bytes / 8);
-            if !self.file(base).ok()?.is_cached(probed, end - probed) {
-                return None;
-            }
-            // Later appends go through the page cache.
-            let end = if end == size { u64::MAX } else { end };
-            self.read_positions.cached.insert(now, (base, LOG), position..end);
-        }
-        Some(size - position)
-    }
-
-    fn is_index_cached(&mut self, now: Millis, i: usize) -> bool {
-        let base = self.list[i].base;
-        let bytes = self.list[i].offsets.stored_bytes();
-        if self.read_positions.cached.end(now, (base, INDEX), 0).is_some() {
-            return true;
-        }
-        let index = self.list[i].open_file(&self.disk, &self.dir, INDEX);
-        let is_cached = index.is_ok_and(|index| index.is_cached(0, bytes));
-        if is_cached {
-            self.read_positions.cached.insert(now, (base, INDEX), 0..u64::MAX);
-        }
-        is_cached
     }
 
     /// The position at which the search for `offset` starts in the indexed segment `i`.
@@ -91,5 +41,69 @@ impl<D: Disk> Segments<D> {
             None => segment.position_of(&self.disk, &self.dir, offset)?,
         };
         Ok(u64::from(position.min(segment.size)))
+    }
+}
+
+/// The probe of one read.
+struct CacheProbe<'a, D: Disk> {
+    segments: &'a mut Segments<D>,
+    now: Millis,
+    read: &'a Read,
+    ahead_bytes: u64,
+}
+
+impl<D: Disk> CacheProbe<'_, D> {
+    /// If the part of segment `i` that `read` needs is cached, returns the bytes from there to the segment's end.
+    fn probe_segment(&mut self, i: usize) -> Option<u64> {
+        let CacheProbe { now, read, ahead_bytes, .. } = *self;
+        let segment = &self.segments.list[i];
+        if !segment.indexed {
+            return None;
+        }
+        let base = segment.base;
+        let size = u64::from(segment.size);
+        let known = self.segments.read_positions.peek(base, read.offset).map(u64::from);
+        let recent = self.segments.read_positions.recent.position(segment, read.offset).map(u64::from);
+        let reads_index = recent.is_none()
+            && known.is_none_or(|position| size.saturating_sub(position) > WALKED_BYTES_MAX)
+            && !segment.offsets.is_buffered(|entry| base + i64::from(read_offset_entry(entry).0) <= read.offset);
+        if reads_index && !self.is_index_cached(i) {
+            return None;
+        }
+        let position = recent.or_else(|| self.segments.start_position(i, read.offset).ok())?;
+        if read.offset < self.segments.inherited_end
+            && self.segments.read_positions.verified.end(base, position)
+                < size.min(position + u64::from(read.max_bytes))
+        {
+            return None;
+        }
+        let needed = size.min(position + u64::from(read.max_bytes) + ahead_bytes / 2);
+        let probed = self.segments.read_positions.cached.end(now, (base, LOG), position).unwrap_or(position);
+        if probed < needed {
+            // Probe further than needed, so that the next reads make no system call.
+            let end = size.min(needed + ahead_bytes / 8);
+            if !self.segments.file(base).ok()?.is_cached(probed, end - probed) {
+                return None;
+            }
+            // Later appends go through the page cache.
+            let end = if end == size { u64::MAX } else { end };
+            self.segments.read_positions.cached.insert(now, (base, LOG), position..end);
+        }
+        Some(size - position)
+    }
+
+    fn is_index_cached(&mut self, i: usize) -> bool {
+        let now = self.now;
+        let base = self.segments.list[i].base;
+        let bytes = self.segments.list[i].offsets.stored_bytes();
+        if self.segments.read_positions.cached.end(now, (base, INDEX), 0).is_some() {
+            return true;
+        }
+        let index = self.segments.list[i].open_file(&self.segments.disk, &self.segments.dir, INDEX);
+        let is_cached = index.is_ok_and(|index| index.is_cached(0, bytes));
+        if is_cached {
+            self.segments.read_positions.cached.insert(now, (base, INDEX), 0..u64::MAX);
+        }
+        is_cached
     }
 }

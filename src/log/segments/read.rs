@@ -7,8 +7,6 @@ use crate::log::disk::{Disk, DiskFile, DiskResult};
 use crate::log::scanner::{BatchScanner, BatchSummary, HEADER_BYTES, HEADER_SCAN_BYTES};
 use crate::types::{FileRange, Offset};
 
-/// Maximum size of a read by [`Segments::load`].
-const LOADED_BYTES_MAX: u32 = 64 << 10;
 /// Maximum number of empty batches that one read skips, which bounds how long it blocks other requests.
 const SKIPPED_MAX: usize = 1_000;
 /// Up to this length, the end of a read is found by scanning batch headers instead of using the index.
@@ -34,9 +32,11 @@ impl<D: Disk> Segments<D> {
     /// Any disk error.
     pub fn next_run(&mut self, read: &Read) -> DiskResult<Option<FileRange>> {
         let Some(upto) = self.damage.first_overlap(read.offset..read.upto).map(|region| region.offsets.start) else {
-            return self.next_intact_run(read);
+            return RunSearch::new(self, read).find();
         };
-        match self.next_intact_run(&Read { upto, at_least_one: true, ..*read })? {
+        let intact = Read { upto, at_least_one: true, ..*read };
+        let found = RunSearch::new(self, &intact).find()?;
+        match found {
             Some(run) => Ok(if read.at_least_one || run.len <= read.max_bytes {
                 Some(FileRange { more: true, ..run })
             } else {
@@ -44,67 +44,6 @@ impl<D: Disk> Segments<D> {
             }),
             None => self.check_readable(read.offset..read.upto).map(|()| None),
         }
-    }
-
-    /// No offset of `read` may be in a damaged region.
-    fn next_intact_run(&mut self, read: &Read) -> DiskResult<Option<FileRange>> {
-        let upto = read.upto.min(self.end);
-        if read.offset >= upto {
-            return Ok(None);
-        }
-        let mut i = self.floor(read.offset);
-        let mut offset = read.offset;
-        let mut skipped = 0;
-        if let Some(run) = self.read_positions.recent.run(&self.list[i], offset, upto, read.max_bytes) {
-            if run.len > read.max_bytes && !read.at_least_one {
-                return Ok(None);
-            }
-            let segment = self.list[i].base;
-            let position = u64::from(run.position);
-            // The reader needs its position if it falls behind the recent batches.
-            self.read_positions.take(segment, offset);
-            self.read_positions.insert(segment, run.next, run.position + run.len);
-            return Ok(Some(FileRange { log: read.log, segment, position, len: run.len, more: run.next < upto }));
-        }
-        while i < self.list.len() && self.list[i].base < upto {
-            let (found, stopped) = self.look_for_batch(i, offset)?;
-            if let Some((position, head)) = found {
-                if read.skip_empty && head.is_empty() && head.last_offset + 1 < upto && skipped < SKIPPED_MAX {
-                    offset = head.last_offset + 1;
-                    skipped += 1;
-                    self.read_positions.insert(self.list[i].base, offset, position as u32 + head.size);
-                    continue;
-                }
-                if head.base_offset >= upto || (head.size > read.max_bytes && !read.at_least_one) {
-                    return Ok(None);
-                }
-                let (len, next) = self.run_bytes(i, position, &head, upto, read.max_bytes)?;
-                let base = self.list[i].base;
-                if let Some(next) = next {
-                    self.read_positions.insert(base, next, position as u32 + len);
-                }
-                let more = next.is_none_or(|next| next < upto);
-                return Ok(Some(FileRange { log: read.log, segment: base, position, len, more }));
-            }
-            let segment = &self.list[i];
-            if stopped < u64::from(segment.size) {
-                // Continuing in the next segment would silently skip records.
-                let message = format!("the batch at byte {stopped} of segment {} cannot be read", segment.base);
-                return Err(self.corruption_error(&message));
-            }
-            self.check_segment_end(i, offset)?;
-            i += 1;
-        }
-        Ok(None)
-    }
-
-    /// Fails if segment `i`, which has no batch at or after `offset`, was cut short.
-    fn check_segment_end(&self, i: usize, offset: Offset) -> DiskResult<()> {
-        let base = self.list[i].base;
-        if offset.max(self.start) < self.end_of(i) && self.must_reach_next_segment(i) {
-            return Err(self.corruption_error(&format!("segment {base} ends before offset {offset}")));
-        }
-        Ok(())
     }
 
     /// Reads the batches of `read` into memory. The result is empty if none is in range.
@@ -122,22 +61,9 @@ impl<D: Disk> Segments<D> {
         Ok(bytes)
     }
 
-    /// Fast path of [`Segments::locate`] for a small sequential read from the page cache. Reads the batches into `buffer`
-    /// and parses their headers there. On `None`, fall back to [`Segments::locate`].
-    ///
-    /// # Errors
-    /// Any disk error.
-    pub fn load(&mut self, read: &Read, buffer: &mut Vec<u8>) -> DiskResult<Option<FileRange>> {
-        self.load_up_to(LOADED_BYTES_MAX, read, buffer)
-    }
-
-    /// Like [`Segments::load`], for a read of at most `bytes_max`.
-    pub(crate) fn load_up_to(
-        &mut self,
-        bytes_max: u32,
-        read: &Read,
-        buffer: &mut Vec<u8>,
-    ) -> DiskResult<Option<FileRange>> {
+    /// Fast path of [`Segments::locate`] for a sequential read of at most `bytes_max` from the page cache. Reads the
+    /// batches into `buffer` and parses their headers there. On `None`, fall back to [`Segments::locate`].
+    pub(crate) fn load(&mut self, bytes_max: u32, read: &Read, buffer: &mut Vec<u8>) -> DiskResult<Option<FileRange>> {
         let upto = read.upto.min(self.end);
         let segment = &self.list[self.floor(read.offset)];
         let base = segment.base;
@@ -230,39 +156,111 @@ impl<D: Disk> Segments<D> {
         }
         Ok((None, walk.position()))
     }
+}
+
+/// The search for the batches of one read, none of whose offsets may be in a damaged region.
+struct RunSearch<'a, D: Disk> {
+    segments: &'a mut Segments<D>,
+    read: &'a Read,
+    /// The read's limit, or the log end offset if that is lower.
+    upto: Offset,
+}
+
+impl<'a, D: Disk> RunSearch<'a, D> {
+    fn new(segments: &'a mut Segments<D>, read: &'a Read) -> Self {
+        let upto = read.upto.min(segments.end);
+        RunSearch { segments, read, upto }
+    }
+
+    fn find(&mut self) -> DiskResult<Option<FileRange>> {
+        let RunSearch { read, upto, .. } = *self;
+        if read.offset >= upto {
+            return Ok(None);
+        }
+        let mut i = self.segments.floor(read.offset);
+        let mut offset = read.offset;
+        let mut skipped = 0;
+        let recent = &self.segments.read_positions.recent;
+        if let Some(run) = recent.run(&self.segments.list[i], offset, upto, read.max_bytes) {
+            if run.len > read.max_bytes && !read.at_least_one {
+                return Ok(None);
+            }
+            let segment = self.segments.list[i].base;
+            let position = u64::from(run.position);
+            // The reader needs its position if it falls behind the recent batches.
+            self.segments.read_positions.take(segment, offset);
+            self.segments.read_positions.insert(segment, run.next, run.position + run.len);
+            return Ok(Some(FileRange { log: read.log, segment, position, len: run.len, more: run.next < upto }));
+        }
+        while i < self.segments.list.len() && self.segments.list[i].base < upto {
+            let base = self.segments.list[i].base;
+            let (found, stopped) = self.segments.look_for_batch(i, offset)?;
+            if let Some((position, head)) = found {
+                if read.skip_empty && head.is_empty() && head.last_offset + 1 < upto && skipped < SKIPPED_MAX {
+                    offset = head.last_offset + 1;
+                    skipped += 1;
+                    self.segments.read_positions.insert(base, offset, position as u32 + head.size);
+                    continue;
+                }
+                if head.base_offset >= upto || (head.size > read.max_bytes && !read.at_least_one) {
+                    return Ok(None);
+                }
+                let (len, next) = self.run_bytes(i, position, &head)?;
+                if let Some(next) = next {
+                    self.segments.read_positions.insert(base, next, position as u32 + len);
+                }
+                let more = next.is_none_or(|next| next < upto);
+                return Ok(Some(FileRange { log: read.log, segment: base, position, len, more }));
+            }
+            let segment = &self.segments.list[i];
+            if stopped < u64::from(segment.size) {
+                // Continuing in the next segment would silently skip records.
+                let message = format!("the batch at byte {stopped} of segment {} cannot be read", segment.base);
+                return Err(self.segments.corruption_error(&message));
+            }
+            self.check_segment_end(i, offset)?;
+            i += 1;
+        }
+        Ok(None)
+    }
+
+    /// Fails if segment `i`, which has no batch at or after `offset`, was cut short.
+    fn check_segment_end(&self, i: usize, offset: Offset) -> DiskResult<()> {
+        let base = self.segments.list[i].base;
+        if offset.max(self.segments.start) < self.segments.end_of(i) && self.segments.must_reach_next_segment(i) {
+            return Err(self.segments.corruption_error(&format!("segment {base} ends before offset {offset}")));
+        }
+        Ok(())
+    }
 
     /// The length of the run of whole batches that starts with `first` at `position`, fits `max_bytes` and has base
     /// offsets below `upto`. Also returns the next offset, if known.
-    fn run_bytes(
-        &mut self,
-        i: usize,
-        position: u64,
-        first: &BatchSummary,
-        upto: Offset,
-        max_bytes: u32,
-    ) -> DiskResult<(u32, Option<Offset>)> {
-        let segment = &self.list[i];
+    fn run_bytes(&mut self, i: usize, position: u64, first: &BatchSummary) -> DiskResult<(u32, Option<Offset>)> {
+        let upto = self.upto;
+        let segment = &self.segments.list[i];
         let size = u64::from(segment.size);
-        let limit = (position + u64::from(max_bytes.max(first.size))).min(size);
+        let limit = (position + u64::from(self.read.max_bytes.max(first.size))).min(size);
         // A damaged header may claim any offset, so `upto` alone does not exclude it.
-        let region =
-            self.damage.regions().iter().find(|region| region.segment == segment.base && region.bytes.start > position);
+        let regions = self.segments.damage.regions();
+        let region = regions.iter().find(|region| region.segment == segment.base && region.bytes.start > position);
         let limit = region.map_or(limit, |region| limit.min(region.bytes.start));
-        if limit == size && upto >= self.end_of(i) {
-            return Ok(((size - position) as u32, Some(self.end_of(i))));
+        if limit == size && upto >= self.segments.end_of(i) {
+            return Ok(((size - position) as u32, Some(self.segments.end_of(i))));
         }
         let mut end = position + u64::from(first.size);
         let mut next = Some(first.last_offset + 1);
         // For a short range, scanning headers is faster than an index lookup.
         if limit - position > WALKED_BYTES_MAX {
-            self.ensure_indexed(i)?;
-            let near = u64::from(self.list[i].indexed_before(&self.disk, &self.dir, limit as u32, upto)?);
+            self.segments.ensure_indexed(i)?;
+            let Segments { disk, dir, list, .. } = &*self.segments;
+            let near = u64::from(list[i].indexed_before(disk, dir, limit as u32, upto)?);
             if near > end {
                 end = near;
                 next = None;
             }
         }
-        let file = self.file(self.list[i].base)?;
+        let base = self.segments.list[i].base;
+        let file = self.segments.file(base)?;
         let mut walk = BatchScanner::new(&file, end, limit, HEADER_SCAN_BYTES).with_expected_size(first.size);
         while let Some((_, head)) = walk.next()? {
             if head.base_offset >= upto {

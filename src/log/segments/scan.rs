@@ -1,7 +1,7 @@
-//! What [recovery](crate::log::recover) does to the segments: it finds the known damage again, and after a crash it
-//! validates the batches and cuts the log at the first invalid one.
+//! What [recovery](crate::log::recover) does to the segments: after a crash, it validates the batches and cuts the log
+//! at the first invalid one.
 
-use super::Segments;
+use super::{Indexer, Segments};
 use crate::log::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use crate::log::epochs::{note_epoch, read_epochs};
 use crate::log::names::{LOG, segment_path};
@@ -11,8 +11,6 @@ use crate::log::segment::{SEGMENT_BYTES_MAX, Segment, remove_segment};
 use crate::log::stray::set_aside_cut;
 use crate::record::batch;
 use crate::types::{Epoch, Millis, Offset};
-use std::collections::BTreeSet;
-use std::ops::Range;
 
 /// Validates a log from its recovery point on, and truncates it at the first invalid batch. It does not sync.
 pub(in crate::log) struct RecoveryScan<'a, D: Disk> {
@@ -72,7 +70,7 @@ impl<'a, D: Disk> RecoveryScan<'a, D> {
             let end = if is_whole { Some(self.segments.end) } else { None };
             if self.segments.damage.is_kept()
                 && (is_suspect || self.has_unknown_epoch(&found.epochs[epochs.len()..], recovery_point)?)
-                && self.segments.check_segment(i, end, &|damage| damage.end <= kept_to)?
+                && self.segments.damage_mut().check_segment(i, end, &|damage| damage.end <= kept_to)?
             {
                 found.epochs = epochs;
                 segment = self.scan_segment(&file, Segment::empty(base, now), next_base, found)?;
@@ -82,7 +80,8 @@ impl<'a, D: Disk> RecoveryScan<'a, D> {
             found.rebuilt_indexes += 1;
             self.segments.size_bytes = self.segments.size_bytes + good - u64::from(self.segments.list[i].size);
             self.segments.list[i] = segment;
-            self.segments.note_segment_end(i, self.segments.end);
+            let scanned_end = self.segments.end;
+            Indexer::new(self.segments, i).note_end(scanned_end);
             if good < length {
                 found.truncated_bytes += length - good;
                 found
@@ -198,29 +197,6 @@ impl<'a, D: Disk> RecoveryScan<'a, D> {
 }
 
 impl<D: Disk> Segments<D> {
-    /// Finds the damage in the segments that the file of damaged regions names, and in `suspects`. `end` is the log end
-    /// offset, if known.
-    pub(in crate::log) fn load_damaged_regions(
-        &mut self,
-        mut suspects: BTreeSet<Offset>,
-        end: Option<Offset>,
-        recovery_point: Offset,
-    ) -> DiskResult<()> {
-        let stored = self.damage.load(&self.disk, &self.dir)?;
-        suspects.extend(stored.iter().map(|(segment, _)| *segment));
-        // Anything else may be a torn write.
-        let is_damage = |found: &Range<Offset>| {
-            found.end <= recovery_point
-                || stored.iter().any(|(_, known)| known.start <= found.start && found.end <= known.end)
-        };
-        for base in suspects {
-            if let Ok(i) = self.list.binary_search_by_key(&base, |segment| segment.base) {
-                self.check_segment(i, end, &is_damage)?;
-            }
-        }
-        Ok(())
-    }
-
     /// Sets the checkpointed log start offset, and the log end offset unless a scan has to find it.
     pub(in crate::log) fn restore_offsets(&mut self, log_start: Offset, end: Option<Offset>) {
         self.start = self.start.max(log_start);

@@ -11,6 +11,7 @@ use crate::event::{LogName, Read};
 use crate::log::damage::DamagedRegion;
 use crate::log::disk::{Disk, DiskFile, DiskResult};
 use crate::log::names::INDEX;
+use crate::log::retain::unindexed_for_cleanup;
 use crate::log::scanner::{BatchScanner, SCAN_BYTES};
 use crate::log::side_writes::{IndexFile, SideWriteQueue};
 use crate::record::batch::check;
@@ -70,7 +71,7 @@ impl<D: Disk> LogSnapshot<D> {
 
     /// Loads the indexes that retention and compaction need at `clock`. Blocks.
     pub(crate) fn index_for_cleanup(&mut self, clock: Millis) -> DiskResult<()> {
-        while let Some(i) = self.segments.unindexed_for_cleanup(clock) {
+        while let Some(i) = unindexed_for_cleanup(&self.segments, clock) {
             self.segments.ensure_indexed(i)?;
         }
         Ok(())
@@ -202,7 +203,7 @@ impl<D: Disk> Segments<D> {
         if self.was_rewritten_since(snapshot) {
             return Vec::new();
         }
-        let regions = snapshot.found.iter().filter(|region| self.add_damaged_region((*region).clone()));
+        let regions = snapshot.found.iter().filter(|region| self.damage_mut().add_region((*region).clone()));
         let found = regions.map(|region| region.offsets.clone()).collect();
         // A read touches two segments at most.
         for (segment, range) in snapshot.segments.read_positions.verified.0.iter().rev().take(2).cloned() {

@@ -159,7 +159,7 @@ fn rule_19_missing_short_or_corrupt_indexes_are_rebuilt() {
                     assert_eq!(model.reopen(model.disk.kill(), opening).end, end, "{case}");
                     model.check(&mut Rng(1));
                     assert_eq!(
-                        model.log.segments.max_timestamp(end).unwrap(),
+                        TimeLookup::new(&mut model.log.segments, end).max_timestamp().unwrap(),
                         Some((end - 1, newest)),
                         "{case} {segment}"
                     );
@@ -188,7 +188,7 @@ fn an_index_that_a_snapshot_rebuilds_is_written_only_if_the_segment_is_unchanged
         model.log.segments.unload_indexes(0);
         let mut snapshot = model.log.segments.snapshot(0);
         let changes = model.disk.changes();
-        assert_eq!(snapshot.segments.max_timestamp(end).unwrap(), Some((end - 1, newest)));
+        assert_eq!(TimeLookup::new(&mut snapshot.segments, end).max_timestamp().unwrap(), Some((end - 1, newest)));
         assert_eq!(model.disk.changes(), changes, "a snapshot does not write");
         if is_rewritten {
             model.log.segments.clear_read_positions();

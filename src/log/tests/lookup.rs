@@ -22,7 +22,7 @@ fn compare(model: &mut Model, upto: Offset) -> Result<(), TestCaseError> {
     for timestamp in 0..60 {
         let expected = all.iter().find(|(_, t)| *t >= timestamp).copied();
         prop_assert_eq!(
-            model.log.segments.find_time(timestamp, upto).unwrap(),
+            TimeLookup::new(&mut model.log.segments, upto).find_time(timestamp).unwrap(),
             expected,
             "first at or after {}",
             timestamp
@@ -30,7 +30,12 @@ fn compare(model: &mut Model, upto: Offset) -> Result<(), TestCaseError> {
     }
     let max = all.iter().map(|(_, t)| *t).max().filter(|t| *t >= 0);
     let expected = max.and_then(|max| all.iter().find(|(_, t)| *t == max).copied());
-    prop_assert_eq!(model.log.segments.max_timestamp(upto).unwrap(), expected, "largest below {}", upto);
+    prop_assert_eq!(
+        TimeLookup::new(&mut model.log.segments, upto).max_timestamp().unwrap(),
+        expected,
+        "largest below {}",
+        upto
+    );
     Ok(())
 }
 

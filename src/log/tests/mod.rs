@@ -13,7 +13,7 @@ mod transfer;
 mod truncation;
 
 use super::memory::MemoryDisk;
-use super::{AppendBatch, DiskResult, Log, LogConfig, Opening, Recovered, exists};
+use super::{AppendBatch, DiskResult, Log, LogConfig, Opening, Recovered, TimeLookup, exists};
 use crate::event::{LogName, Read};
 use crate::log::DiskFile;
 use crate::record::{BatchHeader, Builder, Codec};

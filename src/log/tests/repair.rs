@@ -51,7 +51,7 @@ fn repair_first(model: &mut Model, range: Range<Offset>) {
     let batch = model.batches[range.start as usize].1.clone();
     let (pending, _io) = model.log.defer_mend(&range, Mend::Repair(batch)).unwrap();
     model.log.run_deferred().unwrap();
-    model.log.segments.commit_mend(&pending.region, pending.outcome().unwrap().unwrap().unwrap(), false);
+    model.log.segments.damage_mut().commit_mend(&pending.region, pending.outcome().unwrap().unwrap().unwrap(), false);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn a_closed_segment_that_was_cut_short_is_found_and_repaired() {
         let step =
             CheckStep { offsets: 0..4, cursor: None, bytes: 1 << 20, bypasses_cache: true, rebuilds_indexes: false };
         for region in model.log.segments.snapshot(0).check_step(&step, &[]).unwrap().regions {
-            assert!(model.log.segments.add_damaged_region(region));
+            assert!(model.log.segments.damage_mut().add_region(region));
         }
         for offset in (length / size) as Offset..4 {
             repair_first(&mut model, offset..4);

@@ -151,8 +151,11 @@ fn state_of(model: &mut Model, found: &Recovered) -> State {
         end: found.end,
         producers: found.producers.iter().cloned().collect(),
         aborted: found.producers.aborted(0, Offset::MAX),
-        time_lookups: (0..END + 120).step_by(23).map(|time| log.segments.find_time(time, found.end).unwrap()).collect(),
-        max_timestamp: log.segments.max_timestamp(found.end).unwrap(),
+        time_lookups: (0..END + 120)
+            .step_by(23)
+            .map(|time| TimeLookup::new(&mut log.segments, found.end).find_time(time).unwrap())
+            .collect(),
+        max_timestamp: TimeLookup::new(&mut log.segments, found.end).max_timestamp().unwrap(),
     }
 }
 

@@ -68,7 +68,7 @@ fn rule_22_deleted_records_stay_deleted() {
     assert_eq!(model.log.segments.trim(5), 5);
     assert_eq!(model.log.segments.trim(3), 5, "the start only moves up");
     assert_eq!((model.log.start(), bases(&model).len()), (5, 5));
-    assert_eq!(model.log.segments.find_time(0, 10).unwrap(), Some((5, 1500)));
+    assert_eq!(TimeLookup::new(&mut model.log.segments, 10).find_time(0).unwrap(), Some((5, 1500)));
     model.check(&mut Rng(1));
     assert_eq!(model.log.retain(0, 0, 10).unwrap(), Some(5), "segments below the start are removed");
     assert_eq!(bases(&model), [4, 6, 8]);

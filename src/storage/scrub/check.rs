@@ -202,7 +202,7 @@ impl Scrubber {
         let open = cx.log_mut(check.log).expect("a log with a layout is open");
         let rebuilt = open.segments.adopt_rebuilt(&mut open.side_writes, &mut checked, is_writing);
         open.segments.adopt_indexes(&mut open.side_writes, &view.log);
-        checked.regions.retain(|mark| open.segments.add_damaged_region(mark.clone()));
+        checked.regions.retain(|mark| open.segments.damage_mut().add_region(mark.clone()));
         if let Some(base) = rebuilt
             && check.purpose != Purpose::Mended
         {

@@ -78,7 +78,8 @@ impl Scrubber {
                 Some(Ok(None)) => Err(RepairError::Mismatch),
                 Some(Ok(Some(end))) => {
                     let is_moving = moves.is_moving(log);
-                    cx.log_mut(log).expect("a log with a layout is open").segments.commit_mend(&mark, end, is_moving);
+                    let open = cx.log_mut(log).expect("a log with a layout is open");
+                    open.segments.damage_mut().commit_mend(&mark, end, is_moving);
                     self.publish_damage(cx, log);
                     if end.1 == mark.offsets.end {
                         self.queue_check(cx, log, &mark.offsets, Purpose::Mended);

@@ -133,7 +133,7 @@ impl Scrubber {
     pub fn watch_damage<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
         let open = cx.log_mut(log).expect("the log was just opened");
         if log != META_LOG {
-            open.segments.keep_damage();
+            open.segments.damage_mut().keep();
         }
         let has_gap = open.gaps.needs_replay();
         if open.segments.damage().has_regions() || self.reported.contains_key(&log) {
