@@ -2,11 +2,11 @@
 //! with one call.
 //!
 //! Without writers, the event loop makes that call. With them it is a [job](super::write), which the appender plans and
-//! later commits. Batches that cannot be written yet are [held](super::hold), and those of one log never change order.
+//! later commits. Batches that cannot be written yet are [queued](super::in_flight), and those of one log never change order.
 
 use super::batch::{Buffers, PendingAppend, SharedBytes};
 use super::context::Cx;
-use super::hold::Held;
+use super::in_flight::Operation;
 use super::log_checkpoints::request_checkpoint_if_due;
 use super::reserve::{count_appended, make_room_after};
 use super::roll::start_roll;
@@ -65,18 +65,18 @@ impl Appender {
             count_appended(cx, dir, bytes);
             cx.dirs[dir].gathering.note_append(now, bytes);
         }
-        self.append_or_hold(cx, now, batches, buffers);
+        self.append_or_queue(cx, now, batches, buffers);
     }
 
-    /// Takes batches that were held until now.
+    /// Takes batches that were queued until now.
     pub fn resume<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, batches: &mut [PendingAppend<'_>]) {
-        cx.holds.forget(batches);
-        self.append_or_hold(cx, now, batches, &mut Buffers::default());
+        cx.in_flight.release_batches(batches);
+        self.append_or_queue(cx, now, batches, &mut Buffers::default());
     }
 
     /// Without writers, appends the batches that fit into the active segment. The others are kept for a write job, or
     /// until the log has rolled. `batches` is not empty and belongs to one log.
-    fn append_or_hold<D: Disk>(
+    fn append_or_queue<D: Disk>(
         &mut self,
         cx: &mut Cx<'_, D>,
         now: Millis,
@@ -90,7 +90,7 @@ impl Appender {
             "a write has the batches of one generation of one log"
         );
         let mut written = 0;
-        if !cx.options.uses_writers && !cx.holds.contains(log) {
+        if !cx.options.uses_writers && !cx.in_flight.contains(log) {
             // If the directory fails, the node learns that after the result of the append.
             let position = cx.out.inputs.len();
             let (count, end) = match write_on_loop(cx, now, batches) {
@@ -108,40 +108,46 @@ impl Appender {
             written = count;
             start_roll(cx, log, generation);
         }
-        let rest = cx.holds.keep(&mut batches[written..], buffers);
-        if let Some(rest) = cx.holds.admit(log, rest) {
+        let rest = cx.in_flight.take_batches(&mut batches[written..], buffers);
+        if let Some(rest) = cx.in_flight.admit(log, rest) {
             assert!(cx.options.uses_writers, "without writers, only a job keeps batches from being written");
-            let mut held = VecDeque::from([rest]);
-            self.start_write(cx, now, log, &mut held);
-            let has_job = cx.holds.hold_again(log, &mut held);
-            assert!(has_job || held.is_empty(), "a batch is written, fails, or waits for a job");
+            let mut queued = VecDeque::from([rest]);
+            self.start_write(cx, now, log, &mut queued);
+            let has_job = cx.in_flight.requeue(log, &mut queued);
+            assert!(has_job || queued.is_empty(), "a batch is written, fails, or waits for a job");
         }
     }
 
-    /// Starts the job that a log without one needs next: a write of its indexes and of the leading appends of `held`,
-    /// or a roll for those. If it starts none, `held` no longer begins with appends.
-    pub fn start_write<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, log: LogId, held: &mut VecDeque<Held>) {
-        debug_assert!(!cx.holds.contains(log), "a write is planned only after the previous job of its log");
-        while let Some(Held::Appends(first)) = held.front() {
+    /// Starts the job that a log without one needs next: a write of its indexes and of the leading appends of `queued`,
+    /// or a roll for those. If it starts none, `queued` no longer begins with appends.
+    pub fn start_write<D: Disk>(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        now: Millis,
+        log: LogId,
+        queued: &mut VecDeque<Operation>,
+    ) {
+        debug_assert!(!cx.in_flight.contains(log), "a write is planned only after the previous job of its log");
+        while let Some(Operation::Appends(first)) = queued.front() {
             let generation = first[0].generation;
             let position = cx.out.inputs.len();
             let open = match check_append(cx, &first[0]) {
                 Ok((_, open)) => open,
                 Err(error) => {
-                    cx.holds.forget(first);
-                    held.pop_front();
+                    cx.in_flight.release_batches(first);
+                    queued.pop_front();
                     cx.out.inputs.insert(position, Input::Appended { log, generation, result: Err(error) });
                     continue;
                 }
             };
             let count =
-                open.roller.run_length(&open.segments, now, mergeable(held, generation).map(PendingAppend::as_batch));
+                open.roller.run_length(&open.segments, now, mergeable(queued, generation).map(PendingAppend::as_batch));
             if count > 0 {
                 let position = open.segments.write_position();
                 let write = open.plan_write(now);
-                let batches = take_appends(held, count);
+                let batches = take_appends(queued, count);
                 copy_write(cx, position, &batches);
-                cx.holds.forget(&batches);
+                cx.in_flight.release_batches(&batches);
                 return spawn_write(cx, log, Some((write, batches)));
             } else if open.side_writes.is_empty() {
                 return start_roll(cx, log, generation);
@@ -241,22 +247,22 @@ fn append_failed<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, error: &DiskError) -> 
     storage_error(error)
 }
 
-/// The leading appends of `held`. A sync between two of them does not split the write: it follows both.
-fn mergeable(held: &VecDeque<Held>, generation: u32) -> impl Iterator<Item = &PendingAppend<'static>> {
-    let groups = held.iter().map_while(move |operation| match operation {
-        Held::Appends(batches) if batches[0].generation == generation => Some(batches.as_slice()),
-        Held::Sync { .. } => Some(Default::default()),
+/// The leading appends of `queued`. A sync between two of them does not split the write: it follows both.
+fn mergeable(queued: &VecDeque<Operation>, generation: u32) -> impl Iterator<Item = &PendingAppend<'static>> {
+    let groups = queued.iter().map_while(move |operation| match operation {
+        Operation::Appends(batches) if batches[0].generation == generation => Some(batches.as_slice()),
+        Operation::Sync { .. } => Some(Default::default()),
         _ => None,
     });
     groups.flatten()
 }
 
 /// Removes the first `count` batches. The syncs between them keep their place ahead of the other batches.
-fn take_appends(held: &mut VecDeque<Held>, count: usize) -> Vec<PendingAppend<'static>> {
+fn take_appends(queued: &mut VecDeque<Operation>, count: usize) -> Vec<PendingAppend<'static>> {
     let mut taken = Vec::new();
     let mut i = 0;
     while taken.len() < count {
-        let Held::Appends(batches) = &mut held[i] else {
+        let Operation::Appends(batches) = &mut queued[i] else {
             i += 1;
             continue;
         };
@@ -267,7 +273,7 @@ fn take_appends(held: &mut VecDeque<Held>, count: usize) -> Vec<PendingAppend<'s
             taken.extend(batches.drain(..wanted));
         }
         if batches.is_empty() {
-            held.remove(i);
+            queued.remove(i);
         }
     }
     taken

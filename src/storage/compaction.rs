@@ -3,13 +3,13 @@
 //!
 //! Logs with work take turns, one round each. A round runs as a series of short jobs. Between two of them it waits here
 //! for the throttle, or is cancelled, so no thread sleeps and nothing has to wait for a throttled round. The
-//! flusher then swaps the files, while lookups in the replaced segments are held back. A swap that finds no space or
+//! flusher then swaps the files, while lookups in the replaced segments wait. A swap that finds no space or
 //! file descriptor is resumed at the log's next check.
 
 use super::checkpoint_key;
 use super::context::Cx;
 use super::flush::Task;
-use super::hold::Held;
+use super::in_flight::Operation;
 use super::job::{Outcome, Work, Worker};
 use super::lookup::Lookup;
 use super::moves::Moves;
@@ -277,7 +277,7 @@ impl<D: Disk> CompactJob<D> {
 impl<D: Disk> Cleaner<D> {
     /// Takes an [`Effect::Retain`](crate::step::Effect::Retain), which follows the log's writes.
     pub fn check(&mut self, cx: &mut Cx<'_, D>, moves: &Moves<D>, now: Millis, log: LogId, request: CleanRequest) {
-        if cx.admit_after_writes(log, Held::Retain(request)).is_some() {
+        if cx.admit_after_writes(log, Operation::Retain(request)).is_some() {
             self.roll_and_clean(cx, moves, now, log, request);
         }
     }
@@ -293,7 +293,7 @@ impl<D: Disk> Cleaner<D> {
     ) {
         let may_clean =
             self.is_swapping(log, 0) || roll_before_cleaning(cx, now, log, request.generation, request.cleanup);
-        if may_clean && cx.holds.admit(log, Held::Clean(request)).is_some() {
+        if may_clean && cx.in_flight.admit(log, Operation::Clean(request)).is_some() {
             self.clean(cx, moves, now, log, request);
         }
     }
@@ -479,8 +479,8 @@ impl<D: Disk> Cleaner<D> {
             }
         };
         // A write in flight may have indexes of the old segments.
-        match cx.admit_after_writes(log, Held::Swap { generation, result: Box::new(result) }) {
-            Some(Held::Swap { result, .. }) => self.install(cx, log, generation, *result),
+        match cx.admit_after_writes(log, Operation::Swap { generation, result: Box::new(result) }) {
+            Some(Operation::Swap { result, .. }) => self.install(cx, log, generation, *result),
             _ => None,
         }
     }
@@ -623,7 +623,9 @@ impl<D: Disk> Cleaner<D> {
             cx.report(Level::Info, swap.summary.clone());
         }
         // Until the new transaction indexes are synced, a crash would make recovery rebuild them.
-        if has_transactions && cx.admit_after_writes(log, Held::SyncIfDirty { generation: swap.generation }).is_some() {
+        if has_transactions
+            && cx.admit_after_writes(log, Operation::SyncIfDirty { generation: swap.generation }).is_some()
+        {
             sync_if_dirty(cx, log, swap.generation);
         }
         cleaned_to > was_cleaned_to || swap.freed_bytes > 0

@@ -1,7 +1,7 @@
 //! [`Cx`]: the state that all parts of the manager work on, which the manager lends to one part at a time.
 
 use super::flush::Task;
-use super::hold::{Held, Holds};
+use super::in_flight::{InFlightJobs, Operation};
 use super::job::{Job, Work, Worker};
 use super::logs::{Entry, Logs};
 use super::reserve::sample_space_after;
@@ -37,7 +37,7 @@ pub(super) struct Options {
 pub(super) struct Cx<'a, D: Disk> {
     pub logs: &'a mut Logs<D>,
     pub dirs: &'a mut [LogDir<D>],
-    pub holds: &'a mut Holds<D>,
+    pub in_flight: &'a mut InFlightJobs<D>,
     pub suspects: &'a mut Suspects,
     pub options: &'a Options,
     pub out: &'a mut StorageOutput<D>,
@@ -49,7 +49,7 @@ macro_rules! cx {
         &mut $crate::storage::context::Cx {
             logs: &mut $manager.logs,
             dirs: &mut $manager.dirs,
-            holds: &mut $manager.holds,
+            in_flight: &mut $manager.in_flight,
             suspects: &mut $manager.suspects,
             options: &$manager.options,
             out: &mut $manager.out,
@@ -78,10 +78,10 @@ impl<D: Disk> Cx<'_, D> {
         self.open_log(log, generation).expect("the log was just found open")
     }
 
-    /// Like [`Holds::admit`], for an operation that needs no holding unless there are writers.
+    /// Like [`InFlightJobs::admit`], for an operation that never has to wait unless there are writers.
     #[must_use]
-    pub fn admit_after_writes(&mut self, log: LogId, operation: Held) -> Option<Held> {
-        if self.options.uses_writers { self.holds.admit(log, operation) } else { Some(operation) }
+    pub fn admit_after_writes(&mut self, log: LogId, operation: Operation) -> Option<Operation> {
+        if self.options.uses_writers { self.in_flight.admit(log, operation) } else { Some(operation) }
     }
 
     pub fn spawn(&mut self, worker: Worker, work: Work<D>) {
@@ -108,7 +108,7 @@ impl<D: Disk> Cx<'_, D> {
 
     /// Asks the scrubber to check the segments of offsets that a reader has failed on.
     pub fn suspect_damage(&mut self, log: LogId, offsets: Range<Offset>) {
-        self.suspects.add(self.holds.last_pass(), self.logs, log, &offsets);
+        self.suspects.add(self.in_flight.last_pass(), self.logs, log, &offsets);
     }
 
     /// Logs a disk error. An IO error also takes the directory offline; a full disk does not.

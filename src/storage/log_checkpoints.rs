@@ -3,7 +3,7 @@
 
 use super::checkpoint_key;
 use super::context::Cx;
-use super::hold::Held;
+use super::in_flight::Operation;
 use super::job::{Work, Worker};
 use super::sync::sync_if_dirty;
 use super::write::write_side_files;
@@ -77,7 +77,7 @@ pub(super) fn store_due_log_checkpoints<D: Disk>(cx: &mut Cx<'_, D>, now: Millis
             && let Some(log) = queue.logs.pop_front()
         {
             queue.pause_end = now + PAUSE_MS;
-            if cx.holds.admit(log, Held::StoreCheckpoint).is_some() {
+            if cx.in_flight.admit(log, Operation::StoreCheckpoint).is_some() {
                 store_log_checkpoint(cx, log);
             }
         }
@@ -95,7 +95,7 @@ pub(super) fn store_log_checkpoint<D: Disk>(cx: &mut Cx<'_, D>, log: LogId) {
         open.queue_txn_checkpoint();
         if let Err(error) = write_side_files(cx, log) {
             cx.disk_failed(dir, &error);
-        } else if cx.holds.admit(log, Held::SyncIfDirty { generation }).is_some() {
+        } else if cx.in_flight.admit(log, Operation::SyncIfDirty { generation }).is_some() {
             sync_if_dirty(cx, log, generation);
         }
     }

@@ -10,7 +10,7 @@
 //! 2. Drain [`StorageManager::output`]: start the jobs, step the node with the inputs, and write the log events.
 //! 3. Pass each job's result to [`StorageManager::complete`], and call [`StorageManager::tick`] at [`StorageManager::deadline`].
 //!
-//! The manager only routes. It lends the logs, their directories and their held operations to one part at a time, as a
+//! The manager only routes. It lends the logs, their directories and their queued operations to one part at a time, as a
 //! `context::Cx`. A part may read another part, but never changes one: it returns what has to happen next, and
 //! `routing` passes that on. A step with no state of its own, such as a sync, a roll or a truncation, is a
 //! function of the `Cx`.
@@ -41,7 +41,7 @@ mod delete;
 mod detach;
 mod dir;
 mod flush;
-mod hold;
+mod in_flight;
 mod invariants;
 mod inventory;
 mod job;
@@ -117,7 +117,7 @@ pub struct StorageManager<D: Disk> {
     // The state that the parts share.
     logs: logs::Logs<D>,
     dirs: Vec<LogDir<D>>,
-    holds: hold::Holds<D>,
+    in_flight: in_flight::InFlightJobs<D>,
     suspects: suspects::Suspects,
     options: Options,
     out: StorageOutput<D>,
@@ -153,7 +153,7 @@ impl<D: Disk> StorageManager<D> {
             watch: watch::Watch::new(dirs.len()),
             logs: logs::Logs::new(),
             dirs,
-            holds: hold::Holds::default(),
+            in_flight: in_flight::InFlightJobs::default(),
             suspects: suspects::Suspects::default(),
             options: Options {
                 healing: settings.healing,
@@ -342,7 +342,7 @@ impl<D: Disk> StorageManager<D> {
             _ => {
                 // Every other operation must see the appends that came before it.
                 self.write_appends(now, pass);
-                let other = self.change_or_hold(now, effect);
+                let other = self.change_or_queue(now, effect);
                 self.run_cleaner(now);
                 return other;
             }
@@ -352,7 +352,7 @@ impl<D: Disk> StorageManager<D> {
 
     /// Writes the appends of a pass or starts their jobs, and starts a flush job for each directory that has work.
     pub fn end_pass(&mut self, now: Millis, pass: &mut Pass<'_>) {
-        self.holds.set_last_pass(now);
+        self.in_flight.set_last_pass(now);
         self.write_appends(now, pass);
         let cx = cx!(self);
         for (log, generation) in pass.syncs.drain(..) {
@@ -364,7 +364,7 @@ impl<D: Disk> StorageManager<D> {
 
     /// Takes the result of a job.
     pub fn complete(&mut self, now: Millis, result: JobResult<D>) {
-        self.holds.set_now(now);
+        self.in_flight.set_now(now);
         match result.0 {
             Outcome::Opened(result) => self.opened(*result),
             Outcome::Foreign { dir, request } => self.found_foreign(now, dir, request),
@@ -373,7 +373,7 @@ impl<D: Disk> StorageManager<D> {
                 self.cleaner.queue_synced_logs(cx!(self), &self.moves, now);
             }
             // Most completions are writes, so they skip the cleaner and the other directories.
-            Outcome::Written { dir, log, id } if self.holds.has_only_appends(log) => {
+            Outcome::Written { dir, log, id } if self.in_flight.has_only_appends(log) => {
                 self.job_done(now, log, id);
                 return self.start_due_flush(dir);
             }
@@ -417,7 +417,7 @@ impl<D: Disk> StorageManager<D> {
 
     /// When [`StorageManager::tick`] is due.
     pub fn deadline(&self) -> Option<Millis> {
-        [self.checkpoints.deadline(), self.sweeper.deadline(), self.holds.deadline(), self.suspects.deadline()]
+        [self.checkpoints.deadline(), self.sweeper.deadline(), self.in_flight.deadline(), self.suspects.deadline()]
             .into_iter()
             .flatten()
             .chain(self.cleaner.changes_deadline())
@@ -434,7 +434,7 @@ impl<D: Disk> StorageManager<D> {
 
     /// Writes checkpoints and removes deleted segments, as far as that is due.
     pub fn tick(&mut self, now: Millis) {
-        self.holds.set_now(now);
+        self.in_flight.set_now(now);
         self.postpone_slow_rolls(now);
         self.watch.tick(cx!(self), now, self.opener.is_metadata_current());
         self.checkpoints.tick(cx!(self), now);
@@ -540,7 +540,7 @@ impl<D: Disk> StorageManager<D> {
     /// The size of the batches that wait for a write and lie in no [shared](Pass::share) buffer, such as those
     /// that the broker has recompressed. A driver with writers must limit it, by reading no more requests.
     pub fn unshared_bytes(&self) -> usize {
-        self.holds.unshared_bytes()
+        self.in_flight.unshared_bytes()
     }
 
     pub fn counters(&self) -> StorageCounters {

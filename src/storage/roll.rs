@@ -1,9 +1,9 @@
-//! Segment rolls. A job creates the next segment's files, and the log's appends are [held](super::hold) until it is
+//! Segment rolls. A job creates the next segment's files, and the log's appends are [queued](super::in_flight) until it is
 //! done, or until that has taken too long and the roll is postponed. The log stays readable.
 
 use super::context::Cx;
 use super::flush::Task;
-use super::hold::Held;
+use super::in_flight::Operation;
 use super::job::{Work, Worker};
 use super::reserve::{make_room_after, release_part};
 use super::storage_error;
@@ -24,7 +24,7 @@ pub(super) fn roll_before_cleaning<D: Disk>(
     generation: u32,
     cleanup: Cleanup,
 ) -> bool {
-    if cx.holds.contains(log) {
+    if cx.in_flight.contains(log) {
         return true;
     }
     let clock = cx.options.record_clock;
@@ -50,17 +50,17 @@ pub(super) fn start_roll<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, generation: u3
 fn spawn_roll<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, generation: u32, frees_space: bool) {
     let (dir, open) = cx.expect_open(log, generation);
     let files = open.begin_roll_with(move |disk: &D, error: &DiskError| frees_space && release_part(disk, error));
-    let id = cx.holds.begin_roll(log, generation, cx.options.tuning.slow_ms);
+    let id = cx.in_flight.begin_roll(log, generation, cx.options.tuning.slow_ms);
     cx.spawn(Worker::Roller(dir), Work::Roll { log, id, files });
 }
 
-/// Makes the new segment the active one. After a failure, the appends that needed it are taken out of `held`.
+/// Makes the new segment the active one. After a failure, the appends that needed it are taken out of `queued`.
 pub(super) fn finish_roll<D: Disk>(
     cx: &mut Cx<'_, D>,
     now: Millis,
     log: LogId,
     generation: u32,
-    held: &mut VecDeque<Held>,
+    queued: &mut VecDeque<Operation>,
 ) {
     let Some((dir, open)) = cx.entry(log).and_then(|entry| Some((entry.dir(), entry.log_mut()?))) else {
         return cx.out.report_bug(log, "the log was closed during a roll");
@@ -76,8 +76,10 @@ pub(super) fn finish_roll<D: Disk>(
         }
         Err(error) => {
             // Later appends then fail too, because they do not start at the log end offset.
-            if let Some(Held::Appends(failed)) = held.pop_front_if(|first| matches!(first, Held::Appends(_))) {
-                cx.holds.forget(&failed);
+            if let Some(Operation::Appends(failed)) =
+                queued.pop_front_if(|first| matches!(first, Operation::Appends(_)))
+            {
+                cx.in_flight.release_batches(&failed);
                 make_room_after(cx, dir, &error);
                 cx.out.inputs.push(Input::Appended { log, generation, result: Err(storage_error(&error)) });
             }

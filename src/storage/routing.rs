@@ -5,7 +5,7 @@ use super::checkpoint::{queue_due_checkpoints, report_advanced_starts, save_high
 use super::compaction::EndedRound;
 use super::context::cx;
 use super::flush::{FlushResult, Task};
-use super::hold::{Awaited, Held, Hold};
+use super::in_flight::{Awaited, InFlightJob, Operation};
 use super::job::{Job, Work, Worker};
 use super::log_checkpoints::store_log_checkpoint;
 use super::lookup::{Lookup, Snapshot};
@@ -30,13 +30,13 @@ use std::collections::VecDeque;
 /// Effects.
 impl<D: Disk> StorageManager<D> {
     pub(super) fn write_appends(&mut self, now: Millis, pass: &mut Pass<'_>) {
-        self.holds.set_now(now);
+        self.in_flight.set_now(now);
         // The sort is stable, so the batches of one log stay in order.
         pass.appends.sort_by_key(|append| append.log);
         for batches in pass.appends.chunk_by_mut(|a, b| a.log == b.log && a.generation == b.generation) {
             let log = batches[0].log;
             self.appender.append(cx!(self), now, batches, &mut pass.buffers);
-            if !self.options.uses_writers && self.holds.is_over_limit(self.watch.memory_limit()) {
+            if !self.options.uses_writers && self.in_flight.is_over_limit(self.watch.memory_limit()) {
                 self.wait_for_jobs(now, log);
             }
         }
@@ -44,7 +44,7 @@ impl<D: Disk> StorageManager<D> {
     }
 
     /// Carries out an effect other than an append or a sync, in order with the job of its log.
-    pub(super) fn change_or_hold<'a>(&mut self, now: Millis, effect: Effect<'a>) -> Option<Effect<'a>> {
+    pub(super) fn change_or_queue<'a>(&mut self, now: Millis, effect: Effect<'a>) -> Option<Effect<'a>> {
         let (log, effect): (LogId, Effect<'static>) = match effect {
             Effect::Delete { log, removal } => {
                 self.deletions.prepare(cx!(self), now, log, removal);
@@ -74,7 +74,7 @@ impl<D: Disk> StorageManager<D> {
             Effect::Restart { log, generation, start, seed, removal } => {
                 (log, Effect::Restart { log, generation, start, seed, removal })
             }
-            // A move may have the generation of an effect that is held.
+            // A move may have the generation of an effect that is queued.
             Effect::CopyToFutureLog { log, generation, dir } if self.options.uses_writers => {
                 (log, Effect::CopyToFutureLog { log, generation, dir })
             }
@@ -83,7 +83,7 @@ impl<D: Disk> StorageManager<D> {
             }
             _ => return self.change_log(now, effect),
         };
-        if let Some(operation) = self.holds.admit(log, Held::Effect(Box::new(effect))) {
+        if let Some(operation) = self.in_flight.admit(log, Operation::Effect(Box::new(effect))) {
             self.run(now, log, operation);
         }
         None
@@ -143,91 +143,91 @@ impl<D: Disk> StorageManager<D> {
     }
 }
 
-/// The operations that have [waited](super::hold) for a log's job.
+/// The operations that have [waited](super::in_flight) for a log's job.
 impl<D: Disk> StorageManager<D> {
     /// Job `id` has run. The event loop may have finished it already.
     pub(super) fn job_done(&mut self, now: Millis, log: LogId, id: u64) {
         self.watch.job_done(now, id);
-        if self.holds.awaits(log, id) {
+        if self.in_flight.awaits(log, id) {
             self.finish_job(now, log);
         }
     }
 
-    /// Blocks until the log holds no operation.
+    /// Blocks until the log has no job in flight.
     fn wait_for_jobs(&mut self, now: Millis, log: LogId) {
-        while self.holds.contains(log) {
+        while self.in_flight.contains(log) {
             self.finish_job(now, log);
         }
     }
 
-    /// Applies the result of a log's job, and runs what it has held. Blocks unless the job has run.
+    /// Applies the result of a log's job, and runs the operations queued behind it. Blocks unless the job has run.
     pub(super) fn finish_job(&mut self, now: Millis, log: LogId) {
         if let Some(name) = self.moves.take_postponed_deletion(log) {
             let waiting = self.deletions.release_name(&name);
             self.delete_at_once(now, log);
             return self.open_logs(now, waiting);
         }
-        let Hold { generation, job, mut held, .. } = self.holds.end(log).expect("the log has a job");
+        let InFlightJob { generation, job, mut queued, .. } = self.in_flight.end(log).expect("the log has a job");
         match job {
             Awaited::Write(write) => self.appender.commit_write(cx!(self), log, generation, write.into_result()),
-            Awaited::Roll => finish_roll(cx!(self), now, log, generation, &mut held),
+            Awaited::Roll => finish_roll(cx!(self), now, log, generation, &mut queued),
             Awaited::Promotion => self.finish_promotion(now, log),
         }
-        self.release(now, log, held);
+        self.release(now, log, queued);
     }
 
     /// Lets the appends go on that have waited too long for the sync of a full segment.
     pub(super) fn postpone_slow_rolls(&mut self, now: Millis) {
-        for (log, since) in self.holds.take_rolls_to_check(now) {
+        for (log, since) in self.in_flight.take_rolls_to_check(now) {
             let due = since + self.options.tuning.slow_ms;
             if due > now {
-                self.holds.check_rolls_by(due);
+                self.in_flight.check_rolls_by(due);
             } else if self.logs.log_mut(log).is_some_and(|open| open.roller.postpone()) {
                 self.release_without_roll(now, log);
             }
         }
     }
 
-    /// Runs what a postponed roll has held, except the cleaning that would roll the log on the event loop.
+    /// Runs the operations queued behind a postponed roll, except the cleaning that would roll the log on the event loop.
     fn release_without_roll(&mut self, now: Millis, log: LogId) {
-        let Some(Hold { mut held, .. }) = self.holds.end(log) else {
+        let Some(InFlightJob { mut queued, .. }) = self.in_flight.end(log) else {
             return self.out.report_bug(log, "a postponed roll has no job");
         };
-        held.retain(|operation| !matches!(operation, Held::Clean(_)));
-        self.release(now, log, held);
+        queued.retain(|operation| !matches!(operation, Operation::Clean(_)));
+        self.release(now, log, queued);
     }
 
-    /// Runs operations in order, until one starts a job. The others are held again.
-    fn release(&mut self, now: Millis, log: LogId, mut held: VecDeque<Held>) {
+    /// Runs operations in order, until one starts a job. The others are queued again.
+    fn release(&mut self, now: Millis, log: LogId, mut queued: VecDeque<Operation>) {
         loop {
-            if self.options.uses_writers && !self.holds.contains(log) {
-                self.appender.start_write(cx!(self), now, log, &mut held);
+            if self.options.uses_writers && !self.in_flight.contains(log) {
+                self.appender.start_write(cx!(self), now, log, &mut queued);
             }
-            if self.holds.hold_again(log, &mut held) {
+            if self.in_flight.requeue(log, &mut queued) {
                 return;
             }
-            let Some(operation) = held.pop_front() else { return };
+            let Some(operation) = queued.pop_front() else { return };
             self.run(now, log, operation);
         }
     }
 
-    fn run(&mut self, now: Millis, log: LogId, operation: Held) {
+    fn run(&mut self, now: Millis, log: LogId, operation: Operation) {
         match operation {
-            Held::Appends(mut batches) => self.appender.resume(cx!(self), now, &mut batches),
-            Held::Sync { generation } => sync::sync(cx!(self), log, generation),
-            Held::SyncIfDirty { generation } => sync::sync_if_dirty(cx!(self), log, generation),
-            Held::Effect(effect) => _ = self.change_log(now, *effect),
-            Held::Retain(request) => self.cleaner.roll_and_clean(cx!(self), &self.moves, now, log, request),
-            Held::Clean(request) => self.cleaner.clean(cx!(self), &self.moves, now, log, request),
-            Held::Snapshot { generation, offset, bytes } => {
+            Operation::Appends(mut batches) => self.appender.resume(cx!(self), now, &mut batches),
+            Operation::Sync { generation } => sync::sync(cx!(self), log, generation),
+            Operation::SyncIfDirty { generation } => sync::sync_if_dirty(cx!(self), log, generation),
+            Operation::Effect(effect) => _ = self.change_log(now, *effect),
+            Operation::Retain(request) => self.cleaner.roll_and_clean(cx!(self), &self.moves, now, log, request),
+            Operation::Clean(request) => self.cleaner.clean(cx!(self), &self.moves, now, log, request),
+            Operation::Snapshot { generation, offset, bytes } => {
                 sync::queue_snapshot(cx!(self), log, generation, offset, bytes)
             }
-            Held::StoreCheckpoint => store_log_checkpoint(cx!(self), log),
-            Held::Swap { generation, result } => {
+            Operation::StoreCheckpoint => store_log_checkpoint(cx!(self), log),
+            Operation::Swap { generation, result } => {
                 let ended = self.cleaner.install(cx!(self), log, generation, *result);
                 self.after_compaction(now, ended);
             }
-            Held::Promote { id, error } => self.future_log_checkpointed(now, log, id, error),
+            Operation::Promote { id, error } => self.future_log_checkpointed(now, log, id, error),
         }
     }
 }
@@ -288,7 +288,7 @@ impl<D: Disk> StorageManager<D> {
         let Some((generation, dir, start)) = self.moves.checkpointed(log, id) else { return };
         let offline = || DiskError { kind: DiskErrorKind::Io, what: self.dirs[dir].offline_error().message };
         let error = if error.is_none() && !self.dirs[dir].is_online() { Some(offline()) } else { error };
-        // The job must not meet a half-created segment. With writers, this call was held until the log had no job.
+        // The job must not meet a half-created segment. With writers, this call was queued until the log had no job.
         self.wait_for_jobs(now, log);
         match self.logs.open_log(&self.dirs, log, generation).map(|(_, open)| open.start()) {
             Ok(current) if current == start || error.is_some() => {
@@ -303,7 +303,7 @@ impl<D: Disk> StorageManager<D> {
         }
     }
 
-    /// Reopens a log after its promotion, if it has one. The caller runs the held operations afterwards.
+    /// Reopens a log after its promotion, if it has one. The caller runs the queued operations afterwards.
     fn finish_promotion(&mut self, now: Millis, log: LogId) {
         let Some(done) = self.moves.finish_promotion(log) else { return };
         self.opened(done);
@@ -319,21 +319,23 @@ impl<D: Disk> StorageManager<D> {
     }
 
     /// Deletes a log without waiting for its write or roll, which the flusher does before it renames the directory. The
-    /// held operations fail.
+    /// queued operations fail.
     fn delete_at_once(&mut self, now: Millis, log: LogId) {
-        let mut held = VecDeque::new();
-        if let Some(hold) = self.holds.end(log) {
-            held = hold.held;
-            if let (Awaited::Write(write), Some(dir)) = (hold.job, self.logs.dir_of(log)) {
+        let mut queued = VecDeque::new();
+        if let Some(pending) = self.in_flight.end(log) {
+            queued = pending.queued;
+            if let (Awaited::Write(write), Some(dir)) = (pending.job, self.logs.dir_of(log)) {
                 self.dirs[dir].tasks.push(Task::CancelWrite(write));
             }
         }
-        // A held `Open` would create the log again.
-        held.retain(|operation| !matches!(operation, Held::Effect(effect) if matches!(**effect, Effect::Open { .. })));
+        // A queued `Open` would create the log again.
+        queued.retain(
+            |operation| !matches!(operation, Operation::Effect(effect) if matches!(**effect, Effect::Open { .. })),
+        );
         self.finish_promotion(now, log);
         self.moves.abandon_future_log(cx!(self), log);
         self.deletions.delete(cx!(self), log);
-        self.release(now, log, held);
+        self.release(now, log, queued);
     }
 }
 
@@ -353,7 +355,7 @@ impl<D: Disk> StorageManager<D> {
 
     pub(super) fn start_flush(&mut self, dir: usize) {
         let job = self.dirs[dir].start_round(dir, &self.options);
-        self.watch.flush_started(self.holds.now(), dir);
+        self.watch.flush_started(self.in_flight.now(), dir);
         self.out.jobs.push(Job { worker: Worker::Flusher(dir), work: Work::Flush(job) });
     }
 
@@ -437,7 +439,7 @@ impl<D: Disk> StorageManager<D> {
         }
         for (log, id) in result.promotions {
             let cx = cx!(self);
-            let promote = Held::Promote { id, error: checkpoint_error.clone() };
+            let promote = Operation::Promote { id, error: checkpoint_error.clone() };
             if let Some(operation) = cx.admit_after_writes(log, promote) {
                 self.run(now, log, operation);
             }

@@ -48,8 +48,8 @@ impl<D: Disk> StorageManager<D> {
     /// What failed. Those directories get no clean-shutdown file.
     pub fn close(mut self) -> Result<(), String> {
         let is_promoting = self.moves.has_promotions();
-        while let Some(log) = self.holds.next_at_shutdown() {
-            self.finish_job(self.holds.last_pass(), log);
+        while let Some(log) = self.in_flight.next_at_shutdown() {
+            self.finish_job(self.in_flight.last_pass(), log);
         }
         if is_promoting {
             // Opening a promoted log leaves work for the flusher, such as its leader epoch checkpoint.

@@ -5,7 +5,7 @@
 
 use super::context::Cx;
 use super::flush::{FirstSync, FlushResult, Task};
-use super::hold::Held;
+use super::in_flight::Operation;
 use super::log_checkpoints::request_checkpoint_if_due;
 use super::moves::Moves;
 use super::storage_error;
@@ -18,7 +18,7 @@ use crate::types::{LogId, META_LOG, Millis, Offset};
 pub(super) fn request_sync<D: Disk>(cx: &mut Cx<'_, D>, now: Millis, log: LogId, generation: u32) {
     let dir = if log == META_LOG { None } else { cx.logs.dir_of(log) };
     if !dir.is_some_and(|dir| cx.dirs[dir].gathering.hold(now, log, generation)) {
-        sync_or_hold(cx, log, generation);
+        sync_or_queue(cx, log, generation);
     }
 }
 
@@ -26,13 +26,13 @@ pub(super) fn request_sync<D: Disk>(cx: &mut Cx<'_, D>, now: Millis, log: LogId,
 pub(super) fn run_gathered_syncs<D: Disk>(cx: &mut Cx<'_, D>, now: Millis) {
     for dir in 0..cx.dirs.len() {
         for (log, generation) in cx.dirs[dir].gathering.take_due(now, &cx.options.tuning.gather) {
-            sync_or_hold(cx, log, generation);
+            sync_or_queue(cx, log, generation);
         }
     }
 }
 
-fn sync_or_hold<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, generation: u32) {
-    if cx.holds.admit(log, Held::Sync { generation }).is_some() {
+fn sync_or_queue<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, generation: u32) {
+    if cx.in_flight.admit(log, Operation::Sync { generation }).is_some() {
         sync(cx, log, generation);
     }
 }
@@ -86,7 +86,9 @@ pub(super) fn save_producers<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, generation
     if let Err(error) = write_side_files(cx, log) {
         return cx.disk_failed(dir, &error);
     }
-    if let Some(Held::Snapshot { bytes, .. }) = cx.holds.admit(log, Held::Snapshot { generation, offset, bytes }) {
+    if let Some(Operation::Snapshot { bytes, .. }) =
+        cx.in_flight.admit(log, Operation::Snapshot { generation, offset, bytes })
+    {
         queue_snapshot(cx, log, generation, offset, bytes);
     }
 }
@@ -115,7 +117,7 @@ pub(super) fn report_syncs<D: Disk>(cx: &mut Cx<'_, D>, moves: &Moves<D>, result
     for (log, generation, end) in std::mem::take(&mut result.synced) {
         if moves.is_promoting(log) {
             // A sync error is reported only once, and the promotion's job may have got it.
-            sync_or_hold(cx, log, generation);
+            sync_or_queue(cx, log, generation);
             continue;
         }
         if let (None, Ok((_, open))) = (&sync_error, cx.open_log(log, generation)) {

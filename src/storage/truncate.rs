@@ -63,8 +63,8 @@ pub(super) fn start_truncation<D: Disk>(
     seed: Option<LogSeed>,
     removal: Removal,
 ) -> bool {
-    assert!(!cx.holds.contains(log), "a truncation meets no write, roll or promotion of its log");
-    // The log may have been deleted while the truncation was held. The node then expects no answer.
+    assert!(!cx.in_flight.contains(log), "a truncation meets no write, roll or promotion of its log");
+    // The log may have been deleted while the truncation was queued. The node then expects no answer.
     let Some(entry) = cx.logs.get_mut(log) else { return false };
     let dir = entry.dir();
     let marked = cx.dirs[dir].mark_in_use();

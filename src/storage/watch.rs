@@ -200,7 +200,7 @@ impl Watch {
         }
         let is_stalled = |dir: usize| cx.dirs[dir].observed.is_stalled();
         if (0..cx.dirs.len()).any(is_stalled) {
-            cx.holds.detach(&self.detached, |log| cx.logs.dir_of(log).is_some_and(is_stalled));
+            cx.in_flight.detach(&self.detached, |log| cx.logs.dir_of(log).is_some_and(is_stalled));
         }
         if is_probe_due && has_all_logs {
             let sizes = cx.logs.open_logs().map(|(id, _, log)| (id, log.size_bytes())).collect();
@@ -254,7 +254,7 @@ impl Watch {
                 heads[Queue::Flushes as usize] = Some(Head { id, since: watch.round_started_at });
             }
         }
-        for (log, queue, job) in cx.holds.jobs() {
+        for (log, queue, job) in cx.in_flight.jobs() {
             let Some(dir) = cx.logs.dir_of(log) else { continue };
             let head = &mut all[dir][queue as usize];
             if head.is_none_or(|head| job.id < head.id) {

@@ -1,13 +1,13 @@
 //! Writes as jobs, for a driver that [uses writers](super::StorageManager::use_writers).
 //!
-//! A log has one write in flight, and its later operations are [held](super::hold). The appends that accumulate
+//! A log has one write in flight, and its later operations are [queued](super::in_flight). The appends that accumulate
 //! meanwhile form its next write. Readers, syncs and checkpoints see the log as it was before, until the completion
 //! commits the write. A log's index writes go ahead of everything else, so a log without a job has none left.
 
 use super::batch::PendingAppend;
 use super::context::Cx;
 use super::detach::DetachedMemory;
-use super::hold::Awaited;
+use super::in_flight::Awaited;
 use super::job::{Blocking, SharedJob, Work, Worker, WriteInfo};
 use crate::log::{AppendBatch, Disk, DiskResult, Log, SegmentWrite, SideResult, SideWrites, WrittenBatches};
 use crate::types::LogId;
@@ -54,7 +54,7 @@ pub(super) fn write_side_files<D: Disk>(cx: &mut Cx<'_, D>, log: LogId) -> DiskR
     if !cx.options.uses_writers {
         return cx.log_mut(log).map_or(Ok(()), Log::write_side_files);
     }
-    if !cx.holds.contains(log) {
+    if !cx.in_flight.contains(log) {
         spawn_write(cx, log, None);
     }
     Ok(())
@@ -62,7 +62,7 @@ pub(super) fn write_side_files<D: Disk>(cx: &mut Cx<'_, D>, log: LogId) -> DiskR
 
 /// Starts a job for the appends and the log's queued index writes, if there are any.
 pub(super) fn spawn_write<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, appends: Option<Appends<D::File>>) {
-    // Held operations are also released for a log that is deleted or closed. Its appends have failed by now.
+    // Queued operations are also released for a log that is deleted or closed. Its appends have failed by now.
     let Some(generation) = cx.entry(log).map(|entry| entry.generation()) else { return };
     let Ok((dir, open)) = cx.open_log(log, generation) else { return };
     let side = open.side_writes.take(&open.segments);
@@ -71,7 +71,7 @@ pub(super) fn spawn_write<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, appends: Opti
     }
     let bytes = appends.iter().flat_map(|(_, batches)| batches).map(|append| append.as_batch().bytes.len()).sum();
     let job = SharedJob::new(WriteJob { side, appends });
-    let id = cx.holds.begin(log, generation, Awaited::Write(job.clone()));
+    let id = cx.in_flight.begin(log, generation, Awaited::Write(job.clone()));
     cx.spawn(Worker::Roller(dir), Work::Write { info: WriteInfo { dir, log, bytes }, id, job });
 }
 

@@ -1,7 +1,7 @@
 //! The end of a move: a future log that has caught up replaces its source.
 //!
 //! The target directory first checkpoints the log start offset, while the log is still in use. A job then copies the
-//! rest and opens the copy. The log's operations are [held](crate::storage::hold) meanwhile, and so are its queries. The node
+//! rest and opens the copy. The log's operations are [queued](crate::storage::in_flight) meanwhile, and so are its queries. The node
 //! keeps its generation and its state, and only sees the results later.
 
 use super::{FutureLog, Moves};
@@ -12,7 +12,7 @@ use crate::step::Input;
 use crate::storage::checkpoint_key;
 use crate::storage::context::Cx;
 use crate::storage::flush::{Flusher, Task};
-use crate::storage::hold::Awaited;
+use crate::storage::in_flight::Awaited;
 use crate::storage::job::{Blocking, SharedJob, Work, Worker};
 use crate::storage::recover::{OpenResult, describe};
 use crate::types::{LogId, Millis};
@@ -172,7 +172,7 @@ impl<D: Disk> Moves<D> {
 
     /// Carries out an [`Effect::PromoteFutureLog`](crate::step::Effect::PromoteFutureLog).
     pub fn promote_future_log(&mut self, cx: &mut Cx<'_, D>, log: LogId, generation: u32) {
-        // The log may have been deleted while the effect was held.
+        // The log may have been deleted while the effect was queued.
         let Some(entry) = cx.entry(log) else { return };
         let previous = entry.on_promotion_requested(generation);
         let name = entry.name().dir_name();
@@ -192,7 +192,7 @@ impl<D: Disk> Moves<D> {
 
     /// The log start offset must be durable in the target before the copy gets its name.
     pub fn checkpoint_future_log(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
-        let id = cx.holds.next_id();
+        let id = cx.in_flight.next_id();
         let start = cx.log_mut(log).map_or(0, |open| open.start());
         let Some(future) = self.future_logs.get_mut(&log) else {
             return cx.out.report_bug(log, "a promotion has no future log");
@@ -238,7 +238,7 @@ impl<D: Disk> Moves<D> {
         };
         let job = SharedJob::new(job);
         self.promotions.insert(log, Promotion { job: job.clone(), deleted: None, config: None });
-        let id = cx.holds.begin(log, generation, Awaited::Promotion);
+        let id = cx.in_flight.begin(log, generation, Awaited::Promotion);
         cx.spawn(Worker::Recovery(dir), Work::Promote { log, id, job });
     }
 }

@@ -127,7 +127,7 @@ fn writes_succeed_at_every_step_of_a_promotion() {
 }
 
 #[test]
-fn held_writes_go_to_the_source_if_the_promotion_fails() {
+fn queued_writes_go_to_the_source_if_the_promotion_fails() {
     let mut harness = Harness::promoting();
     harness.produce();
     harness.disks[1].fail_change(1, DiskErrorKind::Full);

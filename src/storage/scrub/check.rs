@@ -68,7 +68,7 @@ impl Scrubber {
         let log = cx.logs.open_logs().find(|(_, dir, open)| is_its_log(*dir, open)).map(|(log, ..)| log);
         if let Some((log, base)) = log.zip(base) {
             self.queue_check(cx, log, &(base..base), Purpose::Suspicion);
-            self.wake(cx.holds.last_pass());
+            self.wake(cx.in_flight.last_pass());
         }
     }
 
@@ -198,7 +198,7 @@ impl Scrubber {
 
     fn apply_verdicts<D: Disk>(&mut self, cx: &mut Cx<'_, D>, check: &Check, view: &View<D>, mut checked: Checked) {
         let name = view.layout.name.dir_name();
-        let is_writing = cx.holds.contains(check.log);
+        let is_writing = cx.in_flight.contains(check.log);
         let open = cx.log_mut(check.log).expect("a log with a layout is open");
         let rebuilt = open.segments.adopt_rebuilt(&mut open.side_writes, &mut checked, is_writing);
         open.segments.adopt_indexes(&mut open.side_writes, &view.log);

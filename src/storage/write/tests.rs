@@ -145,7 +145,7 @@ fn durable_end(disk: &MemoryDisk) -> Offset {
 }
 
 #[test]
-fn held_appends_share_a_write_and_their_syncs_follow_it() {
+fn queued_appends_share_a_write_and_their_syncs_follow_it() {
     let mut harness = Harness::new(100);
     harness.produce(0..5);
     assert_eq!(harness.manager.out.jobs.len(), 1);
@@ -328,7 +328,7 @@ fn retention_follows_a_write_and_rolls_in_a_job() {
 }
 
 #[test]
-fn shutdown_finishes_the_write_in_flight_and_the_held_appends() {
+fn shutdown_finishes_the_write_in_flight_and_the_queued_appends() {
     for has_run in [false, true] {
         let mut harness = Harness::new(2);
         harness.produce(0..5);

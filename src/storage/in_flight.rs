@@ -1,10 +1,10 @@
-//! [`Holds`] keeps a log's operations in order while a job [writes](super::write) to it, [rolls](super::roll) it or
-//! [promotes](super::moves) it. A log has one such job at a time, and its later operations are held until that is
+//! [`InFlightJobs`] keeps a log's operations in order while a job [writes](super::write) to it, [rolls](super::roll) it or
+//! [promotes](super::moves) it. A log has one such job at a time, and its later operations are queued until that is
 //! done. Other logs are not affected.
 //!
-//! `Holds` runs nothing itself: [`routing`](super::routing) has the loop that runs the released operations.
+//! `InFlightJobs` runs nothing itself: [`routing`](super::routing) has the loop that runs the released operations.
 //!
-//! Without writers the event loop does I/O anyway. It then waits for the job instead of holding an operation that takes
+//! Without writers the event loop does I/O anyway. It then waits for the job instead of queuing an operation that takes
 //! the log away.
 
 use super::batch::{Buffers, PendingAppend};
@@ -21,25 +21,25 @@ use crate::types::{LogId, META_LOG, Millis, Offset};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The logs that wait for a job.
-pub(super) struct Holds<D: Disk> {
-    by_log: BTreeMap<LogId, Hold<D>>,
+pub(super) struct InFlightJobs<D: Disk> {
+    by_log: BTreeMap<LogId, InFlightJob<D>>,
     last_id: u64,
     unshared_bytes: usize,
     /// The time of the latest pass, for the work that is left at shutdown.
     last_pass: Millis,
     /// The time of the current call, at which its jobs start.
     now: Millis,
-    /// When a roll may have held appends for too long.
+    /// When a roll may have delayed appends for too long.
     check_rolls_at: Option<Millis>,
 }
 
 /// A log's job, and the operations that wait for it.
-pub(super) struct Hold<D: Disk> {
+pub(super) struct InFlightJob<D: Disk> {
     id: u64,
     since: Millis,
     pub generation: u32,
     pub job: Awaited<D>,
-    pub held: VecDeque<Held>,
+    pub queued: VecDeque<Operation>,
 }
 
 pub(super) enum Awaited<D: Disk> {
@@ -49,7 +49,7 @@ pub(super) enum Awaited<D: Disk> {
 }
 
 /// An operation that must follow the earlier ones of its log.
-pub(super) enum Held {
+pub(super) enum Operation {
     /// Batches of one generation; at least one.
     Appends(Vec<PendingAppend<'static>>),
     Sync {
@@ -84,24 +84,31 @@ pub(super) enum Held {
     },
 }
 
-impl Held {
+impl Operation {
     /// Whether it still runs at shutdown. The others need another job, or their results are no longer used.
     fn runs_at_shutdown(&self) -> bool {
         match self {
-            Held::Appends(_) | Held::Snapshot { .. } => true,
-            Held::Effect(effect) => matches!(**effect, Effect::SaveEpochs { .. } | Effect::SaveProducers { .. }),
+            Operation::Appends(_) | Operation::Snapshot { .. } => true,
+            Operation::Effect(effect) => matches!(**effect, Effect::SaveEpochs { .. } | Effect::SaveProducers { .. }),
             _ => false,
         }
     }
 }
 
-impl<D: Disk> Default for Holds<D> {
+impl<D: Disk> Default for InFlightJobs<D> {
     fn default() -> Self {
-        Holds { by_log: BTreeMap::new(), last_id: 0, unshared_bytes: 0, last_pass: 0, now: 0, check_rolls_at: None }
+        InFlightJobs {
+            by_log: BTreeMap::new(),
+            last_id: 0,
+            unshared_bytes: 0,
+            last_pass: 0,
+            now: 0,
+            check_rolls_at: None,
+        }
     }
 }
 
-impl<D: Disk> Holds<D> {
+impl<D: Disk> InFlightJobs<D> {
     pub fn now(&self) -> Millis {
         self.now
     }
@@ -118,7 +125,7 @@ impl<D: Disk> Holds<D> {
         self.last_pass = now;
     }
 
-    /// The size of the held batches that lie in no [shared](super::Pass::share) buffer.
+    /// The size of the queued batches that lie in no [shared](super::Pass::share) buffer.
     pub fn unshared_bytes(&self) -> usize {
         self.unshared_bytes
     }
@@ -129,7 +136,7 @@ impl<D: Disk> Holds<D> {
 
     /// Whether the log still waits for job `id`. The event loop may have finished that job already.
     pub fn awaits(&self, log: LogId, id: u64) -> bool {
-        self.by_log.get(&log).is_some_and(|hold| hold.id == id)
+        self.by_log.get(&log).is_some_and(|pending| pending.id == id)
     }
 
     /// Whether an event loop without writers must wait for a roll. Nothing else slows an `acks=0` producer there.
@@ -137,10 +144,10 @@ impl<D: Disk> Holds<D> {
         self.unshared_bytes > memory.of(Pool::CopiedBatches)
     }
 
-    /// Whether a log holds nothing but appends and syncs, which concern only its own directory.
+    /// Whether a log has queued nothing but appends and syncs, which concern only its own directory.
     pub fn has_only_appends(&self, log: LogId) -> bool {
-        let is_plain = |operation: &Held| matches!(operation, Held::Appends(_) | Held::Sync { .. });
-        self.by_log.get(&log).is_none_or(|hold| hold.held.iter().all(is_plain))
+        let is_plain = |operation: &Operation| matches!(operation, Operation::Appends(_) | Operation::Sync { .. });
+        self.by_log.get(&log).is_none_or(|pending| pending.queued.iter().all(is_plain))
     }
 
     pub fn next_id(&mut self) -> u64 {
@@ -148,60 +155,61 @@ impl<D: Disk> Holds<D> {
         self.last_id
     }
 
-    /// Starts to hold a log's operations. Returns the id that the job has to report.
+    /// Starts to queue a log's operations. Returns the id that the job has to report.
     pub fn begin(&mut self, log: LogId, generation: u32, job: Awaited<D>) -> u64 {
         let id = self.next_id();
-        let earlier = self.by_log.insert(log, Hold { id, since: self.now, generation, job, held: VecDeque::new() });
+        let earlier =
+            self.by_log.insert(log, InFlightJob { id, since: self.now, generation, job, queued: VecDeque::new() });
         assert!(earlier.is_none(), "a log has one job at a time");
         id
     }
 
-    /// Returns the operation if it may run now. Otherwise it is held until the log's job is done.
+    /// Returns the operation if it may run now. Otherwise it is queued until the log's job is done.
     #[must_use]
-    pub fn admit(&mut self, log: LogId, operation: Held) -> Option<Held> {
-        let Some(hold) = self.by_log.get_mut(&log) else { return Some(operation) };
+    pub fn admit(&mut self, log: LogId, operation: Operation) -> Option<Operation> {
+        let Some(pending) = self.by_log.get_mut(&log) else { return Some(operation) };
         if Flaw::SyncOvertakesWrite.is_planted()
-            && matches!((&hold.job, &operation), (Awaited::Write(_), Held::Sync { .. }))
+            && matches!((&pending.job, &operation), (Awaited::Write(_), Operation::Sync { .. }))
         {
             return Some(operation);
         }
-        hold.held.push_back(operation);
+        pending.queued.push_back(operation);
         None
     }
 
-    /// Stops holding a log's operations. The caller runs them in order, until one starts the next job.
-    pub fn end(&mut self, log: LogId) -> Option<Hold<D>> {
+    /// Stops queuing a log's operations. The caller runs them in order, until one starts the next job.
+    pub fn end(&mut self, log: LogId) -> Option<InFlightJob<D>> {
         self.by_log.remove(&log)
     }
 
     /// Takes released operations back if the log has a job again. Returns false if it has none.
-    pub fn hold_again(&mut self, log: LogId, released: &mut VecDeque<Held>) -> bool {
-        let Some(hold) = self.by_log.get_mut(&log) else { return false };
-        // What is held already is the rest of the operation that started the job.
-        while let Some(operation) = hold.held.pop_back() {
+    pub fn requeue(&mut self, log: LogId, released: &mut VecDeque<Operation>) -> bool {
+        let Some(pending) = self.by_log.get_mut(&log) else { return false };
+        // What is queued already is the rest of the operation that started the job.
+        while let Some(operation) = pending.queued.pop_back() {
             released.push_front(operation);
         }
         // Memory that is freed at once is reused while it is in the CPU's cache.
         if !released.is_empty() {
-            hold.held = std::mem::take(released);
+            pending.queued = std::mem::take(released);
         }
         true
     }
 
     /// The next log whose job has to be finished at shutdown. Drops its operations that do not run then.
     pub fn next_at_shutdown(&mut self) -> Option<LogId> {
-        let (&log, hold) = self.by_log.iter_mut().next()?;
-        hold.held.retain(Held::runs_at_shutdown);
+        let (&log, pending) = self.by_log.iter_mut().next()?;
+        pending.queued.retain(Operation::runs_at_shutdown);
         Some(log)
     }
 
-    /// Like [`Holds::begin`], for a roll that counts as slow after `slow_ms`.
+    /// Like [`InFlightJobs::begin`], for a roll that counts as slow after `slow_ms`.
     pub fn begin_roll(&mut self, log: LogId, generation: u32, slow_ms: Millis) -> u64 {
         self.check_rolls_at.get_or_insert(self.now + slow_ms);
         self.begin(log, generation, Awaited::Roll)
     }
 
-    /// When [`Holds::take_rolls_to_check`] is due.
+    /// When [`InFlightJobs::take_rolls_to_check`] is due.
     pub fn deadline(&self) -> Option<Millis> {
         self.check_rolls_at
     }
@@ -219,40 +227,40 @@ impl<D: Disk> Holds<D> {
         rolls.map(|(log, _, job)| (log, job.since)).collect()
     }
 
-    /// Takes batches out of their pass. They count as held until [`Holds::forget`].
-    pub fn keep(&mut self, batches: &mut [PendingAppend<'_>], buffers: &mut Buffers<'_>) -> Held {
+    /// Takes batches out of their pass. Their memory is counted until [`InFlightJobs::release_batches`].
+    pub fn take_batches(&mut self, batches: &mut [PendingAppend<'_>], buffers: &mut Buffers<'_>) -> Operation {
         let kept: Vec<PendingAppend<'static>> = batches.iter_mut().map(|append| append.keep(buffers)).collect();
         self.unshared_bytes += kept.iter().map(PendingAppend::unshared_bytes).sum::<usize>();
-        Held::Appends(kept)
+        Operation::Appends(kept)
     }
 
     /// The writes and rolls that are queued or running.
     pub fn jobs(&self) -> impl Iterator<Item = (LogId, Queue, Head)> {
-        self.by_log.iter().filter_map(|(log, hold)| {
-            let queue = match hold.job {
+        self.by_log.iter().filter_map(|(log, pending)| {
+            let queue = match pending.job {
                 Awaited::Write(_) => Queue::Writes,
                 Awaited::Roll => Queue::Rolls,
                 _ => return None,
             };
-            Some((*log, queue, Head { id: hold.id, since: hold.since }))
+            Some((*log, queue, Head { id: pending.id, since: pending.since }))
         })
     }
 
     /// [Detaches](super::detach) the batches of stalled logs, except those of a write that is running.
     pub fn detach(&mut self, memory: &DetachedMemory, is_stalled: impl Fn(LogId) -> bool) {
-        for (_, hold) in self.by_log.iter_mut().filter(|(log, _)| is_stalled(**log)) {
-            if let Awaited::Write(write) = &hold.job {
+        for (_, pending) in self.by_log.iter_mut().filter(|(log, _)| is_stalled(**log)) {
+            if let Awaited::Write(write) = &pending.job {
                 write.if_queued(|job| job.detach(memory));
             }
-            for operation in &mut hold.held {
-                if let Held::Appends(batches) = operation {
+            for operation in &mut pending.queued {
+                if let Operation::Appends(batches) = operation {
                     self.unshared_bytes -= memory.take(batches);
                 }
             }
         }
     }
 
-    pub fn forget(&mut self, batches: &[PendingAppend<'_>]) {
+    pub fn release_batches(&mut self, batches: &[PendingAppend<'_>]) {
         self.unshared_bytes -= batches.iter().map(PendingAppend::unshared_bytes).sum::<usize>();
     }
 }
