@@ -229,8 +229,8 @@ impl MetaProperties {
     /// # Errors
     /// Any disk error.
     pub fn write<D: Disk>(&self, disk: &D) -> DiskResult<()> {
-        let mark = if has_write_ahead_marker(disk)? { WRITE_AHEAD_LINE } else { "" };
-        replace_file(disk, "", META_PROPERTIES, (self.format() + mark).as_bytes())
+        let marker = if has_write_ahead_marker(disk)? { WRITE_AHEAD_LINE } else { "" };
+        replace_file(disk, "", META_PROPERTIES, (self.format() + marker).as_bytes())
     }
 }
 
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn the_write_ahead_mark_goes_by_a_replacement_or_else_in_place() {
+    fn the_write_ahead_marker_is_removed_by_a_replacement_or_else_in_place() {
         let meta = MetaProperties { cluster_id: "c".to_owned(), node_id: 1, directory_id: Uuid([1; 16]) };
         for is_full in [false, true] {
             let disk = crate::log::memory::MemoryDisk::new();

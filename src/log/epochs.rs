@@ -37,7 +37,7 @@ impl SavedEpochs {
     }
 
     /// The recovery point for the checkpoint file. Recovery takes an unknown epoch below it for damage, so it waits for
-    /// the leader epochs, which a full disk can hold up.
+    /// the leader epochs, which a full disk can delay.
     pub(super) fn limit_recovery_point(&self, recovery_point: Offset) -> Offset {
         match self.unrecorded_from {
             Some(limit) if self.is_due() => recovery_point.min(limit),

@@ -47,8 +47,8 @@ impl<const W: usize> Index<W> {
     }
 
     /// Whether [`Index::last_where`] needs only the buffered entries.
-    pub(super) fn is_buffered(&self, holds: impl Fn(&[u8; W]) -> bool) -> bool {
-        self.stored == 0 || self.tail.first().is_some_and(holds)
+    pub(super) fn is_buffered(&self, predicate: impl Fn(&[u8; W]) -> bool) -> bool {
+        self.stored == 0 || self.tail.first().is_some_and(predicate)
     }
 
     /// Buffers an entry. Returns true if [`Index::flush`] is due.
@@ -74,7 +74,7 @@ impl<const W: usize> Index<W> {
     }
 
     /// Drops the buffered entries that are among the first `bytes` bytes of the file.
-    pub(super) fn mark_stored(&mut self, bytes: u64) {
+    pub(super) fn on_stored(&mut self, bytes: u64) {
         let count = (bytes.saturating_sub(self.stored_bytes()) as usize / W).min(self.tail.len());
         self.tail.drain(..count);
         self.tail.shrink_to(2 * TAIL_BYTES_MAX / W);
@@ -91,13 +91,13 @@ impl<const W: usize> Index<W> {
         self.flush(file)
     }
 
-    /// The leading entries that satisfy `holds`.
+    /// The leading entries that satisfy `predicate`.
     pub(super) fn prefix_where<F: DiskFile>(
         &self,
         open: impl FnOnce() -> DiskResult<F>,
-        holds: impl Fn(&[u8; W]) -> bool,
+        predicate: impl Fn(&[u8; W]) -> bool,
     ) -> DiskResult<Self> {
-        let (count, _) = self.search(open, holds)?;
+        let (count, _) = self.search(open, predicate)?;
         let stored = count.min(self.stored);
         Ok(Index { stored, tail: self.tail[..(count - stored) as usize].to_vec() })
     }
@@ -148,28 +148,28 @@ impl<const W: usize> Index<W> {
         Ok(entries)
     }
 
-    /// Binary-searches for the last entry that satisfies `holds`, which must be true for exactly a prefix of the
+    /// Binary-searches for the last entry that satisfies `predicate`, which must be true for exactly a prefix of the
     /// entries.
     pub(super) fn last_where<F: DiskFile>(
         &self,
         open: impl FnOnce() -> DiskResult<F>,
-        holds: impl Fn(&[u8; W]) -> bool,
+        predicate: impl Fn(&[u8; W]) -> bool,
     ) -> DiskResult<Option<[u8; W]>> {
-        self.search(open, holds).map(|(_, last)| last)
+        self.search(open, predicate).map(|(_, last)| last)
     }
 
-    /// The number of entries that satisfy `holds`, and the last of them.
+    /// The number of entries that satisfy `predicate`, and the last of them.
     fn search<F: DiskFile>(
         &self,
         open: impl FnOnce() -> DiskResult<F>,
-        holds: impl Fn(&[u8; W]) -> bool,
+        predicate: impl Fn(&[u8; W]) -> bool,
     ) -> DiskResult<(u32, Option<[u8; W]>)> {
-        if self.is_buffered(&holds) {
-            let n = self.tail.partition_point(&holds);
+        if self.is_buffered(&predicate) {
+            let n = self.tail.partition_point(&predicate);
             return Ok((self.stored + n as u32, n.checked_sub(1).map(|i| self.tail[i])));
         }
         let file = open()?;
-        // Invariant: entry `low - 1` satisfies `holds` (or `low` is 0), and entry `high` does not (or is buffered).
+        // Invariant: entry `low - 1` satisfies `predicate` (or `low` is 0), and entry `high` does not (or is buffered).
         let mut low = 0u32;
         let mut high = self.stored;
         let mut found = None;
@@ -179,7 +179,7 @@ impl<const W: usize> Index<W> {
             if read_or_zeros(&file, &mut entry, u64::from(middle) * W as u64)? < W {
                 return Ok((low, found));
             }
-            if holds(&entry) {
+            if predicate(&entry) {
                 found = Some(entry);
                 low = middle + 1;
             } else {
@@ -190,7 +190,7 @@ impl<const W: usize> Index<W> {
         let block = &mut block[..(high - low) as usize * W];
         let read = read_or_zeros(&file, block, u64::from(low) * W as u64)?;
         let (entries, _) = block[..read].as_chunks::<W>();
-        let n = entries.partition_point(&holds);
+        let n = entries.partition_point(&predicate);
         Ok((low + n as u32, n.checked_sub(1).map(|i| entries[i]).or(found)))
     }
 }

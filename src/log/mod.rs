@@ -138,7 +138,7 @@ pub(crate) use aside::has_records;
 pub use aside::{move_away, quarantine, restore_aside, set_aside};
 pub use compact::{Compacted, CompactionPlan};
 pub use config::LogConfig;
-pub(crate) use damage::{Mend, PendingMend};
+pub(crate) use damage::{PendingRepair, Repair};
 pub(crate) use deferred::DeferredIo;
 pub use dir_epoch::DirEpoch;
 pub(crate) use disk::read_or_zeros;

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 /// Minimum time since a segment was created or opened before the periodic check rolls it for record age.
-const ROLL_AGAIN_MS: Millis = 3_600_000;
+const SEGMENT_AGE_MS_MIN: Millis = 3_600_000;
 
 /// The blocking part of a roll. A postponed roll has no files.
 pub(crate) type PendingRoll<D> = Arc<Deferred<DiskResult<Option<RollFiles<<D as Disk>::File>>>>>;
@@ -186,10 +186,10 @@ impl<D: Disk> Roller<D> {
 pub(super) fn is_roll_due<D: Disk>(segments: &Segments<D>, now: Millis) -> bool {
     let segment = segments.active();
     let roll_ms = roll_ms(segments);
-    // Record age matters because the segment may predate this process. `ROLL_AGAIN_MS` keeps a producer of old
+    // Record age matters because the segment may predate this process. `SEGMENT_AGE_MS_MIN` keeps a producer of old
     // timestamps from causing a roll at every check.
     let created_age_ms = now.saturating_sub(segment.created);
-    let is_old = created_age_ms > roll_ms || (created_age_ms > ROLL_AGAIN_MS && segment.age(now, now) > roll_ms);
+    let is_old = created_age_ms > roll_ms || (created_age_ms > SEGMENT_AGE_MS_MIN && segment.age(now, now) > roll_ms);
     segment.size > 0 && is_old
 }
 

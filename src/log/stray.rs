@@ -76,7 +76,7 @@ fn segment_bases<D: Disk>(disk: &D, folder: &str) -> DiskResult<Vec<Offset>> {
 
 impl Stray {
     /// Records that an operator has put the directory there. If that fails, only this process knows. Blocks.
-    pub(crate) fn mark_put_back<D: Disk>(&mut self, disk: &D) {
+    pub(crate) fn record_put_back<D: Disk>(&mut self, disk: &D) {
         if self.bytes > 0 && !std::mem::replace(&mut self.is_put_back, true) {
             let _ = disk.create(&format!("{}/{PUT_BACK_FILE}", self.folder)).and_then(|_| disk.sync_dir(&self.folder));
         }

@@ -61,7 +61,7 @@ pub(crate) struct GraceRules {
     /// The log start offset follows a mirror's source, where a lowered retention acts before the setting arrives here.
     pub follows_source: bool,
     /// A restore needs the copies, or a recovery has suspended deletions.
-    pub is_held: bool,
+    pub is_expiry_suspended: bool,
 }
 
 impl GraceRules {
@@ -136,7 +136,7 @@ impl GraceCopies {
 
 impl GraceCopy {
     fn is_over(&self, rules: GraceRules) -> bool {
-        !rules.is_held && rules.has_passed(self.waited_ms)
+        !rules.is_expiry_suspended && rules.has_passed(self.waited_ms)
     }
 }
 

@@ -8,7 +8,7 @@ use super::batch::{Buffers, PendingAppend, SharedBytes};
 use super::context::Cx;
 use super::in_flight::Operation;
 use super::log_checkpoints::request_checkpoint_if_due;
-use super::reserve::{count_appended, make_room_after};
+use super::reserve::{count_appended, release_space_after};
 use super::roll::start_roll;
 use super::write::{WriteResult, spawn_write};
 use super::{StorageCounters, storage_error};
@@ -232,7 +232,7 @@ fn check_append<'a, D: Disk>(
         let end = open.end();
         return Err(StorageError::new(format!("{name} ends at offset {end}, not {base_offset}")));
     }
-    if let Err(error) = cx.dirs[dir].mark_in_use() {
+    if let Err(error) = cx.dirs[dir].prepare_for_writes() {
         return Err(append_failed(cx, dir, &error));
     }
     cx.open_log(log, generation)
@@ -243,7 +243,7 @@ fn append_failed<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, error: &DiskError) -> 
     if error.kind != DiskErrorKind::Full {
         cx.disk_failed(dir, error);
     }
-    make_room_after(cx, dir, error);
+    release_space_after(cx, dir, error);
     storage_error(error)
 }
 

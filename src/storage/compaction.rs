@@ -305,7 +305,7 @@ impl<D: Disk> Cleaner<D> {
             return;
         }
         let Ok((dir, _)) = cx.open_log(log, generation) else { return };
-        let cleaned = cx.dirs[dir].mark_in_use().and_then(|()| {
+        let cleaned = cx.dirs[dir].prepare_for_writes().and_then(|()| {
             apply_retention(cx, &mut self.changes, now, log, generation, cleanup)?;
             self.queue_compaction(cx, moves, now, log, request)
         });

@@ -9,7 +9,7 @@ use super::inventory::Inventory;
 use super::log_checkpoints::CheckpointQueue;
 use super::loss::EpochFile;
 use super::offset_checkpoints::{OffsetCheckpoints, StoredOffsets};
-use super::reserve::{Purpose, Reserve, make_room, release_file};
+use super::reserve::{Purpose, Reserve, ensure_working_space, release_file};
 use super::set_aside::Strays;
 use super::wal::{self, Background};
 use super::watch::Observations;
@@ -61,19 +61,19 @@ pub struct LogDir<D: Disk> {
     // The flusher.
     /// Tasks for the next flush job. Any part may add to them.
     pub(super) tasks: Vec<Task<D>>,
-    pub(super) in_use: Arc<InUseMarker>,
+    pub(super) first_write: Arc<FirstWrite>,
     /// Locked by the running flush job.
     pub(super) flusher: Arc<Mutex<Flusher<D>>>,
 }
 
 /// The first write to a directory: `meta.properties` if the directory is new, and a sync that makes the removal of the
 /// clean-shutdown file durable. The flusher normally does it long before the event loop needs it.
-pub(super) struct InUseMarker {
+pub(super) struct FirstWrite {
     meta: Option<MetaProperties>,
     result: OnceLock<DiskResult<()>>,
 }
 
-impl InUseMarker {
+impl FirstWrite {
     /// Does that first write, or waits for the thread that is doing it.
     pub fn ensure<D: Disk>(&self, disk: &D) -> DiskResult<()> {
         let write = || self.meta.as_ref().map_or(Ok(()), |meta| meta.write(disk)).and_then(|()| disk.sync_dir(""));
@@ -100,7 +100,7 @@ impl<D: Disk> LogDir<D> {
         others: &[D],
         accepts_damage: bool,
     ) -> DiskResult<Self> {
-        make_room(&disk, Purpose::Writing);
+        ensure_working_space(&disk, Purpose::Writing);
         let stored = DirEpoch::read(&disk)?;
         if stored.has_old_dot_files {
             remove_old_evidence(&disk, stored.latest.as_ref())?;
@@ -155,7 +155,7 @@ impl<D: Disk> LogDir<D> {
             reserve: Reserve::default(),
             leftovers: deleted.into_iter().map(|name| remove(disk.clone(), name)).collect(),
             tasks: Vec::new(),
-            in_use: Arc::new(InUseMarker { meta: new_meta, result: OnceLock::new() }),
+            first_write: Arc::new(FirstWrite { meta: new_meta, result: OnceLock::new() }),
             flusher: Arc::new(Mutex::new(Flusher::new())),
             last_run,
             // Last, because from here on the next startup sees a crash.
@@ -177,7 +177,7 @@ impl<D: Disk> LogDir<D> {
 
     /// Writes the `meta.properties` of a new directory now, instead of with the first flush.
     pub fn store_identity(&self) -> DiskResult<()> {
-        if self.in_use.meta.is_some() { self.in_use.ensure(&self.disk) } else { Ok(()) }
+        if self.first_write.meta.is_some() { self.first_write.ensure(&self.disk) } else { Ok(()) }
     }
 
     pub fn path(&self) -> &Path {
@@ -219,8 +219,8 @@ impl<D: Disk> LogDir<D> {
     }
 
     /// Must be called before a log in the directory is changed.
-    pub(super) fn mark_in_use(&self) -> DiskResult<()> {
-        self.in_use.ensure(&self.disk)
+    pub(super) fn prepare_for_writes(&self) -> DiskResult<()> {
+        self.first_write.ensure(&self.disk)
     }
 
     /// Takes the queued tasks for a round of group commit. `index` is that of this directory.
@@ -229,7 +229,7 @@ impl<D: Disk> LogDir<D> {
         FlushJob {
             dir: index,
             disk: self.disk.clone(),
-            in_use: Arc::clone(&self.in_use),
+            first_write: Arc::clone(&self.first_write),
             flusher: Arc::clone(&self.flusher),
             wal_limits: options.wal_limits,
             bypass: options.tuning.bypass,

@@ -8,7 +8,7 @@
 
 mod round;
 
-use super::dir::InUseMarker;
+use super::dir::FirstWrite;
 use super::job::SharedJob;
 use super::probe::Probe;
 use super::recover::OpenJob;
@@ -46,7 +46,7 @@ pub(super) enum Task<D: Disk> {
         /// What the active segment has gained since its last sync, if that is known.
         bytes: u64,
     },
-    /// Like [`Task::Sync`], through the write-ahead log if it has room.
+    /// Like [`Task::Sync`], through the write-ahead log if it has space.
     Append {
         log: LogId,
         generation: u32,
@@ -142,7 +142,7 @@ impl<D: Disk> Flusher<D> {
 pub(super) struct FlushJob<D: Disk> {
     pub dir: usize,
     pub disk: D,
-    pub in_use: Arc<InUseMarker>,
+    pub first_write: Arc<FirstWrite>,
     pub flusher: Arc<Mutex<Flusher<D>>>,
     pub wal_limits: Limits,
     pub bypass: BypassTuning,
@@ -201,7 +201,7 @@ impl<D: Disk> FlushJob<D> {
             flusher: &mut flusher,
         };
 
-        round.prepare_dir(&self.in_use);
+        round.prepare_dir(&self.first_write);
         let plan = round.take_tasks(self.tasks);
         round.sync_logs(plan.syncs, self.wal_limits, &self.bypass);
         round.record_metadata_end(plan.metadata_end);
@@ -262,7 +262,7 @@ mod tests {
         FlushJob {
             dir: 0,
             disk: dir.disk.clone(),
-            in_use: dir.in_use.clone(),
+            first_write: dir.first_write.clone(),
             flusher: dir.flusher.clone(),
             wal_limits: Limits::default(),
             bypass: crate::flow::Tuning::DEFAULT.bypass,
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn appends_get_the_room_that_the_requests_of_their_round_give() {
+    fn appends_get_the_space_that_the_requests_of_their_round_give() {
         let dir = LogDir::load("/data".into(), MemoryDisk::new(), None).unwrap();
         let name = LogName { topic: "t".to_owned(), topic_id: Uuid([1; 16]), partition: 0 };
         let mut log = Log::create(dir.disk.clone(), &name, Arc::default(), 0).unwrap();
@@ -304,7 +304,7 @@ mod tests {
             run(&dir, vec![append, Task::WriteAhead(request)]).wal.unwrap().overflows
         };
 
-        // The file has room for one entry.
+        // The file has space for one entry.
         let file = dir.disk.create("write-ahead.0").unwrap();
         assert_eq!(overflows_after(Request::Add { file, bytes: 4096 }), 0);
         assert_eq!(overflows_after(Request::Free(1)), 0);

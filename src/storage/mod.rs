@@ -180,7 +180,7 @@ impl<D: Disk> StorageManager<D> {
         };
         manager.configure(settings);
         for dir in 0..manager.dirs.len() {
-            // An empty round marks the directory as in use. Startup continues meanwhile: reads do not depend on it.
+            // An empty round does the directory's first write. Startup continues meanwhile: reads do not depend on it.
             manager.start_flush(dir);
             let cx = cx!(manager);
             let state = &mut cx.dirs[dir];

@@ -13,7 +13,7 @@ use super::log_checkpoints::request_checkpoint_if_due;
 use super::logs::Entry;
 use super::moves::left_dir;
 use super::recover::{OpenJob, OpenMode, OpenResult};
-use super::reserve::make_room_after;
+use super::reserve::release_space_after;
 use super::roll::reserve_metadata_space;
 use super::set_aside::list_strays;
 use super::start_reasons::record_found_start;
@@ -246,7 +246,7 @@ pub(super) fn finish_open<D: Disk>(cx: &mut Cx<'_, D>, done: OpenResult<D>) -> b
             return true;
         }
         Err(error) => {
-            make_room_after(cx, dir, &error);
+            release_space_after(cx, dir, &error);
             cx.disk_failed(dir, &error);
             let mut fault = storage_error(&error);
             if log == META_LOG && error.kind == DiskErrorKind::Damaged {

@@ -58,7 +58,7 @@ impl<D: Disk> OpenResult<D> {
     }
 }
 
-/// What the node is told about a log whose contents are all on disk.
+/// The report to the node about a log whose contents are all on disk.
 pub(super) fn describe(dir: usize, found: Recovered) -> Opened {
     let Recovered { start, end, producers, epochs, .. } = found;
     Opened { dir, start, end, synced: end, producers, epochs, ..Opened::default() }

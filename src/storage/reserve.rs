@@ -37,7 +37,7 @@ pub(super) struct Reserve {
     is_needed: bool,
     is_sampling: bool,
     /// The running sample may be outdated.
-    samples_again: bool,
+    is_sample_outdated: bool,
     sample_at: Option<Millis>,
 }
 
@@ -82,7 +82,7 @@ impl<D: Disk> SpaceJob<D> {
     /// Errors are left to the directory's other work, and the next sample tries again.
     pub fn run(self) -> SpaceSample {
         if self.is_needed {
-            make_room(&self.disk, Purpose::Writing);
+            ensure_working_space(&self.disk, Purpose::Writing);
         }
         // Other workers shorten the file. The length of one that an earlier process left proves no allocation.
         let length = |known| self.disk.open(RESERVE_FILE).and_then(|file| file.len()).unwrap_or(known);
@@ -151,7 +151,7 @@ pub(super) enum Purpose {
 }
 
 /// Releases as much as is missing to create a file.
-pub(super) fn make_room<D: Disk>(disk: &D, purpose: Purpose) {
+pub(super) fn ensure_working_space<D: Disk>(disk: &D, purpose: Purpose) {
     if let Some(space) = sample(disk).filter(|space| space.usable_bytes < WORKING_BYTES) {
         let kept_bytes = if purpose == Purpose::Writing { default_file_bytes(space) / 2 } else { 0 };
         shorten_file(disk, WORKING_BYTES - space.usable_bytes, kept_bytes);
@@ -212,9 +212,9 @@ pub(super) fn sample_space_after<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, error:
     }
 }
 
-/// Makes room for the next attempt of a failed write. A directory that counts as full gets only those that may use
+/// Releases space for the next attempt of a failed write. A directory that counts as full gets only those that may use
 /// the reserve, such as the writes of internal topics.
-pub(super) fn make_room_after<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, error: &DiskError) {
+pub(super) fn release_space_after<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, error: &DiskError) {
     let state = &mut cx.dirs[dir];
     state.reserve.is_needed |= state.reserve.is_full && error.kind == DiskErrorKind::Full;
     sample_space_after(cx, dir, error);
@@ -234,8 +234,8 @@ pub(super) fn sample_space<D: Disk>(cx: &mut Cx<'_, D>, dir: usize) {
         return;
     }
     let Some(space) = state.reserve.space else { return };
-    state.reserve.samples_again = std::mem::replace(&mut state.reserve.is_sampling, true);
-    if !state.reserve.samples_again {
+    state.reserve.is_sample_outdated = std::mem::replace(&mut state.reserve.is_sampling, true);
+    if !state.reserve.is_sample_outdated {
         let reserve_bytes = cx.options.healing.reserve_of(space.total_bytes);
         let is_needed = std::mem::take(&mut state.reserve.is_needed);
         let file_bytes = state.reserve.file_bytes;
@@ -263,7 +263,7 @@ pub(super) fn space_job_done<D: Disk>(
         let message = format!("released a part of {path}/{RESERVE_FILE}, because the disk has no other space");
         cx.report(Level::Warn, message);
     }
-    if cx.dirs[dir].reserve.samples_again {
+    if cx.dirs[dir].reserve.is_sample_outdated {
         sample_space(cx, dir);
     }
     has_filled_up

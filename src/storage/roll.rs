@@ -5,7 +5,7 @@ use super::context::Cx;
 use super::flush::Task;
 use super::in_flight::Operation;
 use super::job::{Work, Worker};
-use super::reserve::{make_room_after, release_part};
+use super::reserve::{release_part, release_space_after};
 use super::storage_error;
 use super::write::write_side_files;
 use crate::event::Appended;
@@ -35,8 +35,8 @@ pub(super) fn roll_before_cleaning<D: Disk>(
     let is_early = open.compactor.plan_early_roll(&open.segments, cleanup.early_roll());
     match open.must_roll_for_cleaning(now, clock, cleanup.upto()).map(|is_due| is_due || is_early) {
         Ok(true) if open.roller.is_postponed() => return false,
-        // If the directory cannot be marked as in use, cleaning reports that.
-        Ok(true) if cx.dirs[dir].mark_in_use().is_ok() => spawn_roll(cx, log, generation, frees_space),
+        // If the directory cannot be prepared for writes, cleaning reports that.
+        Ok(true) if cx.dirs[dir].prepare_for_writes().is_ok() => spawn_roll(cx, log, generation, frees_space),
         Ok(_) => {}
         Err(error) => cx.disk_failed(dir, &error),
     }
@@ -80,7 +80,7 @@ pub(super) fn finish_roll<D: Disk>(
                 queued.pop_front_if(|first| matches!(first, Operation::Appends(_)))
             {
                 cx.in_flight.release_batches(&failed);
-                make_room_after(cx, dir, &error);
+                release_space_after(cx, dir, &error);
                 cx.out.inputs.push(Input::Appended { log, generation, result: Err(storage_error(&error)) });
             }
             // The node itself logs an append that failed for lack of space, and cleaning tries again.

@@ -87,7 +87,7 @@ impl<D: Disk> SetAsideJob<D> {
                 strays
                     .iter_mut()
                     .filter(|stray| put_back.contains(&stray.folder))
-                    .for_each(|stray| stray.mark_put_back(&disk));
+                    .for_each(|stray| stray.record_put_back(&disk));
                 SetAsideResult { event: SetAsideEvent::Listed { dir, strays }, warnings }
             }
         }

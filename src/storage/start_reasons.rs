@@ -29,7 +29,7 @@ pub(super) fn record_found_start<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, offset
     update_start_reason(cx, log, |known| known.found_at(offset));
 }
 
-pub(super) fn mark_older_records<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, are_kept: bool) {
+pub(super) fn record_older_records<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, are_kept: bool) {
     update_start_reason(cx, log, |known| known.before_leader(are_kept));
     if let Some(dir) = cx.entry(log).map(|entry| entry.dir()) {
         cx.dirs[dir].checkpoints.request_log_starts();

@@ -1,7 +1,7 @@
 //! [`Suspects`]: segments in which a reader has failed, on their way to the [scrubber](super::scrub).
 //!
 //! Any part adds to this queue, and only the scrubber takes from it. Readers retry, so a segment is queued at most once
-//! in [`SUSPECT_AGAIN_MS`].
+//! in [`SUSPECT_INTERVAL_MS`].
 
 use super::logs::Logs;
 use crate::log::Disk;
@@ -9,7 +9,7 @@ use crate::types::{LogId, Millis, Offset};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-const SUSPECT_AGAIN_MS: Millis = 10_000;
+const SUSPECT_INTERVAL_MS: Millis = 10_000;
 
 #[derive(Default)]
 pub(super) struct Suspects {
@@ -34,7 +34,7 @@ impl Suspects {
         let Some(open) = entry.log().filter(|open| open.segments.check_readable(first).is_ok()) else { return };
         let segments = open.segments.whole_segments(offsets);
         let key = (log, segments.start);
-        self.recent.retain(|_, at| now - *at < SUSPECT_AGAIN_MS);
+        self.recent.retain(|_, at| now - *at < SUSPECT_INTERVAL_MS);
         if self.recent.contains_key(&key) {
             return;
         }

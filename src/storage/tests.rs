@@ -1,6 +1,6 @@
 //! The log manager with one stalled log directory, whose jobs run only when a test lets them.
 
-use super::reserve::{Purpose, make_room};
+use super::reserve::{Purpose, ensure_working_space};
 use super::{Job, LogDir, Pass, StorageManager, Worker};
 use crate::config::BrokerSettings;
 use crate::event::{LogName, Tombstones};
@@ -184,7 +184,7 @@ fn the_first_trim_frees_a_disk_that_another_program_keeps_filling() {
 
     for _ in 0..10 {
         fill();
-        make_room(&disk, Purpose::Writing);
+        ensure_working_space(&disk, Purpose::Writing);
     }
     assert_eq!(reserve.len().unwrap(), 1 << 20, "other writes leave the last part");
 

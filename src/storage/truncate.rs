@@ -8,7 +8,7 @@ use super::delete::Deletions;
 use super::flush::Task;
 use super::job::{Work, Worker};
 use super::recover::{OpenResult, describe};
-use super::reserve::make_room_after;
+use super::reserve::release_space_after;
 use super::set_aside::report_set_aside;
 use super::start_reasons::record_moved_start;
 use super::{checkpoint_key, storage_error};
@@ -67,12 +67,12 @@ pub(super) fn start_truncation<D: Disk>(
     // The log may have been deleted while the truncation was queued. The node then expects no answer.
     let Some(entry) = cx.logs.get_mut(log) else { return false };
     let dir = entry.dir();
-    let marked = cx.dirs[dir].mark_in_use();
-    let is_usable = marked.is_ok() && cx.dirs[dir].is_online();
+    let prepared = cx.dirs[dir].prepare_for_writes();
+    let is_usable = prepared.is_ok() && cx.dirs[dir].is_online();
     let recovery_point = entry.log().and_then(|open| recovery_point_during(open, truncation));
     let Some(open) = entry.begin_truncation(generation, recovery_point, is_usable) else {
         let not_open = StorageError::new(format!("cannot truncate {}: the log is not open", entry.name().dir_name()));
-        if let Err(error) = marked {
+        if let Err(error) = prepared {
             cx.disk_failed(dir, &error);
         }
         cx.out.inputs.push(Input::Opened { log, generation, result: Err(not_open) });
@@ -115,7 +115,7 @@ pub(super) fn finish_truncation<D: Disk>(
     report_set_aside(cx, truncated.dir, truncated.warning.take());
     let TruncatedLog { log, generation, dir, ref open, truncation, removal, .. } = *truncated;
     if let Err(error) = outcome {
-        make_room_after(cx, dir, &error);
+        release_space_after(cx, dir, &error);
         cx.disk_failed(dir, &error);
         if deletions.is_deleting(&open.name().dir_name()) {
             return Some((dir, open.name().clone()));

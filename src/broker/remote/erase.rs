@@ -27,7 +27,8 @@ pub(super) fn grace_rules(
         grace_ms: if keeps_none { 0 } else { settings.delete_grace_ms },
         unrecorded_ms: (cx.now - state.grace_recorded_at).min(unrecorded_ms_max),
         follows_source: matches!(cx.image.mirror_state(&hosted.name.topic), Some(State::Mirroring | State::Promoting)),
-        is_held: RestoredTopic::is_copying_from(cx.image, id) || (!keeps_none && cx.image.keeps_objects(id)),
+        is_expiry_suspended: RestoredTopic::is_copying_from(cx.image, id)
+            || (!keeps_none && cx.image.keeps_objects(id)),
     }
 }
 

@@ -1,18 +1,18 @@
 //! `Damage`: the regions of a log that are known to be damaged. A read ends before a region, fails in it, and works
-//! after it. A region shrinks as it is [overwritten](mend), and is dropped with its segment.
+//! after it. A region shrinks as it is [overwritten](repair), and is dropped with its segment.
 //!
 //! `.kq_damage` has a line `segment first-offset end-offset` per region. Opening a log checks those segments again, so a
 //! stale line, or a file that an operator has restored, cannot make a region cover the wrong bytes.
 
 mod gap;
 mod lost_start;
-mod mend;
+mod repair;
 mod verifier;
 
 pub(super) use gap::ReplayGaps;
 pub(super) use lost_start::record_lost_start;
-pub(crate) use mend::{Mend, PendingMend};
-pub(super) use mend::{MendWrite, erase_lost};
+pub(crate) use repair::{PendingRepair, Repair};
+pub(super) use repair::{RepairWrite, erase_lost};
 pub(super) use verifier::{Boundary, FileBuffer, Part, Verifier, visit_intact};
 
 use super::disk::{Disk, DiskResult};
@@ -41,8 +41,8 @@ pub(crate) struct Damage {
     added_count: u64,
     /// The file is out of date.
     is_due: bool,
-    /// Segments that were mended during a move, whose copy may have the damaged bytes.
-    mended: BTreeSet<Offset>,
+    /// Segments that were repaired during a move, whose copy may have the damaged bytes.
+    repaired: BTreeSet<Offset>,
 }
 
 /// The state.
@@ -75,7 +75,7 @@ impl Damage {
 
     /// The segments to check in a copy of this log.
     pub(crate) fn suspect_segments(&self) -> BTreeSet<Offset> {
-        self.regions.iter().map(|region| region.segment).chain(self.mended.iter().copied()).collect()
+        self.regions.iter().map(|region| region.segment).chain(self.repaired.iter().copied()).collect()
     }
 
     pub(crate) fn region_of(&self, offsets: &Range<Offset>) -> Option<&DamagedRegion> {
@@ -172,7 +172,7 @@ impl Damage {
             left.offsets.start = offset;
         }
         if is_moving {
-            self.mended.insert(region.segment);
+            self.repaired.insert(region.segment);
         }
         self.is_due = true;
         true

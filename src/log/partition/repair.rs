@@ -1,7 +1,7 @@
 //! Hands the flusher the writes that follow from [damage](crate::log::damage).
 
 use super::Log;
-use crate::log::damage::{Mend, MendWrite, PendingMend, erase_lost, write_damage_file};
+use crate::log::damage::{PendingRepair, Repair, RepairWrite, erase_lost, write_damage_file};
 use crate::log::deferred::DeferredIo;
 use crate::log::disk::Disk;
 use crate::types::{Epoch, Offset};
@@ -20,10 +20,14 @@ impl<D: Disk> Log<D> {
         Some(self.deferred.push(&self.segments, write))
     }
 
-    /// Overwrites the damaged region with these offsets, if there is one. Pass the outcome to `DamageMut::commit_mend`.
-    pub(crate) fn defer_mend(&mut self, offsets: &Range<Offset>, mend: Mend) -> Option<(PendingMend, DeferredIo<D>)> {
+    /// Overwrites the damaged region with these offsets, if there is one. Pass the outcome to `DamageMut::commit_repair`.
+    pub(crate) fn defer_repair(
+        &mut self,
+        offsets: &Range<Offset>,
+        repair: Repair,
+    ) -> Option<(PendingRepair, DeferredIo<D>)> {
         let cleaned_to = self.compactor.cleaned_to();
-        let (pending, write) = MendWrite::plan(&self.segments, offsets, mend, cleaned_to, self.batch_epochs())?;
+        let (pending, write) = RepairWrite::plan(&self.segments, offsets, repair, cleaned_to, self.batch_epochs())?;
         let tail = self.unsynced.tail();
         let write = move |disk: &D, dir: &str| write.run(disk, dir, tail.as_deref()).map(|()| Vec::new());
         Some((pending, self.deferred.push(&self.segments, write)))

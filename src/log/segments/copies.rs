@@ -22,25 +22,25 @@ const WRITES_MAX: usize = 16;
 pub(crate) struct CopyRing {
     /// The buffer grows to [`RING_BYTES`] as it is used.
     bytes: Vec<u8>,
-    held: Range<u64>,
+    valid: Range<u64>,
 }
 
 impl CopyRing {
     /// Drops all copies, so that no deleted record stays in memory.
     pub fn clear(&mut self) {
         self.bytes = Vec::new();
-        self.held.end = self.held.end.next_multiple_of(RING_BYTES);
-        self.held.start = self.held.end;
+        self.valid.end = self.valid.end.next_multiple_of(RING_BYTES);
+        self.valid.start = self.valid.end;
     }
 
     /// Returns the position and the memory of a new copy, which does not wrap around.
     fn allocate(&mut self, len: usize) -> (u64, &mut [u8]) {
-        let mut start = self.held.end;
+        let mut start = self.valid.end;
         if start % RING_BYTES + len as u64 > RING_BYTES {
             start = start.next_multiple_of(RING_BYTES);
         }
-        self.held.end = start + len as u64;
-        self.held.start = self.held.start.max(self.held.end.saturating_sub(RING_BYTES));
+        self.valid.end = start + len as u64;
+        self.valid.start = self.valid.start.max(self.valid.end.saturating_sub(RING_BYTES));
 
         let at = (start % RING_BYTES) as usize;
         if self.bytes.len() < at + len {
@@ -51,7 +51,7 @@ impl CopyRing {
 
     fn get(&self, write: &CopiedWrite) -> Option<&[u8]> {
         let at = (write.start % RING_BYTES) as usize;
-        if self.held.contains(&write.start) { Some(&self.bytes[at..at + write.positions.len()]) } else { None }
+        if self.valid.contains(&write.start) { Some(&self.bytes[at..at + write.positions.len()]) } else { None }
     }
 }
 
@@ -158,9 +158,9 @@ mod tests {
                 assert!(writes.iter().all(|write| ring.get(write).is_none()));
             }
             if number % 250 == 249 {
-                let held = writes.iter().enumerate().filter_map(|(number, write)| Some((number, ring.get(write)?)));
-                assert!(held.clone().count() >= 200);
-                assert!(held.clone().all(|(number, bytes)| bytes.iter().all(|byte| *byte == number as u8)));
+                let valid = writes.iter().enumerate().filter_map(|(number, write)| Some((number, ring.get(write)?)));
+                assert!(valid.clone().count() >= 200);
+                assert!(valid.clone().all(|(number, bytes)| bytes.iter().all(|byte| *byte == number as u8)));
             }
         }
         assert_eq!(ring.bytes.len() as u64, RING_BYTES);

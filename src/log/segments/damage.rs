@@ -90,7 +90,7 @@ impl<D: Disk> DamageMut<'_, D> {
     }
 
     /// Makes the part of a damaged region readable that has been overwritten, up to this position and offset.
-    pub(crate) fn commit_mend(&mut self, region: &DamagedRegion, (position, offset): (u64, Offset), is_moving: bool) {
+    pub(crate) fn commit_repair(&mut self, region: &DamagedRegion, (position, offset): (u64, Offset), is_moving: bool) {
         let segments = &mut *self.segments;
         if !segments.damage.shrink(region, position, offset, is_moving) {
             return;

@@ -153,8 +153,8 @@ impl<D: Disk> Segments<D> {
     pub(in crate::log) fn on_index_stored(&mut self, base: Offset, ext: &str, bytes: u64) {
         let Ok(i) = self.list.binary_search_by_key(&base, |segment| segment.base) else { return };
         match ext {
-            INDEX => self.list[i].offsets.mark_stored(bytes),
-            _ => self.list[i].times.mark_stored(bytes),
+            INDEX => self.list[i].offsets.on_stored(bytes),
+            _ => self.list[i].times.on_stored(bytes),
         }
     }
 

@@ -3,7 +3,7 @@
 use super::transactions::{abort, commit, data};
 use super::*;
 use crate::log::producer_snapshot::list_snapshots;
-use crate::log::{CheckStep, Mend};
+use crate::log::{CheckStep, Repair};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -49,9 +49,9 @@ fn open_with_start(model: &mut Model, name: &LogName, opening: Opening, is_recor
 /// Repairs the first batch of a range.
 fn repair_first(model: &mut Model, range: Range<Offset>) {
     let batch = model.batches[range.start as usize].1.clone();
-    let (pending, _io) = model.log.defer_mend(&range, Mend::Repair(batch)).unwrap();
+    let (pending, _io) = model.log.defer_repair(&range, Repair::Batches(batch)).unwrap();
     model.log.run_deferred().unwrap();
-    model.log.segments.damage_mut().commit_mend(&pending.region, pending.outcome().unwrap().unwrap().unwrap(), false);
+    model.log.segments.damage_mut().commit_repair(&pending.region, pending.outcome().unwrap().unwrap().unwrap(), false);
 }
 
 #[test]

@@ -178,7 +178,7 @@ impl Replica {
             grace_ms: DAY_MS,
             unrecorded_ms,
             follows_source: false,
-            is_held: false,
+            is_expiry_suspended: false,
         });
         self.try_run(&task).unwrap();
     }

@@ -9,10 +9,10 @@ use crate::log::{
     UnsyncedTail, WholeLog, synced_end,
 };
 use crate::planted::Flaw;
-use crate::storage::dir::{InUseMarker, sync_each_log};
+use crate::storage::dir::{FirstWrite, sync_each_log};
 use crate::storage::ignore_missing;
 use crate::storage::probe::Probe;
-use crate::storage::reserve::{Purpose, make_room, release_part};
+use crate::storage::reserve::{Purpose, ensure_working_space, release_part};
 use crate::storage::wal::{Limits, Request, RoundReport, sync_tails};
 use crate::types::Offset;
 use std::collections::BTreeSet;
@@ -86,15 +86,15 @@ impl<D: Disk> FlushRound<'_, D> {
         self.result.failure.is_some()
     }
 
-    /// Marks the directory as in use before the first write, and makes room for a round that frees space.
-    pub fn prepare_dir(&mut self, in_use: &InUseMarker) {
+    /// Does the directory's first write, and releases a part of the reserve for a round that frees space.
+    pub fn prepare_dir(&mut self, first_write: &FirstWrite) {
         if self.has_failed() {
             return;
         }
-        self.result.failure = in_use.ensure(self.disk).err();
+        self.result.failure = first_write.ensure(self.disk).err();
         if self.frees_space && !self.has_failed() {
             // Producer snapshots and renames get only one attempt.
-            make_room(self.disk, Purpose::Freeing);
+            ensure_working_space(self.disk, Purpose::Freeing);
         }
     }
 

@@ -223,7 +223,7 @@ impl<D: Disk> Moves<D> {
         self.targets.insert(log, dir);
         cx.report(Level::Info, format!("moving {} to {}", name.dir_name(), cx.dirs[dir].path.display()));
         let source = cx.dirs[from].disk.clone();
-        let target = cx.dirs[dir].mark_in_use().map(|()| cx.dirs[dir].disk.clone());
+        let target = cx.dirs[dir].prepare_for_writes().map(|()| cx.dirs[dir].disk.clone());
         let copy = None;
         let step_bytes = None;
         let job = CopyJob {

@@ -26,7 +26,7 @@ pub(super) enum Purpose {
     Verify(Range<Offset>),
     Suspicion,
     /// Confirms a repair, and adds its batches to the indexes.
-    Mended,
+    Repaired,
     Manual,
     Background,
 }
@@ -45,7 +45,7 @@ impl Check {
     }
 
     pub fn confirms_repair_of(&self, log: LogId) -> bool {
-        self.log == log && self.purpose == Purpose::Mended
+        self.log == log && self.purpose == Purpose::Repaired
     }
 }
 
@@ -79,13 +79,13 @@ impl Scrubber {
         }
         let Some(open) = cx.log_mut(log) else { return };
         let name = open.name().dir_name();
-        let places: Vec<_> =
+        let regions: Vec<_> =
             found.iter().filter_map(|offsets| open.segments.damage().region_of(offsets).cloned()).collect();
-        for mark in places {
-            let first = mark.offsets.start;
-            let last = mark.offsets.end - 1;
-            let byte = mark.bytes.start;
-            let base = mark.segment;
+        for region in regions {
+            let first = region.offsets.start;
+            let last = region.offsets.end - 1;
+            let byte = region.bytes.start;
+            let base = region.segment;
             let message = format!("{name}: offsets {first} to {last} are damaged, at byte {byte} of segment {base}");
             cx.report(Level::Error, format!("{message} (hint: kq cluster health)"));
         }
@@ -145,9 +145,9 @@ impl Scrubber {
             offsets: check.left.clone(),
             cursor: cursor.map(|(_, cursor)| cursor),
             bytes: if check.purpose == Purpose::Background { paced_bytes } else { STEP_BYTES },
-            // A reader's complaint is about the bytes that it got, which are those in the page cache.
+            // A reader has failed on the bytes that it got, which are those in the page cache.
             bypasses_cache: !matches!(check.purpose, Purpose::Verify(_) | Purpose::Suspicion),
-            rebuilds_indexes: check.purpose == Purpose::Mended,
+            rebuilds_indexes: check.purpose == Purpose::Repaired,
         };
         self.spawn_job(cx, dir, Action::Check { check: Box::new(check), view, step, result: None });
     }
@@ -202,13 +202,17 @@ impl Scrubber {
         let open = cx.log_mut(check.log).expect("a log with a layout is open");
         let rebuilt = open.segments.adopt_rebuilt(&mut open.side_writes, &mut checked, is_writing);
         open.segments.adopt_indexes(&mut open.side_writes, &view.log);
-        checked.regions.retain(|mark| open.segments.damage_mut().add_region(mark.clone()));
+        checked.regions.retain(|region| open.segments.damage_mut().add_region(region.clone()));
         if let Some(base) = rebuilt
-            && check.purpose != Purpose::Mended
+            && check.purpose != Purpose::Repaired
         {
             cx.report(Level::Warn, format!("{name}: rebuilt the indexes of segment {base}, which did not match it"));
         }
-        self.report_damage(cx, check.log, &checked.regions.into_iter().map(|mark| mark.offsets).collect::<Vec<_>>());
+        self.report_damage(
+            cx,
+            check.log,
+            &checked.regions.into_iter().map(|region| region.offsets).collect::<Vec<_>>(),
+        );
     }
 }
 

@@ -1,12 +1,12 @@
-//! The scrubber finds damage in the logs, reports it to the node, and mends it with the batches that the node obtains.
+//! The scrubber finds damage in the logs, reports it to the node, and repairs it with the batches that the node obtains.
 //!
 //! Each directory runs one short job at a time: first for the checks that readers have caused, then for a pass that an
 //! operator has started, and last for the paced background pass.
 
 mod check;
 mod job;
-mod mend;
 mod pass;
+mod repair;
 #[cfg(test)]
 mod tests;
 
@@ -39,7 +39,7 @@ pub(super) struct Scrubber {
     reported: BTreeMap<LogId, Option<Vec<DamagedRange>>>,
     /// The logs whose producer state was rebuilt around damage, with the generation that has this state.
     incomplete: BTreeMap<LogId, u32>,
-    mends: Vec<mend::RunningMend>,
+    repairs: Vec<repair::RunningRepair>,
     progress: ScrubProgress,
 }
 
@@ -103,10 +103,10 @@ impl Scrubber {
                 self.read_verified(cx, token, log, offsets, bytes_max)
             }
             ScrubCommand::Repair { log, generation, range, batches } => {
-                self.start_mend(cx, log, generation, &range, crate::log::Mend::Repair(batches));
+                self.start_repair(cx, log, generation, &range, crate::log::Repair::Batches(batches));
             }
             ScrubCommand::GiveUp { log, generation, range } => {
-                self.start_mend(cx, log, generation, &range, crate::log::Mend::GiveUp)
+                self.start_repair(cx, log, generation, &range, crate::log::Repair::GiveUp)
             }
         }
         self.wake(now);
@@ -114,8 +114,8 @@ impl Scrubber {
 
     pub fn run<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, moves: &Moves<D>) {
         self.queue_suspects(cx);
-        if !self.mends.is_empty() {
-            self.finish_mends(cx, now, moves);
+        if !self.repairs.is_empty() {
+            self.finish_repairs(cx, now, moves);
         }
         if !self.reported.is_empty() {
             let logs: Vec<LogId> = self.reported.keys().copied().collect();

@@ -1,4 +1,4 @@
-//! Damage in one log on a memory disk: how it is found, read around, kept through a crash, and mended.
+//! Damage in one log on a memory disk: how it is found, read around, kept through a crash, and repaired.
 
 use crate::config::BrokerSettings;
 use crate::event::{LogName, QueryResult, Read, StorageQuery};
@@ -163,7 +163,7 @@ fn any_flipped_bit_costs_one_batch_until_it_is_repaired() {
 }
 
 #[test]
-fn zeroed_batches_survive_a_crash_and_are_mended_in_pieces() {
+fn zeroed_batches_survive_a_crash_and_are_repaired_in_pieces() {
     let (mut h, intact) = Harness::filled();
     h.disk.tamper(SEGMENT, |bytes| bytes[280..530].fill(0));
     h.command(ScrubCommand::Verify { log: LOG, offsets: 3..4 });
@@ -183,7 +183,7 @@ fn zeroed_batches_survive_a_crash_and_are_mended_in_pieces() {
 }
 
 #[test]
-fn recovery_and_truncation_keep_the_batches_after_unmarked_damage() {
+fn recovery_and_truncation_keep_the_batches_after_unknown_damage() {
     let (h, intact) = Harness::filled();
     h.manager.close().unwrap();
     h.disk.take_away(".kafka_cleanshutdown");

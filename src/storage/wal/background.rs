@@ -15,7 +15,7 @@ const JOB_BYTES: u64 = 512 << 10;
 const JOB_FILES: usize = 16;
 /// The factor by which jobs are larger under a bulk load, or while the write-ahead log is nearly full. They have no
 /// pauses then.
-const HURRY: usize = 16;
+const URGENT_FACTOR: usize = 16;
 /// The write-ahead log grows only while the file system has this many times its size free.
 const FREE_SPACE_FACTOR: u64 = 16;
 
@@ -120,7 +120,7 @@ impl<F: DiskFile> Background<F> {
     /// The job that is due, if there is one. `dir` is the index of the directory on `disk`.
     pub fn next_job<D: Disk<File = F>>(&mut self, now: Millis, dir: usize, disk: &D) -> Option<Box<BackgroundJob<D>>> {
         self.deadline().filter(|at| *at <= now)?;
-        let factor = if self.is_urgent { HURRY } else { 1 };
+        let factor = if self.is_urgent { URGENT_FACTOR } else { 1 };
         let mut bytes = 0;
         let disk = disk.clone();
         let new_file = self.new_file.take();

@@ -93,8 +93,8 @@ impl Replayed {
 /// `Damaged`, and nothing is changed.
 pub(in crate::storage) fn replay<D: Disk>(disk: &D, others: &[D], accepts_damage: bool) -> DiskResult<Replayed> {
     let names = file_names(disk)?;
-    let is_marked = has_write_ahead_marker(disk)?;
-    if names.is_empty() && !is_marked {
+    let has_marker = has_write_ahead_marker(disk)?;
+    if names.is_empty() && !has_marker {
         return Ok(Replayed::default());
     }
     let stored = match disk.open(CONTROL_FILE) {
@@ -107,7 +107,7 @@ pub(in crate::storage) fn replay<D: Disk>(disk: &D, others: &[D], accepts_damage
     };
     let (control, mut is_damaged) = match stored.as_deref().and_then(Control::decode) {
         Some(control) => (control, false),
-        None if stored.is_some() || is_marked => (Control { files: names.len() as u32, ..Control::default() }, true),
+        None if stored.is_some() || has_marker => (Control { files: names.len() as u32, ..Control::default() }, true),
         None => (Control::default(), false),
     };
     let has_bad_control = is_damaged;
@@ -125,8 +125,8 @@ pub(in crate::storage) fn replay<D: Disk>(disk: &D, others: &[D], accepts_damage
         Ok(())
     })?;
     let lacks_end = !entries.is_whole || entries.last > next;
-    // If the mark was removed by hand, an earlier release may have written other records since.
-    if lacks_end || (!is_marked && disk.open(META_PROPERTIES).is_ok()) {
+    // If the marker was removed by hand, an earlier release may have written other records since.
+    if lacks_end || (!has_marker && disk.open(META_PROPERTIES).is_ok()) {
         logs.values_mut().for_each(|appends| appends.certain_from = i64::MAX);
     }
     is_damaged |= lacks_end;
@@ -305,7 +305,7 @@ fn file_names<D: Disk>(disk: &D) -> DiskResult<Vec<String>> {
     Ok(names)
 }
 
-/// Removes a write-ahead log whose appends are all synced in their segments. It is emptied first: once the mark is gone,
+/// Removes a write-ahead log whose appends are all synced in their segments. It is emptied first: once the marker is gone,
 /// an earlier release may change the segments.
 pub(super) fn remove_files<D: Disk>(disk: &D) -> DiskResult<()> {
     let mut names = file_names(disk)?;

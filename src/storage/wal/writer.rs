@@ -38,7 +38,7 @@ pub(in crate::storage) struct RoundReport<F> {
     pub logs: usize,
     /// The background jobs must not pause.
     pub is_urgent: bool,
-    /// The appends since startup that found no room.
+    /// The appends since startup that found no space.
     pub overflows: u64,
     /// The appends since startup that were synced during a bypass.
     pub bypassed: u64,
@@ -61,7 +61,7 @@ pub(in crate::storage) struct WriteAheadLog<F> {
     used: VecDeque<WalFile<F>>,
     free: VecDeque<WalFile<F>>,
     /// The bytes that are left in the last used file.
-    room: u64,
+    remaining_bytes: u64,
     next_number: i64,
     /// The logs that have appends in the used files.
     logs: BTreeMap<String, Arc<UnsyncedTail<F>>>,
@@ -84,7 +84,7 @@ impl<F> Default for WriteAheadLog<F> {
             control_file: None,
             used: VecDeque::new(),
             free: VecDeque::new(),
-            room: 0,
+            remaining_bytes: 0,
             next_number: 0,
             logs: BTreeMap::new(),
             overflows: 0,
@@ -101,7 +101,7 @@ impl<F> Default for WriteAheadLog<F> {
 }
 
 impl<F: DiskFile> WriteAheadLog<F> {
-    /// Carries out the requests. They precede the appends, because a round that finds no room syncs each of its segments,
+    /// Carries out the requests. They precede the appends, because a round that finds no space syncs each of its segments,
     /// and the appends that queue up meanwhile make the next round as slow.
     pub fn begin_round<D: Disk<File = F>>(
         &mut self,
@@ -168,12 +168,12 @@ impl<F: DiskFile> WriteAheadLog<F> {
         for append in appends {
             let bytes = append_bytes(&append);
             let together = self.payload.len() + bytes;
-            if together > ENTRY_BYTES_MAX || entry_bytes(together) > self.room {
+            if together > ENTRY_BYTES_MAX || entry_bytes(together) > self.remaining_bytes {
                 self.commit(&mut copied, &mut refused)?;
             }
-            let has_room = self.make_room(bytes);
-            self.overflows += u64::from(!has_room);
-            if has_room && put_append(&append, &mut self.payload) { copied.push(append) } else { refused.push(append) }
+            let has_space = self.find_space(bytes);
+            self.overflows += u64::from(!has_space);
+            if has_space && put_append(&append, &mut self.payload) { copied.push(append) } else { refused.push(append) }
         }
         self.commit(&mut copied, &mut refused)?;
         Ok(refused)
@@ -202,7 +202,7 @@ impl<F: DiskFile> WriteAheadLog<F> {
             return Ok(());
         }
         tails.iter().for_each(|tail| put_cancel(&tail.dir, &mut self.payload));
-        if self.make_room(self.payload.len()) && self.write_entry()? {
+        if self.find_space(self.payload.len()) && self.write_entry()? {
             return Ok(());
         }
         self.payload.clear();
@@ -221,7 +221,7 @@ impl<F: DiskFile> WriteAheadLog<F> {
     pub fn end_round(&mut self, has_appends: bool) -> RoundReport<F> {
         let [taken, free] = [&self.used, &self.free].map(|files| files.iter().map(|file| file.bytes).sum::<u64>());
         let total = taken + free;
-        let used_bytes = taken - self.room;
+        let used_bytes = taken - self.remaining_bytes;
         let bytes = total.clamp(self.limits.first_file_bytes(), self.limits.file_bytes());
         let may_grow = !self.lacks_space && total + bytes <= self.limits.total_bytes;
         let capacity = if may_grow { self.limits.total_bytes } else { total };
@@ -259,7 +259,10 @@ impl<F: DiskFile> WriteAheadLog<F> {
         assert_eq!(files().count(), self.control.files as usize, "the control file counts every file");
         assert!(files().map(|file| file.bytes).sum::<u64>() <= self.limits.total_bytes, "the size is limited");
         assert!(self.used.iter().is_sorted_by_key(|file| file.first), "the used files are in the order of a replay");
-        assert!(self.room <= self.used.back().map_or(0, |file| file.bytes), "the room is in the last used file");
+        assert!(
+            self.remaining_bytes <= self.used.back().map_or(0, |file| file.bytes),
+            "the remaining bytes are in the last used file"
+        );
         assert!(self.payload.is_empty(), "a round leaves no entry unwritten");
         let oldest = self.used.front().map_or(self.next_number, |file| file.first).max(self.control.first);
         for (dir, tail) in &self.logs {
@@ -278,7 +281,7 @@ impl<F: DiskFile> WriteAheadLog<F> {
             return Vec::new();
         }
         self.is_checkpointing = true;
-        self.room = 0;
+        self.remaining_bytes = 0;
         let tails = if Flaw::WriteAheadFreedBeforeSync.is_planted() { Vec::new() } else { self.tails() };
         tails.into_iter().map(Step::Sync).chain([Step::Free(self.next_number)]).collect()
     }
@@ -319,7 +322,7 @@ impl<F: DiskFile> WriteAheadLog<F> {
             self.free.push_back(file);
         }
         if self.used.is_empty() {
-            self.room = 0;
+            self.remaining_bytes = 0;
         }
         for (_, tail) in self.logs.extract_if(.., |_, tail| tail.last_entry.load(Relaxed) < number) {
             tail.last_entry.store(NO_ENTRY, Relaxed);
@@ -334,15 +337,15 @@ impl<F: DiskFile> WriteAheadLog<F> {
     }
 
     /// Goes on to the next file if an entry with this payload needs that. Returns whether it fits.
-    fn make_room(&mut self, payload_bytes: usize) -> bool {
+    fn find_space(&mut self, payload_bytes: usize) -> bool {
         let bytes = entry_bytes(payload_bytes);
-        if bytes > self.room
+        if bytes > self.remaining_bytes
             && let Some(file) = self.free.pop_front_if(|file| bytes <= file.bytes)
         {
-            self.room = file.bytes;
+            self.remaining_bytes = file.bytes;
             self.used.push_back(WalFile { first: self.next_number, ..file });
         }
-        bytes <= self.room
+        bytes <= self.remaining_bytes
     }
 
     /// Writes and syncs the payload. Returns false if the disk is full.
@@ -355,13 +358,13 @@ impl<F: DiskFile> WriteAheadLog<F> {
         self.payload.clear();
 
         let blocks = &self.blocks[padding..];
-        let WalFile { file, bytes, .. } = self.used.back().expect("an entry has room in a file");
-        match file.write_uncached(blocks, bytes - self.room) {
+        let WalFile { file, bytes, .. } = self.used.back().expect("an entry has space in a file");
+        match file.write_uncached(blocks, bytes - self.remaining_bytes) {
             Err(error) if error.kind == DiskErrorKind::Full => return Ok(false),
             written => written?,
         }
         file.sync().map_err(DiskError::unsynced)?;
-        self.room -= blocks.len() as u64;
+        self.remaining_bytes -= blocks.len() as u64;
         self.next_number += 1;
         Ok(true)
     }

@@ -27,29 +27,31 @@ const PADDING_KEY: [u8; 4] = [0, 0, 0x7f, 0xff];
 
 type Batch<'a> = (BatchHeader, &'a [u8]);
 /// The position and the offset up to which a region was overwritten, or `None` if the batches do not fit.
-type Mended = DiskResult<Option<(u64, Offset)>>;
+type Overwritten = DiskResult<Option<(u64, Offset)>>;
 
-pub(crate) enum Mend {
-    Repair(Vec<u8>),
+pub(crate) enum Repair {
+    /// Another replica's batches.
+    Batches(Vec<u8>),
+    /// Padding that consumers skip.
     GiveUp,
 }
 
-pub(crate) struct PendingMend {
+pub(crate) struct PendingRepair {
     pub region: DamagedRegion,
-    outcome: Arc<OnceLock<Mended>>,
+    outcome: Arc<OnceLock<Overwritten>>,
 }
 
-impl PendingMend {
+impl PendingRepair {
     /// `None` until the flusher has run.
-    pub(crate) fn outcome(&self) -> Option<Mended> {
+    pub(crate) fn outcome(&self) -> Option<Overwritten> {
         self.outcome.get().cloned()
     }
 }
 
-/// The flusher's part of a mend.
-pub(in crate::log) struct MendWrite {
+/// The flusher's part of a repair.
+pub(in crate::log) struct RepairWrite {
     region: DamagedRegion,
-    mend: Mend,
+    repair: Repair,
     /// The leader epochs that the batches must have.
     epochs: Vec<(Epoch, Offset)>,
     is_compacted: bool,
@@ -57,27 +59,27 @@ pub(in crate::log) struct MendWrite {
     is_unknown: bool,
     /// The region is at the end of a file that may have been cut short, so its size says nothing about its batches.
     may_grow: bool,
-    outcome: Arc<OnceLock<Mended>>,
+    outcome: Arc<OnceLock<Overwritten>>,
 }
 
-impl MendWrite {
+impl RepairWrite {
     /// Returns `None` if no damaged region has these offsets.
     pub(in crate::log) fn plan<D: Disk>(
         segments: &Segments<D>,
         offsets: &Range<Offset>,
-        mend: Mend,
+        repair: Repair,
         cleaned_to: Offset,
         epochs: Vec<(Epoch, Offset)>,
-    ) -> Option<(PendingMend, MendWrite)> {
+    ) -> Option<(PendingRepair, RepairWrite)> {
         let region = segments.damage().region_of(offsets)?.clone();
         let outcome = Arc::new(OnceLock::new());
-        let pending = PendingMend { region: region.clone(), outcome: Arc::clone(&outcome) };
+        let pending = PendingRepair { region: region.clone(), outcome: Arc::clone(&outcome) };
         let is_compacted = segments.config().compact || offsets.start < cleaned_to;
         let i = segments.floor(region.segment);
         let is_cut = (segments.must_reach_next_segment(i) && !is_compacted) || region.bytes.is_empty();
         let is_unknown = region.bytes.is_empty() && segments.config().compact && offsets.start < cleaned_to;
         let may_grow = is_cut && region.bytes.end == u64::from(segments.all()[i].size);
-        Some((pending, MendWrite { region, mend, epochs, is_compacted, is_unknown, may_grow, outcome }))
+        Some((pending, RepairWrite { region, repair, epochs, is_compacted, is_unknown, may_grow, outcome }))
     }
 
     /// Writes and syncs the new bytes, and sets the outcome. Only an I/O error is also returned. Blocks.
@@ -93,24 +95,26 @@ impl MendWrite {
         failure.map_or(Ok(()), Err)
     }
 
-    fn overwrite<D: Disk>(&self, disk: &D, dir: &str, tail: Option<&UnsyncedTail<D::File>>) -> Mended {
-        let MendWrite { region, epochs, .. } = self;
+    fn overwrite<D: Disk>(&self, disk: &D, dir: &str, tail: Option<&UnsyncedTail<D::File>>) -> Overwritten {
+        let RepairWrite { region, epochs, .. } = self;
         let file = open_or_create(disk, &segment_path(dir, region.segment, LOG))?;
-        let mended = match &self.mend {
-            Mend::Repair(_) if self.is_unknown => None,
-            Mend::Repair(batches) => repair(&file, region, batches, epochs, self.is_compacted, self.may_grow)?,
-            Mend::GiveUp if self.may_grow => {
+        let repaired = match &self.repair {
+            Repair::Batches(_) if self.is_unknown => None,
+            Repair::Batches(batches) => {
+                restore_batches(&file, region, batches, epochs, self.is_compacted, self.may_grow)?
+            }
+            Repair::GiveUp if self.may_grow => {
                 let bytes = region.bytes.start..region.bytes.end.max(region.bytes.start + PADDING_BYTES_MIN);
                 give_up(disk, dir, &file, &DamagedRegion { bytes, ..region.clone() }, epochs)?
             }
-            Mend::GiveUp => give_up(disk, dir, &file, region, epochs)?,
+            Repair::GiveUp => give_up(disk, dir, &file, region, epochs)?,
         };
-        if mended.is_some() {
+        if repaired.is_some() {
             file.sync().map_err(DiskError::unsynced)?;
             disk.sync_dir(dir).map_err(DiskError::unsynced)?;
             tail.map_or(Ok(()), |tail| tail.check())?;
         }
-        Ok(mended)
+        Ok(repaired)
     }
 }
 
@@ -122,14 +126,14 @@ pub(in crate::log) fn erase_lost<D: Disk>(disk: &D, dir: &str) -> DiskResult<()>
     Ok(())
 }
 
-fn repair<F: DiskFile>(
+fn restore_batches<F: DiskFile>(
     file: &F,
     region: &DamagedRegion,
     bytes: &[u8],
     epochs: &[(Epoch, Offset)],
     is_compacted: bool,
     may_grow: bool,
-) -> Mended {
+) -> Overwritten {
     let mut offered = Vec::new();
     let mut next = region.offsets.start;
     for (header, bytes) in batch::batches(bytes).map_while(Result::ok) {
@@ -223,7 +227,13 @@ fn recognized<'a>(mut local: &[u8], offered: &[Batch<'a>]) -> Vec<Batch<'a>> {
 }
 
 /// Saves the damaged bytes, and replaces them with batches of the same size and offsets that consumers skip.
-fn give_up<D: Disk>(disk: &D, dir: &str, file: &D::File, region: &DamagedRegion, epochs: &[(Epoch, Offset)]) -> Mended {
+fn give_up<D: Disk>(
+    disk: &D,
+    dir: &str,
+    file: &D::File,
+    region: &DamagedRegion,
+    epochs: &[(Epoch, Offset)],
+) -> Overwritten {
     let size = region.bytes.end - region.bytes.start;
     let Range { start, end } = region.offsets.clone();
     if (size < PADDING_BYTES_MIN && size != HEADER_BYTES as u64) || end - start > i64::from(i32::MAX) {

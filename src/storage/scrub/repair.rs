@@ -1,4 +1,4 @@
-//! Hands repairs to the flusher, and removes their marks once the new bytes are durable.
+//! Hands repairs to the flusher, and shrinks their damaged regions once the new bytes are durable.
 
 use super::Scrubber;
 use super::check::Purpose;
@@ -6,17 +6,17 @@ use super::job::Layout;
 use super::job::layout_of;
 use super::send_event;
 use crate::health::DamagedRange;
-use crate::log::{Disk, Mend, PendingMend};
+use crate::log::{Disk, PendingRepair, Repair};
 use crate::step::{RepairError, ScrubEvent};
 use crate::storage::context::Cx;
 use crate::storage::flush::Task;
 use crate::storage::moves::Moves;
 use crate::types::{LogId, META_LOG, Millis};
 
-pub(super) struct RunningMend {
+pub(super) struct RunningRepair {
     log: LogId,
     layout: Layout,
-    pending: PendingMend,
+    pending: PendingRepair,
 }
 
 fn failed(reason: &str) -> RepairError {
@@ -24,31 +24,31 @@ fn failed(reason: &str) -> RepairError {
 }
 
 impl Scrubber {
-    pub(super) fn start_mend<D: Disk>(
+    pub(super) fn start_repair<D: Disk>(
         &mut self,
         cx: &mut Cx<'_, D>,
         log: LogId,
         generation: u32,
         range: &DamagedRange,
-        mend: Mend,
+        repair: Repair,
     ) {
-        if let Err(error) = self.queue_mend(cx, log, generation, range, mend) {
+        if let Err(error) = self.queue_repair(cx, log, generation, range, repair) {
             send_event(cx, ScrubEvent::Repaired { log, result: Err(error) });
         }
     }
 
-    fn queue_mend<D: Disk>(
+    fn queue_repair<D: Disk>(
         &mut self,
         cx: &mut Cx<'_, D>,
         log: LogId,
         generation: u32,
         range: &DamagedRange,
-        mend: Mend,
+        repair: Repair,
     ) -> Result<(), RepairError> {
-        if log == META_LOG && matches!(mend, Mend::GiveUp) {
+        if log == META_LOG && matches!(repair, Repair::GiveUp) {
             return Err(failed("metadata records cannot be given up"));
         }
-        if self.mends.iter().any(|other| other.log == log && other.pending.region.offsets == *range) {
+        if self.repairs.iter().any(|other| other.log == log && other.pending.region.offsets == *range) {
             return Err(failed("the range is being repaired"));
         }
         let layout = layout_of(cx, log).ok_or_else(|| failed("the log is not open"))?;
@@ -56,22 +56,22 @@ impl Scrubber {
         if open.compactor.has_unfinished_swap() {
             return Err(failed("compaction is replacing segments"));
         }
-        let (pending, io) = open.defer_mend(range, mend).ok_or_else(|| failed("the damaged range has changed"))?;
+        let (pending, io) = open.defer_repair(range, repair).ok_or_else(|| failed("the damaged range has changed"))?;
         cx.dirs[dir].tasks.push(Task::Deferred(io));
-        self.mends.push(RunningMend { log, layout, pending });
+        self.repairs.push(RunningRepair { log, layout, pending });
         Ok(())
     }
 
-    pub(super) fn finish_mends<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, moves: &Moves<D>) {
-        for mend in std::mem::take(&mut self.mends) {
-            let log = mend.log;
-            let mark = mend.pending.region.clone();
-            // Compaction leaves a marked segment alone, so the version does not matter.
-            let layout = layout_of(cx, log).map(|layout| Layout { version: mend.layout.version, ..layout });
-            let result = match mend.pending.outcome() {
-                _ if layout.as_ref() != Some(&mend.layout) => Err(failed("the log was closed during the repair")),
+    pub(super) fn finish_repairs<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, moves: &Moves<D>) {
+        for repair in std::mem::take(&mut self.repairs) {
+            let log = repair.log;
+            let region = repair.pending.region.clone();
+            // Compaction leaves a damaged segment alone, so the version does not matter.
+            let layout = layout_of(cx, log).map(|layout| Layout { version: repair.layout.version, ..layout });
+            let result = match repair.pending.outcome() {
+                _ if layout.as_ref() != Some(&repair.layout) => Err(failed("the log was closed during the repair")),
                 None => {
-                    self.mends.push(mend);
+                    self.repairs.push(repair);
                     continue;
                 }
                 Some(Err(error)) => Err(RepairError::Failed(error.what)),
@@ -79,10 +79,10 @@ impl Scrubber {
                 Some(Ok(Some(end))) => {
                     let is_moving = moves.is_moving(log);
                     let open = cx.log_mut(log).expect("a log with a layout is open");
-                    open.segments.damage_mut().commit_mend(&mark, end, is_moving);
+                    open.segments.damage_mut().commit_repair(&region, end, is_moving);
                     self.publish_damage(cx, log);
-                    if end.1 == mark.offsets.end {
-                        self.queue_check(cx, log, &mark.offsets, Purpose::Mended);
+                    if end.1 == region.offsets.end {
+                        self.queue_check(cx, log, &region.offsets, Purpose::Repaired);
                         self.wake(now);
                     }
                     Ok(())
