@@ -2,8 +2,6 @@
 //! power failure keeps, loses, tears or reorders the rest. It can also freeze at the n-th sync or change, fill up, and
 //! fail writes and syncs. It is deterministic, because the caller supplies the randomness.
 
-mod unsynced;
-
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 use super::sync_guard::SyncGuard;
 use crate::collections::resize_with_zeros;
@@ -370,6 +368,104 @@ fn write_into(content: &mut Vec<u8>, at: usize, bytes: &[u8]) {
 
 fn error(kind: DiskErrorKind, message: &str) -> DiskError {
     DiskError { kind, what: message.to_owned() }
+}
+
+impl Directory {
+    fn evict(&mut self) {
+        if std::mem::take(&mut self.sync_failed) {
+            self.names = self.durable.clone();
+            for change in &self.pending {
+                change.apply(&mut self.names);
+            }
+        }
+    }
+
+    fn power_cut(&mut self, chance: &mut dyn FnMut() -> u64) {
+        let pending = std::mem::take(&mut self.pending);
+        // Journaling file systems keep a prefix of the changes, but that is not guaranteed in general.
+        let journal = chance().is_multiple_of(2);
+        let kept = chance() % (pending.len() as u64 + 1);
+        for (i, change) in pending.into_iter().enumerate() {
+            if if journal { (i as u64) < kept } else { !chance().is_multiple_of(2) } {
+                change.apply(&mut self.durable);
+            }
+        }
+        self.names = self.durable.clone();
+    }
+}
+
+impl NameChange {
+    fn apply(&self, names: &mut BTreeMap<String, u64>) {
+        match self {
+            NameChange::Put(name, node) => {
+                names.insert(name.clone(), *node);
+            }
+            NameChange::Remove(name) => {
+                names.remove(name);
+            }
+            NameChange::Rename(from, to) => {
+                if let Some(node) = names.remove(from) {
+                    names.insert(to.clone(), node);
+                }
+            }
+        }
+    }
+}
+
+impl File {
+    fn evict(&mut self) {
+        if std::mem::take(&mut self.sync_failed) {
+            self.content = self.durable.clone();
+            for change in &self.pending {
+                change.apply(&mut self.content);
+            }
+        }
+    }
+
+    fn power_cut(&mut self, chance: &mut dyn FnMut() -> u64) {
+        for change in std::mem::take(&mut self.pending) {
+            match (chance() % 6, change) {
+                (0 | 1, ContentChange::Write(at, bytes)) => {
+                    // The write is lost, but the file may already have grown, filled with zeros or garbage.
+                    let filler = match chance() % 4 {
+                        1 => 0,
+                        2 => chance() as u8,
+                        _ => continue,
+                    };
+                    let end = at as usize + bytes.len();
+                    if self.durable.len() < end {
+                        self.durable.resize(end, filler);
+                    }
+                }
+                (2 | 3, ContentChange::Write(at, bytes)) => self.tear(at as usize, &bytes, chance),
+                (4 | 5, change) => change.apply(&mut self.durable),
+                (_, ContentChange::SetLen(_)) => {}
+                (_, change) => change.apply(&mut self.durable),
+            }
+        }
+        self.content = self.durable.clone();
+    }
+
+    /// Persists a random subset of a write's sectors.
+    fn tear(&mut self, at: usize, bytes: &[u8], chance: &mut dyn FnMut() -> u64) {
+        let mut from = 0;
+        while from < bytes.len() {
+            let to = (from + SECTOR_BYTES - (at + from) % SECTOR_BYTES).min(bytes.len());
+            if !chance().is_multiple_of(2) {
+                write_into(&mut self.durable, at + from, &bytes[from..to]);
+            }
+            from = to;
+        }
+    }
+}
+
+impl ContentChange {
+    fn apply(&self, content: &mut Vec<u8>) {
+        match self {
+            ContentChange::Write(at, bytes) => write_into(content, *at as usize, bytes),
+            ContentChange::SetLen(len) => resize_with_zeros(content, *len as usize),
+        }
+    }
 }
 
 impl Disk for MemoryDisk {
