@@ -2,7 +2,8 @@
 //! with one call.
 //!
 //! Without writers, the event loop makes that call. With them it is a [job](super::write), which the appender plans and
-//! later commits. Batches that cannot be written yet are [queued](super::in_flight), and those of one log never change order.
+//! later commits. Batches that cannot be written yet are [queued](super::in_flight), and those of one log never change
+//! order.
 
 use super::batch::{Buffers, PendingAppend, SharedBytes};
 use super::context::Cx;

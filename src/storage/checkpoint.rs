@@ -1,8 +1,8 @@
 //! A log directory's offset checkpoints: when they are rewritten, and what they contain.
 //!
-//! Each directory's [`OffsetCheckpoints`](super::offset_checkpoints::OffsetCheckpoints) knows which files are due. Before
-//! each round of group commit, [`queue_due_checkpoints`] builds those from the logs. [`Checkpoints`] has the two timers:
-//! for the periodic checkpoint of the recovery points, and for a retry on a full disk.
+//! Each directory's [`OffsetCheckpoints`](super::offset_checkpoints::OffsetCheckpoints) knows which files are due.
+//! Before each round of group commit, [`queue_due_checkpoints`] builds those from the logs. [`Checkpoints`] has the two
+//! timers: for the periodic checkpoint of the recovery points, and for a retry on a full disk.
 
 use super::context::Cx;
 use super::flush::{FirstSync, LogOffset, Task};

@@ -1,5 +1,5 @@
-//! [`InFlightJobs`] keeps a log's operations in order while a job [writes](super::write) to it, [rolls](super::roll) it or
-//! [promotes](super::moves) it. A log has one such job at a time, and its later operations are queued until that is
+//! [`InFlightJobs`] keeps a log's operations in order while a job [writes](super::write) to it, [rolls](super::roll) it
+//! or [promotes](super::moves) it. A log has one such job at a time, and its later operations are queued until that is
 //! done. Other logs are not affected.
 //!
 //! `InFlightJobs` runs nothing itself: [`routing`](super::routing) has the loop that runs the released operations.

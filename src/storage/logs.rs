@@ -39,7 +39,8 @@ pub(super) struct Entry<D: Disk> {
     promotions: u32,
     checkpointed_start: Option<Offset>,
     kept_recovery_point: Option<Offset>,
-    /// The checkpoint on disk has a recovery point above 0, so a start would notice that the log's directory is missing.
+    /// The checkpoint on disk has a recovery point above 0, so a start would notice that the log's directory is
+    /// missing.
     is_checkpointed: bool,
     /// The result of recovery, withheld from the node until the recovered data is on disk.
     unsynced_recovery: Option<Box<Opened>>,

@@ -10,13 +10,13 @@
 //! 2. Drain [`StorageManager::output`]: start the jobs, step the node with the inputs, and write the log events.
 //! 3. Pass each job's result to [`StorageManager::complete`], and call [`StorageManager::tick`] at [`StorageManager::deadline`].
 //!
-//! The manager only routes. It lends the logs, their directories and their queued operations to one part at a time, as a
-//! `context::Cx`. A part may read another part, but never changes one: it returns what has to happen next, and
-//! `routing` passes that on. A step with no state of its own, such as a sync, a roll or a truncation, is a
-//! function of the `Cx`.
+//! The manager only routes. It lends the logs, their directories and their queued operations to one part at a time, as
+//! a `context::Cx`. A part may read another part, but never changes one: it returns what has to happen next, and
+//! `routing` passes that on. A step with no state of its own, such as a sync, a roll or a truncation, is a function of
+//! the `Cx`.
 //!
-//! State for each directory or log lies in its [`LogDir`] or `logs::Entry`, in types with private fields. A part reports
-//! an event to such a type, or queues a task for the flusher, and cannot assign to the state of another part.
+//! State for each directory or log lies in its [`LogDir`] or `logs::Entry`, in types with private fields. A part
+//! reports an event to such a type, or queues a task for the flusher, and cannot assign to the state of another part.
 //!
 //! | Part | Decides |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! [`OffsetCheckpoints`]: the entries of one log directory's checkpoint files, and which of those files are out of date.
+//! [`OffsetCheckpoints`]: the entries of one log directory's checkpoint files, and which of those files are out of
+//! date.
 //!
 //! The parts report events here, and write no checkpoint of their own accord. Before each round of group commit,
 //! [`checkpoint`](super::checkpoint) takes the due files and builds them from the logs, so that a file is written once

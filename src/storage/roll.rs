@@ -1,5 +1,5 @@
-//! Segment rolls. A job creates the next segment's files, and the log's appends are [queued](super::in_flight) until it is
-//! done, or until that has taken too long and the roll is postponed. The log stays readable.
+//! Segment rolls. A job creates the next segment's files, and the log's appends are [queued](super::in_flight) until it
+//! is done, or until that has taken too long and the roll is postponed. The log stays readable.
 
 use super::context::Cx;
 use super::flush::Task;

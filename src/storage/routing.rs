@@ -188,7 +188,8 @@ impl<D: Disk> StorageManager<D> {
         }
     }
 
-    /// Runs the operations queued behind a postponed roll, except the cleaning that would roll the log on the event loop.
+    /// Runs the operations queued behind a postponed roll, except the cleaning that would roll the log on the event
+    /// loop.
     fn release_without_roll(&mut self, now: Millis, log: LogId) {
         let Some(InFlightJob { mut queued, .. }) = self.in_flight.end(log) else {
             return self.out.report_bug(log, "a postponed roll has no job");

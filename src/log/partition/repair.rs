@@ -20,7 +20,8 @@ impl<D: Disk> Log<D> {
         Some(self.deferred.push(&self.segments, write))
     }
 
-    /// Overwrites the damaged region with these offsets, if there is one. Pass the outcome to `DamageMut::commit_repair`.
+    /// Overwrites the damaged region with these offsets, if there is one. Pass the outcome to
+    /// `DamageMut::commit_repair`.
     pub(crate) fn defer_repair(
         &mut self,
         offsets: &Range<Offset>,

@@ -1,8 +1,8 @@
 //! The end of a move: a future log that has caught up replaces its source.
 //!
 //! The target directory first checkpoints the log start offset, while the log is still in use. A job then copies the
-//! rest and opens the copy. The log's operations are [queued](crate::storage::in_flight) meanwhile, and so are its queries. The node
-//! keeps its generation and its state, and only sees the results later.
+//! rest and opens the copy. The log's operations are [queued](crate::storage::in_flight) meanwhile, and so are its
+//! queries. The node keeps its generation and its state, and only sees the results later.
 
 use super::{FutureLog, Moves};
 use crate::event::{Opened, StorageError};

@@ -208,11 +208,8 @@ impl Scrubber {
         {
             cx.report(Level::Warn, format!("{name}: rebuilt the indexes of segment {base}, which did not match it"));
         }
-        self.report_damage(
-            cx,
-            check.log,
-            &checked.regions.into_iter().map(|region| region.offsets).collect::<Vec<_>>(),
-        );
+        let found: Vec<_> = checked.regions.into_iter().map(|region| region.offsets).collect();
+        self.report_damage(cx, check.log, &found);
     }
 }
 

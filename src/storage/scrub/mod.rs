@@ -1,4 +1,5 @@
-//! The scrubber finds damage in the logs, reports it to the node, and repairs it with the batches that the node obtains.
+//! The scrubber finds damage in the logs, reports it to the node, and repairs it with the batches that the node
+//! obtains.
 //!
 //! Each directory runs one short job at a time: first for the checks that readers have caused, then for a pass that an
 //! operator has started, and last for the paced background pass.

@@ -305,8 +305,8 @@ fn file_names<D: Disk>(disk: &D) -> DiskResult<Vec<String>> {
     Ok(names)
 }
 
-/// Removes a write-ahead log whose appends are all synced in their segments. It is emptied first: once the marker is gone,
-/// an earlier release may change the segments.
+/// Removes a write-ahead log whose appends are all synced in their segments. It is emptied first: once the marker is
+/// gone, an earlier release may change the segments.
 pub(super) fn remove_files<D: Disk>(disk: &D) -> DiskResult<()> {
     let mut names = file_names(disk)?;
     names.retain(|name| name != DAMAGED_FILE);

@@ -101,8 +101,8 @@ impl<F> Default for WriteAheadLog<F> {
 }
 
 impl<F: DiskFile> WriteAheadLog<F> {
-    /// Carries out the requests. They precede the appends, because a round that finds no space syncs each of its segments,
-    /// and the appends that queue up meanwhile make the next round as slow.
+    /// Carries out the requests. They precede the appends, because a round that finds no space syncs each of its
+    /// segments, and the appends that queue up meanwhile make the next round as slow.
     pub fn begin_round<D: Disk<File = F>>(
         &mut self,
         disk: &D,
