@@ -91,11 +91,11 @@ impl Delayed<QueryResult> for DelayedMoves {
                         code => code,
                     })?;
                     if broker.replicas.dirs().is_cordoned(&broker.state.settings, &path)
-                        && broker.replicas.hosted(log).is_some_and(|hosted| hosted.dir != Some(dir))
+                        && broker.replicas.table().hosted(log).is_some_and(|hosted| hosted.dir != Some(dir))
                     {
                         return Err(ErrorCode::InvalidReplicaAssignment);
                     }
-                    broker.replicas.dirs().start_log_move(cx!(broker, out), &broker.replicas, log, dir)
+                    broker.replicas.dirs().start_log_move(cx!(broker, out), broker.replicas.table(), log, dir)
                 });
                 let error_code = moved.err().unwrap_or(ErrorCode::None).code();
                 AlterReplicaLogDirPartitionResult { partition_index, error_code }

@@ -91,26 +91,28 @@ pub(super) fn handle(
     }
 
     let positions: Vec<(usize, usize)> = waits.iter().map(|(_, _, position)| *position).collect();
-    let is_local = waits.iter().any(|(log, ..)| broker.replicas.is_only_in_sync_replica(*log));
+    let is_local = waits.iter().any(|(log, ..)| broker.replicas.table().is_only_in_sync_replica(*log));
     let deadline = cx.now.saturating_add(wait_ms(request.timeout_ms, is_local));
     let offsets = waits.iter().map(|(log, start, _)| (*log, WaitFor::LogStart(*start)));
     let delayed = Box::new(DelayedDeleteRecords { to: cx.to, response, positions });
     delay_until_all(cx!(broker, out), broker.replicas.table_mut(), offsets, deadline, delayed);
     for (log, start, _) in waits {
-        let Some(leader) = broker.replicas.leader_at(log, -1).ok().filter(|_| agreed_start(broker, log) < start) else {
+        let Some(leader) =
+            broker.replicas.table().leader_at(log, -1).ok().filter(|_| agreed_start(broker, log) < start)
+        else {
             continue;
         };
         let trim = Trim::of_request(start, leader.high_watermark());
         match leader.is_tiered() {
             true => broker.remote.delete_records(cx.now, log, trim.start()),
-            false => log_start::trim(cx!(broker, out), &broker.replicas, log, trim),
+            false => log_start::trim(cx!(broker, out), broker.replicas.table(), log, trim),
         }
     }
 }
 
 /// Followers may keep records from this offset on, even if the leader's log starts later.
 fn agreed_start(broker: &Broker, log: LogId) -> Offset {
-    broker.replicas.hosted(log).and_then(|hosted| hosted.log_start()).unwrap_or_default().agreed()
+    broker.replicas.table().hosted(log).and_then(|hosted| hosted.log_start()).unwrap_or_default().agreed()
 }
 
 /// A request that waits until every in-sync replica has deleted the records.
@@ -140,13 +142,13 @@ impl Delayed<Vec<PartitionStatus>> for DelayedDeleteRecords {
 
 fn check(broker: &Broker, topic: &str, wanted: &DeleteRecordsPartition) -> Result<(LogId, Offset), ErrorCode> {
     let log = broker.cache().log_of_name(topic, wanted.partition_index)?;
-    let hosted = broker.replicas.hosted(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    let hosted = broker.replicas.table().hosted(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let is_protected = is_protected(broker.state.image.overrides(ResourceType::Topic, topic));
     if (hosted.settings.compact && !hosted.settings.delete) || hosted.is_read_only() || is_protected {
         return Err(ErrorCode::PolicyViolation);
     }
     let leader = hosted.leader()?;
-    broker.replicas.check_not_suspended(log)?;
+    broker.replicas.table().check_not_suspended(log)?;
     let start = if wanted.offset == -1 { leader.high_watermark() } else { wanted.offset };
     if start < 0 || start > leader.high_watermark() {
         return Err(ErrorCode::OffsetOutOfRange);

@@ -100,7 +100,7 @@ pub(super) fn handle(
         let times = refusals.into_iter().filter_map(|refusal| refusal.map(Err).or_else(|| results.next()));
         to.reply(&DescribeLagTimesResponse { error_code: 0, times: times.map(PositionTime::of).collect() }, out);
     });
-    let sources = (&*broker.replicas, &broker.share_partitions);
+    let sources = (broker.replicas.table(), &broker.share_partitions);
     broker.lag_searches.submit(cx!(broker, out), sources, positions, operation);
 }
 

@@ -109,7 +109,7 @@ fn describe(broker: &Broker, dir: DirUse, wanted: &PartitionFilter) -> DescribeL
     let mut positions: BTreeMap<&str, usize> = BTreeMap::new();
     let future_logs = dir.coming.into_iter().map(|log| (log, 0, true));
     for (log, size, is_future_key) in dir.logs.into_iter().map(|(log, size)| (log, size, false)).chain(future_logs) {
-        let Some(hosted) = broker.replicas.hosted(log) else { continue };
+        let Some(hosted) = broker.replicas.table().hosted(log) else { continue };
         let name = &hosted.name;
         let is_requested = wanted.as_ref().is_none_or(|wanted| {
             wanted.get(&name.topic).is_some_and(|partitions| partitions.contains(&name.partition))

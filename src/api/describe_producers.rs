@@ -74,7 +74,7 @@ pub(super) fn handle(
 
 fn partition_response(broker: &Broker, topic: &str, partition_index: i32) -> PartitionResponse<'static> {
     let log = broker.cache().log_of_name(topic, partition_index);
-    match log.and_then(|log| broker.replicas.replica_at(broker.state.node, log, -1)) {
+    match log.and_then(|log| broker.replicas.table().replica_at(broker.state.node, log, -1)) {
         Err(code) => PartitionResponse { partition_index, error_code: code.code(), ..Default::default() },
         Ok(replica) => PartitionResponse {
             partition_index,

@@ -82,7 +82,7 @@ pub(super) fn handle(
         backup_max_age_ms: settings.backup_max_age_ms,
         ..Default::default()
     };
-    for summary in broker.remote.summaries(&broker.state, &broker.replicas) {
+    for summary in broker.remote.summaries(&broker.state, broker.replicas.table()) {
         response.backup_age_ms = response.backup_age_ms.max(summary.backup_age_ms);
         let name = &summary.hosted.name;
         let leader = summary.hosted.leader().ok();

@@ -212,7 +212,13 @@ fn read_end_offsets(
     let started = summaries.iter().filter(|(_, result)| matches!(result, Ok(state) if state.start_offset >= 0));
     let partitions = started.map(|(key, _)| *key).collect();
     let finish = map(operation, move |ends: PartitionEnds| Ok(with_offsets(topics, &summaries, &ends)));
-    broker.end_offset_waiters.request(cx!(broker, out), &broker.replicas, &mut broker.end_offsets, partitions, finish);
+    broker.end_offset_waiters.request(
+        cx!(broker, out),
+        broker.replicas.table(),
+        &mut broker.end_offsets,
+        partitions,
+        finish,
+    );
 }
 
 fn with_offsets(mut topics: Topics, summaries: &StateResults, ends: &PartitionEnds) -> Topics {

@@ -62,7 +62,7 @@ pub(super) fn handle(
 ) {
     let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);
     let state = &broker.state;
-    let replicas = &broker.replicas;
+    let replicas = broker.replicas.table();
     let access = Access::new(state, &caller).for_request(DescribeShareWaits::NAME, cx.peer.listener);
     let group: &str = &request.group_id;
     let settings = state.share_group_settings(group);

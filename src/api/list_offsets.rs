@@ -130,10 +130,16 @@ fn next(broker: &mut Broker, mut lookups: Lookups, out: &mut Vec<Effect<'_>>) {
     };
     let timeout_ms = lookups.timeout_ms;
     let operation = Box::new(DelayedListOffsets { lookups, position: (t, p), log, query: query.clone() });
-    let is_tiered = broker.replicas.leader_at(log, -1).is_ok_and(|leader| leader.is_tiered());
+    let is_tiered = broker.replicas.table().leader_at(log, -1).is_ok_and(|leader| leader.is_tiered());
     match query {
         StorageQuery::FindTime { timestamp, upto, .. } if is_tiered => {
-            broker.remote.find_time(cx!(broker, out), &broker.replicas, (log, timestamp, upto), timeout_ms, operation);
+            broker.remote.find_time(
+                cx!(broker, out),
+                broker.replicas.table(),
+                (log, timestamp, upto),
+                timeout_ms,
+                operation,
+            );
         }
         query => broker.query_storage(query, operation, out),
     }
@@ -159,7 +165,7 @@ impl Delayed<QueryResult> for DelayedListOffsets {
                 }
                 (StorageQuery::FindTime { .. }, Some((offset, _))) => set_first_offset(partition, offset),
                 (_, Some((_, 0..))) => {}
-                (_, _) => match broker.replicas.hosted(log).and_then(|hosted| hosted.log_start()) {
+                (_, _) => match broker.replicas.table().hosted(log).and_then(|hosted| hosted.log_start()) {
                     Some(start) => set_first_offset(partition, start.offset()),
                     None => partition.error_code = ErrorCode::NotLeaderOrFollower.code(),
                 },
@@ -167,7 +173,7 @@ impl Delayed<QueryResult> for DelayedListOffsets {
             QueryResult::Found(Ok(Some((offset, timestamp)))) => {
                 partition.offset = offset;
                 partition.timestamp = timestamp;
-                let leader = broker.replicas.hosted(log).and_then(|hosted| hosted.leader().ok());
+                let leader = broker.replicas.table().hosted(log).and_then(|hosted| hosted.leader().ok());
                 partition.leader_epoch = leader.map_or(-1, |leader| leader.epochs().of(offset));
             }
             QueryResult::Found(Ok(None)) => {}
@@ -206,16 +212,17 @@ fn list_partition_offset(
 ) -> (ListOffsetsPartitionResponse, Option<(LogId, StorageQuery)>) {
     let mut answer = refused(wanted, ErrorCode::None);
     let found = broker.cache().log_of_name(topic, wanted.partition_index);
-    let found =
-        found.and_then(|log| match wanted.timestamp == EARLIEST && broker.replicas.serves_committed_only(log) {
+    let found = found.and_then(|log| {
+        match wanted.timestamp == EARLIEST && broker.replicas.table().serves_committed_only(log) {
             true => Ok(log),
-            false => broker.replicas.check_not_suspended(log).map(|()| log),
-        });
+            false => broker.replicas.table().check_not_suspended(log).map(|()| log),
+        }
+    });
     let found = found.and_then(|log| match reader {
         Reader::Replica(DEBUGGING_REPLICA) => {
-            Ok((log, broker.replicas.replica_at(broker.state.node, log, wanted.current_leader_epoch)?))
+            Ok((log, broker.replicas.table().replica_at(broker.state.node, log, wanted.current_leader_epoch)?))
         }
-        _ => Ok((log, ReplicaView::Leader(broker.replicas.leader_at(log, wanted.current_leader_epoch)?))),
+        _ => Ok((log, ReplicaView::Leader(broker.replicas.table().leader_at(log, wanted.current_leader_epoch)?))),
     });
     let (log, copy) = match found {
         Ok(found) => found,
@@ -245,7 +252,7 @@ fn list_partition_offset(
         return (answer, None);
     }
     let is_earliest = matches!(wanted.timestamp, EARLIEST | EARLIEST_LOCAL);
-    let manifest = broker.replicas.hosted(log).and_then(|hosted| hosted.remote.manifest.as_deref());
+    let manifest = broker.replicas.table().hosted(log).and_then(|hosted| hosted.remote.manifest.as_deref());
     let awaits_manifest = matches!(copy, ReplicaView::Leader(leader) if leader.is_tiered()) && manifest.is_none();
     let needs_log_start = wanted.timestamp == EARLIEST || wanted.max_num_offsets > 1;
     // A new leader's high watermark may lag, so an offset returned at this point could go backwards (KIP-207).

@@ -161,8 +161,8 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchR
 /// `None` if the group's command is going to be refused.
 fn tenure_of(broker: &mut Broker, group: &str, out: &mut Vec<Effect<'_>>) -> Option<Tenure> {
     let cx = cx!(broker, out);
-    let (_, log) = broker.groups.locate(cx, &broker.replicas, group).ok()?;
-    Some(Tenure { log, epoch: broker.replicas.leader_at(log, -1).ok()?.epoch })
+    let (_, log) = broker.groups.locate(cx, broker.replicas.table(), group).ok()?;
+    Some(Tenure { log, epoch: broker.replicas.table().leader_at(log, -1).ok()?.epoch })
 }
 
 /// Confirms that this broker still leads the partitions from which it has read the results.
@@ -182,7 +182,7 @@ fn confirm_tenures(
     let send = respond(move |broker, confirmed, out| send_confirmed(broker, pending, results, order, confirmed, out));
     for (part, tenure) in fan_out(asked.len(), send).zip(asked) {
         let cx = cx!(broker, out);
-        let witnesses = Witnesses { replicas: &broker.replicas, queries: &mut broker.epoch_queries };
+        let witnesses = Witnesses { replicas: broker.replicas.table(), queries: &mut broker.epoch_queries };
         broker.confirmations.confirm(cx, witnesses, tenure, part);
     }
 }

@@ -88,7 +88,7 @@ pub(super) fn handle(
 
 /// A broker that is not ready may be replaying metadata that it knew to be outdated before it restarted.
 fn is_from_leader(broker: &Broker, sender: NodeId, topic: &str, wanted: &OffsetForLeaderPartition) -> bool {
-    let follows = |log| broker.replicas.follows(log, sender, wanted.current_leader_epoch);
+    let follows = |log| broker.replicas.table().follows(log, sender, wanted.current_leader_epoch);
     sender >= 0 && broker.status().is_ready() && broker.cache().log_of_name(topic, wanted.partition).is_ok_and(follows)
 }
 

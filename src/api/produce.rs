@@ -234,10 +234,11 @@ fn delay(
     operation: Callback<Vec<PartitionStatus>>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let is_local = acks == 1 || offsets.iter().any(|&(log, _)| broker.replicas.is_only_in_sync_replica(log));
+    let is_local = acks == 1 || offsets.iter().any(|&(log, _)| broker.replicas.table().is_only_in_sync_replica(log));
     let deadline = broker.state.now.saturating_add(wait_ms(timeout_ms, is_local));
     let handovers = broker.replicas.handovers();
-    let is_offered = || offsets.iter().any(|(log, _)| handovers.has_open_offer(&broker.state, &broker.replicas, *log));
+    let is_offered =
+        || offsets.iter().any(|(log, _)| handovers.has_open_offer(&broker.state, broker.replicas.table(), *log));
     let is_draining = handovers.is_draining(broker.state.now);
     let wait_for = if acks == 1 && !is_draining && !is_offered() { WaitFor::Appended } else { WaitFor::Committed };
     let waits = offsets.iter().map(|&(log, until)| (log, wait_for(until)));
@@ -398,7 +399,7 @@ fn endpoint(of: LiveBroker) -> NodeEndpoint<'static> {
 }
 
 fn is_under_min_isr(broker: &Broker, log: LogId) -> bool {
-    let leader = broker.replicas.hosted(log).and_then(|hosted| hosted.leader().ok());
+    let leader = broker.replicas.table().hosted(log).and_then(|hosted| hosted.leader().ok());
     leader.is_some_and(|leader| leader.is_under_min_isr())
 }
 

@@ -56,7 +56,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: RepairReplic
         offsets: request.start_offset..request.end_offset,
     };
     let send = respond(move |_, result, out| send_response(to, result, out));
-    broker.repairs.serve(cx!(broker, out), &broker.replicas, call, send);
+    broker.repairs.serve(cx!(broker, out), broker.replicas.table(), call, send);
 }
 
 fn send_response(to: ReplyTo, result: ReplicaResult, out: &mut Vec<Effect<'_>>) {

@@ -64,19 +64,20 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ScrubLogsReq
     let wanted = Some(&*request.topic).filter(|topic| !topic.is_empty());
     if request.start {
         let logs = wanted.map(|topic| {
-            broker.replicas.all_hosted().filter(|(_, hosted)| hosted.name.topic == topic).map(|(log, _)| log).collect()
+            let all = broker.replicas.table().all_hosted();
+            all.filter(|(_, hosted)| hosted.name.topic == topic).map(|(log, _)| log).collect()
         });
         broker.repairs.start_pass(cx!(broker, out), logs);
     }
     for lost in request.give_up.iter().take(RANGES_MAX) {
         let topic = broker.state.image.topic(&lost.topic);
-        if let Some(log) = topic.and_then(|topic| broker.replicas.find(topic.id, lost.partition_index)) {
+        if let Some(log) = topic.and_then(|topic| broker.replicas.table().find(topic.id, lost.partition_index)) {
             broker.repairs.give_up(broker.state.now, log, &(lost.start_offset..lost.end_offset));
         }
     }
     let Broker { repairs, replicas, state, .. } = &*broker;
     let ranges = repairs.ranges().filter_map(|(log, range, state)| {
-        let (topic, partition_index) = match replicas.hosted(log) {
+        let (topic, partition_index) = match replicas.table().hosted(log) {
             Some(hosted) => (hosted.name.topic.as_str(), hosted.name.partition),
             None if log == META_LOG => ("__cluster_metadata", 0),
             None => return None,

@@ -117,7 +117,7 @@ pub(super) fn handle(
     if request.group_id.is_empty() {
         return response.send(Err(ErrorCode::InvalidGroupId), out);
     }
-    let located = broker.groups.locate(cx!(broker, out), &broker.replicas, &request.group_id);
+    let located = broker.groups.locate(cx!(broker, out), broker.replicas.table(), &request.group_id);
     broker.cluster.lifecycle.set_committer(to.conn, located.is_ok());
     let (partition, log) = match located {
         Ok(located) => located,
@@ -143,7 +143,7 @@ pub(super) fn handle(
         producer,
         guard: transactions::begin_verification(
             cx!(broker, out),
-            &broker.replicas,
+            broker.replicas.table(),
             log,
             producer,
             &request.transactional_id,

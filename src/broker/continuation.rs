@@ -157,8 +157,10 @@ impl Delayed<QueryResult> for StorageCall {
                 broker.dead_letters.on_storage_result(cx, &mut broker.replicas, job, result);
             }
             StorageCall::LoadGroups(read) => broker.groups.on_read(cx, &mut broker.replicas, read, result),
-            StorageCall::LoadTransactions(read) => broker.txns.on_read(cx, &broker.replicas, read, result),
-            StorageCall::LoadShareState(read) => broker.share_coordinator.on_read(cx, &broker.replicas, read, result),
+            StorageCall::LoadTransactions(read) => broker.txns.on_read(cx, broker.replicas.table(), read, result),
+            StorageCall::LoadShareState(read) => {
+                broker.share_coordinator.on_read(cx, broker.replicas.table(), read, result)
+            }
         }
     }
 }
@@ -219,7 +221,7 @@ pub(super) fn repair_call(
 pub(super) fn to_confirmations() -> Callback<RoundNews> {
     then(|broker, news, out| {
         let cx = cx!(broker, out);
-        let witnesses = Witnesses { replicas: &broker.replicas, queries: &mut broker.epoch_queries };
+        let witnesses = Witnesses { replicas: broker.replicas.table(), queries: &mut broker.epoch_queries };
         broker.confirmations.on_news(cx, witnesses, news);
     })
 }
@@ -276,7 +278,7 @@ impl Delayed<WakeReason> for LagTimesDue {
         }
         let ids = &mut broker.correlation_ids;
         if let Some((_, _, positions)) = broker.lag_times.next_request(now, ids, |node| node == own_id) {
-            let sources = (&*broker.replicas, &broker.share_partitions);
+            let sources = (broker.replicas.table(), &broker.share_partitions);
             broker.lag_searches.submit(cx!(broker, out), sources, positions, self);
         }
     }

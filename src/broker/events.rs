@@ -58,9 +58,9 @@ impl Broker {
             Event::LeaderReady(log) => {
                 self.mirror_inbox.mark_changed();
                 self.groups.on_leader_ready(cx!(self, out), &mut self.replicas, log);
-                self.txns.on_leader_ready(cx!(self, out), &self.replicas, log);
-                self.share_coordinator.on_leader_ready(cx!(self, out), &self.replicas, log);
-                self.backups.on_leader_ready(cx!(self, out), &self.replicas, log);
+                self.txns.on_leader_ready(cx!(self, out), self.replicas.table(), log);
+                self.share_coordinator.on_leader_ready(cx!(self, out), self.replicas.table(), log);
+                self.backups.on_leader_ready(cx!(self, out), self.replicas.table(), log);
             }
             Event::LeaderAdvanced { log, appended, committed: true } => self.on_commit(log, appended, out),
             Event::LeaderAdvanced { log, appended, committed: false } => {
@@ -78,7 +78,7 @@ impl Broker {
                 self.fetch.followers.schedule_follower_wakeups(cx!(self, out), log, Offset::MAX);
             }
             Event::BadBatchFetched { log, leader, offset } => {
-                self.repairs.report_bad_batch(cx!(self, out), &self.replicas, log, leader, offset);
+                self.repairs.report_bad_batch(cx!(self, out), self.replicas.table(), log, leader, offset);
             }
             Event::ProducersNeeded(restart) => {
                 self.repairs.request_producers(cx!(self, out), &mut self.replicas, restart)
@@ -99,16 +99,18 @@ impl Broker {
             Event::FollowerPersisted { log, leader, is_synced } => {
                 self.fetch.fetcher.mark_persisted(log, leader, is_synced)
             }
-            Event::RemoteRoleChanged(log) => self.remote.on_role_changed(cx!(self, out), &self.replicas, log),
+            Event::RemoteRoleChanged(log) => self.remote.on_role_changed(cx!(self, out), self.replicas.table(), log),
             Event::OffsetMovedToRemote { log, leader_local_start } => {
                 self.remote.on_offset_moved(cx!(self, out), log, leader_local_start);
             }
             Event::RemoteJob(job) => self.remote.submit(*job),
-            Event::ReadTiered(read, operation) => self.remote.read(cx!(self, out), &self.replicas, *read, operation),
-            Event::FindTieredTime(lookup, operation) => {
-                self.remote.find_time(cx!(self, out), &self.replicas, *lookup, 0, operation);
+            Event::ReadTiered(read, operation) => {
+                self.remote.read(cx!(self, out), self.replicas.table(), *read, operation)
             }
-            Event::TransactionDecided(markers) => self.txns.on_decided(cx!(self, out), &self.replicas, *markers),
+            Event::FindTieredTime(lookup, operation) => {
+                self.remote.find_time(cx!(self, out), self.replicas.table(), *lookup, 0, operation);
+            }
+            Event::TransactionDecided(markers) => self.txns.on_decided(cx!(self, out), self.replicas.table(), *markers),
             Event::WriteMarkers(call) => {
                 let (write, operation) = *call;
                 write_markers(cx!(self, out), &mut self.replicas, &mut self.groups, &write, operation);
@@ -121,7 +123,7 @@ impl Broker {
                 self.persister.submit(cx!(self, out), &mut self.share_coordinator, &mut self.replicas, call, operation);
             }
             Event::ShareStateRedundant { log, offset } => {
-                self.share_coordinator.prune(cx!(self, out), &mut self.replicas, log, offset);
+                self.share_coordinator.prune(cx!(self, out), self.replicas.table(), log, offset);
             }
             Event::DriveQuorum => self.drive_quorum(out),
             Event::ImageLoaded(image) => self.load_image(*image, out),
@@ -185,7 +187,8 @@ impl Broker {
         self.share_partitions.mark_committed(log, &mut self.readers);
 
         let cx = cx!(self, out);
-        let is_internal = self.replicas.hosted(log).is_some_and(|hosted| is_coordinator_topic(&hosted.name.topic));
+        let is_internal =
+            self.replicas.table().hosted(log).is_some_and(|hosted| is_coordinator_topic(&hosted.name.topic));
         if is_internal {
             self.background.mark();
             self.groups.on_committed(cx, &mut self.replicas, log);
@@ -200,7 +203,7 @@ impl Broker {
         if !self.fetch.consumers.is_watched(log) {
             return;
         }
-        let open = self.replicas.hosted(log).and_then(|hosted| Some((hosted, hosted.open_replica()?.0)));
+        let open = self.replicas.table().hosted(log).and_then(|hosted| Some((hosted, hosted.open_replica()?.0)));
         let change = open.map_or(LogChange::Other, |(hosted, replica)| LogChange::Commit {
             appended_bytes: hosted.appended_bytes.total(),
             last_stable: replica.last_stable_offset(),

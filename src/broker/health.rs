@@ -120,10 +120,10 @@ impl HealthView<'_> {
         if self.state.settings.cluster.is_cluster() && self.status.is_ready() {
             problems.extend(self.contact_problems());
         }
-        problems.extend(self.replicas.flow().waiting_writes_problem(self.state, self.replicas));
-        problems.extend(self.replicas.handovers().warning(self.state, self.replicas));
-        problems.extend(loss::loss_problem(self.state, self.replicas));
-        problems.extend(self.repairs.problems(self.state, self.replicas));
+        problems.extend(self.replicas.flow().waiting_writes_problem(self.state, self.replicas.table()));
+        problems.extend(self.replicas.handovers().warning(self.state, self.replicas.table()));
+        problems.extend(loss::loss_problem(self.state, self.replicas.table()));
+        problems.extend(self.repairs.problems(self.state, self.replicas.table()));
         problems.extend(self.evidence.registry_error.iter().map(|error| {
             let cause = format!("the schema registry cannot read its topic: {error}");
             let hint = format!("run `kq topic describe {}`", self.state.settings.registry_topic);
@@ -134,7 +134,7 @@ impl HealthView<'_> {
         problems.extend(self.stalled_mirrors());
         problems.extend(self.missing_store());
         problems.extend(self.retention_problems());
-        problems.extend(log_start::start_problem(self.state, self.replicas));
+        problems.extend(log_start::start_problem(self.state, self.replicas.table()));
         problems.extend(self.set_aside.problem(self.state));
         problems.extend(self.memory_problems());
         problems.extend(self.early_warnings());
@@ -226,7 +226,7 @@ impl HealthView<'_> {
                 problems.extend(self.replicas.flow().backlog_warning(state, index, &dir.path));
             }
             let internal = if dir.is_nearly_full() {
-                coordinator_logs::internal_topics_hint(state, self.replicas, index)
+                coordinator_logs::internal_topics_hint(state, self.replicas.table(), index)
             } else {
                 None
             };
@@ -247,7 +247,12 @@ impl HealthView<'_> {
             let problem = self.problem(kind, format!("log directory {} {what}", dir.path), hint);
             let is_warning = found == Some(DirProblem::NearlyFull)
                 || (found == Some(DirProblem::Slow)
-                    && self.replicas.commit_sets().are_syncs_spared(state, self.replicas, self.replicas.flow(), index));
+                    && self.replicas.commit_sets().are_syncs_spared(
+                        state,
+                        self.replicas.table(),
+                        self.replicas.flow(),
+                        index,
+                    ));
             problems.push(Problem { is_warning, ..problem });
         }
         problems
@@ -295,7 +300,7 @@ impl HealthView<'_> {
         if self.has_store {
             return None;
         }
-        let (_, hosted) = self.replicas.all_hosted().find(|(_, hosted)| hosted.remote.settings.is_tiered)?;
+        let (_, hosted) = self.replicas.table().all_hosted().find(|(_, hosted)| hosted.remote.settings.is_tiered)?;
         let cause = format!("it has a replica of the tiered topic {}, but no remote store", hosted.name.topic);
         Some(self.problem(
             "remote_store_missing",

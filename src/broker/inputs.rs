@@ -38,12 +38,14 @@ impl Broker {
                 log_start::on_trimmed(cx, replicas.table_mut(), log, generation, result)
             }
             Input::FutureLogCaughtUp { log, generation, dir } => {
-                log_dirs::on_future_log_caught_up(cx, replicas, log, generation, dir)
+                log_dirs::on_future_log_caught_up(cx, replicas.table(), log, generation, dir)
             }
             Input::AbortsRemoved { log, generation, markers } => {
                 cleanup::on_aborts_removed(replicas.table_mut(), log, generation, &markers)
             }
-            Input::CheckpointDue { log, generation } => checkpoints::on_checkpoint_due(cx, replicas, log, generation),
+            Input::CheckpointDue { log, generation } => {
+                checkpoints::on_checkpoint_due(cx, replicas.table(), log, generation)
+            }
             Input::Recovered { log, generation, findings } => {
                 damage::set_findings(replicas.table_mut(), log, generation, findings)
             }
@@ -57,7 +59,7 @@ impl Broker {
                 self.report_dir_changes(out);
                 self.events.push_back(super::Event::DirHealth(dir));
             }
-            Input::LogSizes(sizes) => self.state.log_sizes = super::LogSizes::new(&sizes, replicas),
+            Input::LogSizes(sizes) => self.state.log_sizes = super::LogSizes::new(&sizes, replicas.table()),
             Input::Answer { token, answer } => {
                 if let Some(Waiting::Storage(operation)) = cx.purgatory.take(token) {
                     if !operation.is_on_record_path() {
@@ -72,7 +74,7 @@ impl Broker {
                 }
             }
             Input::FoundRecord { token, result } => {
-                let sources = (&**replicas, &self.share_partitions);
+                let sources = (replicas.table(), &self.share_partitions);
                 self.lag_searches.on_found(cx, sources, token, result);
             }
             Input::ZooKeeper(event) => metadata.on_zookeeper_event(cx, event),
@@ -89,7 +91,7 @@ impl Broker {
             Input::ResponsesSent { conn } => self.fetch.old_reads.end_turn(conn),
             Input::Remote(result) => self.remote.on_result(cx, result),
             Input::Scrub(event) => self.repairs.on_event(cx, replicas, metadata, *event),
-            Input::SetAside(event) => self.set_aside.on_event(cx, replicas, *event),
+            Input::SetAside(event) => self.set_aside.on_event(cx, replicas.table(), *event),
             Input::RegistryError(error) => self.health.registry_error = error,
             Input::Certificates(certificates) => self.health.certificates = certificates,
             Input::MemoryMeasured { bytes, pools } => {
@@ -134,7 +136,7 @@ impl Broker {
             return;
         }
 
-        let (replicas, producer_bytes) = self.replicas.count_producer_bytes();
+        let (replicas, producer_bytes) = self.replicas.table().count_producer_bytes();
         let group_bytes = self.groups.memory().bytes + self.share_coordinator.memory().bytes;
         let has_peers = state.image.brokers().nth(1).is_some();
         state.memory.set_counted(
@@ -253,7 +255,7 @@ impl Broker {
         let resumed = self.fetch.followers.check_contact();
         let parts = self.replicas.parts_mut();
         parts.proposals.schedule_rejoins(&self.state.image, parts.table, &resumed);
-        let silent = self.fetch.fetcher.check_contact(&self.state.image, &self.replicas);
+        let silent = self.fetch.fetcher.check_contact(&self.state.image, self.replicas.table());
         self.reset_channels(silent, Channel::Fetch, out);
         let cx = cx!(self, out);
         self.step_aside.check_contact(cx, &mut self.replicas, &self.cluster.lifecycle, &self.metadata, &self.fetch);

@@ -358,11 +358,11 @@ impl Broker {
 
     /// Changes with the metadata, the settings and the state of any local replica, but not with a replica's offsets.
     pub(crate) fn view_version(&self) -> u64 {
-        self.state.version + self.replicas.state_version()
+        self.state.version + self.replicas.table().state_version()
     }
 
     pub(crate) fn cache(&self) -> MetadataCache<'_> {
-        MetadataCache { state: &self.state, replicas: &self.replicas, metadata: &self.metadata }
+        MetadataCache { state: &self.state, replicas: self.replicas.table(), metadata: &self.metadata }
     }
 }
 

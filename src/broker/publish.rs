@@ -219,7 +219,7 @@ impl Broker {
     /// is bounded, because other brokers' heartbeats may be queued behind the reply.
     fn reply_when_open(&mut self, mut opening: Vec<LogId>, replies: Vec<(Token, Reply)>, out: &mut Vec<Effect<'_>>) {
         // A topic may be created and deleted in one batch.
-        opening.retain(|log| self.replicas.hosted(*log).is_some());
+        opening.retain(|log| self.replicas.table().hosted(*log).is_some());
         let waits = |reply: &Reply| !opening.is_empty() && matches!(reply, Reply::Topics(_) | Reply::Partitions(_));
         let (delayed, immediate): (Vec<_>, Vec<_>) = replies.into_iter().partition(|(_, reply)| waits(reply));
         let cx = cx!(self, out);

@@ -74,7 +74,7 @@ timers! {
         broker.replicas.deadline() => broker.replicas.tick(cx);
     }
     stage(Background, cx) {
-        broker.remote.deadline() => broker.remote.tick(cx, &mut broker.replicas);
+        broker.remote.deadline() => broker.remote.tick(cx, broker.replicas.table_mut());
         broker.repairs.deadline() => broker.repairs.tick(cx, &mut broker.replicas, &broker.remote);
         broker.groups.deadline() => broker.groups.tick(cx, &mut broker.replicas);
         broker.end_offset_waiters.deadline(&broker.end_offsets)
@@ -125,7 +125,7 @@ timers! {
     }
     stage(RecordPath) {
         broker.fetch.fetcher.deadline(broker.fetch_timeout_ms()) => {
-            broker.fetch.fetcher.schedule_changed_followers(cx!(broker, out), &broker.replicas);
+            broker.fetch.fetcher.schedule_changed_followers(cx!(broker, out), broker.replicas.table());
             let stalled = broker.fetch.fetcher.timed_out(broker.state.now, broker.fetch_timeout_ms());
             broker.reset_channels(stalled, Channel::Fetch, out);
         };

@@ -170,7 +170,7 @@ impl Engine {
         self.broker.state.now = now;
         let next = self.broker.collect_metrics(cursor, sink);
         if next.is_none() {
-            self.mirrors.collect_metrics(&self.broker.state, &self.broker.replicas, sink);
+            self.mirrors.collect_metrics(&self.broker.state, self.broker.replicas.table(), sink);
             self.broker.health_view().collect_metrics(sink);
         }
         next
@@ -179,12 +179,12 @@ impl Engine {
     /// Panics if the state of a component breaks one of its rules. It visits all of that state, so only tests call it.
     pub fn check_invariants(&self) {
         let broker = &self.broker;
-        self.mirrors.check_invariants(&broker.replicas);
-        broker.remote.check_invariants(&broker.replicas);
+        self.mirrors.check_invariants(broker.replicas.table());
+        broker.remote.check_invariants(broker.replicas.table());
         broker.backups.check_invariants();
         broker.clients.check_invariants();
         broker.groups.check_invariants();
-        broker.replicas.check_invariants();
+        broker.replicas.table().check_invariants();
         broker.repairs.check_invariants();
         broker.metadata.check_invariants();
         broker.share_partitions.check_invariants();

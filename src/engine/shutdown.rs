@@ -45,7 +45,7 @@ impl Engine {
             broker.expire_all(broker.purgatory.all(), out);
         }
         // Stopping while a log is being opened or truncated would force recovery on the next start.
-        let is_opening = || broker.state.settings.cluster.is_cluster() && broker.replicas.is_opening_logs();
+        let is_opening = || broker.state.settings.cluster.is_cluster() && broker.replicas.table().is_opening_logs();
         if is_late || (broker.purgatory.is_empty() && !broker.connections.has_appends() && !is_opening()) {
             self.stop = ShutdownPhase::Done;
             let cx = cx!(broker, out);

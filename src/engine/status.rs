@@ -80,7 +80,7 @@ impl<'e> Status<'e> {
 
     /// Whether a replica has yet to prove its log after a crash, which a clean-shutdown file would hide.
     pub fn awaits_log_comparison(&self) -> bool {
-        crash::awaits_comparison(&self.broker.state.image, &self.broker.replicas, self.broker.state.node)
+        crash::awaits_comparison(&self.broker.state.image, self.broker.replicas.table(), self.broker.state.node)
     }
 
     /// This process's broker epoch, once it has registered.
@@ -121,7 +121,7 @@ impl<'e> Status<'e> {
 
     /// The leader epoch and the log generation of a partition, if this node leads it.
     pub fn leadership(&self, topic: TopicId, partition: Partition) -> Option<(Epoch, u32)> {
-        let replicas = &self.broker.replicas;
+        let replicas = self.broker.replicas.table();
         let leader = replicas.leader_at(replicas.find(topic, partition)?, -1).ok()?;
         Some((leader.epoch, leader.generation))
     }
@@ -129,7 +129,7 @@ impl<'e> Status<'e> {
     /// What each partition that this node leads has promised to be on disk.
     pub fn commits(&self) -> impl Iterator<Item = Commits<'e>> {
         let broker = self.broker;
-        broker.replicas.all_hosted().filter_map(move |(_, hosted)| {
+        broker.replicas.table().all_hosted().filter_map(move |(_, hosted)| {
             let leader = hosted.leader().ok().filter(|leader| leader.durability() == Durability::Disk)?;
             let topic = hosted.name.topic_id;
             let partition = hosted.name.partition;
@@ -200,7 +200,7 @@ impl<'e> Status<'e> {
 
     /// The acknowledged records that a stop of all replicas could lose. See `Input::Drain`.
     pub fn undrained_records(&self) -> i64 {
-        handover::undrained_records(&self.broker.replicas)
+        handover::undrained_records(self.broker.replicas.table())
     }
 
     /// This broker's progress in catching up after a restart.

@@ -81,8 +81,8 @@ impl Copier {
             self.by_source_id.insert(topic.source_id, Arc::clone(&name));
             let count = cx.image().topic_by_id(topic.id).map_or(0, |known| known.partitions.len());
             for index in 0..count as Partition {
-                let Some(log) = cx.replicas.find(topic.id, index) else { continue };
-                let Some(hosted) = cx.replicas.hosted(log).filter(|hosted| hosted.is_read_only()) else {
+                let Some(log) = cx.replicas.table().find(topic.id, index) else { continue };
+                let Some(hosted) = cx.replicas.table().hosted(log).filter(|hosted| hosted.is_read_only()) else {
                     continue;
                 };
                 let Ok(leader) = hosted.leader() else { continue };
@@ -118,7 +118,7 @@ impl Copier {
             copy.is_truncated = to.is_some_and(|to| truncate(cx, log, to));
             return;
         }
-        let leader = cx.replicas.leader_at(log, -1).expect("the partition is led here");
+        let leader = cx.replicas.table().leader_at(log, -1).expect("the partition is led here");
         let start = leader.log_start();
         let high_watermark = leader.high_watermark();
         let end = leader.end();
@@ -158,7 +158,7 @@ impl Copier {
             let trim = Trim::of_source(wanted_start, high_watermark);
             match is_tiered {
                 true => cx.remote.delete_records(cx.now, log, trim.start()),
-                false => log_start::trim(&mut cx.base, cx.replicas, log, trim),
+                false => log_start::trim(&mut cx.base, cx.replicas.table(), log, trim),
             }
         }
         if topic.state == State::Sealing {
@@ -195,7 +195,8 @@ impl Copier {
     /// The number of bytes that a fetch may ask for, or `None` if fetching must wait.
     fn allowance(&mut self, cx: &mut Cx<'_, '_>, cluster_rate: i64) -> Option<i64> {
         let is_written = |(log, end, _): &mut (LogId, Offset, usize)| {
-            cx.replicas.leader_at(*log, -1).ok().is_none_or(|leader| leader.appended() >= (*end).min(leader.end()))
+            let leader = cx.replicas.table().leader_at(*log, -1).ok();
+            leader.is_none_or(|leader| leader.appended() >= (*end).min(leader.end()))
         };
         while let Some((.., bytes)) = self.unwritten.pop_front_if(is_written) {
             self.unwritten_bytes -= bytes;
@@ -250,9 +251,10 @@ impl Copier {
             let name = if version >= VERSION_WITH_IDS { by_id() } else { Some(&*answered.topic) };
             let Some(topic) = name.and_then(|name| plan.topics.get(name)) else { continue };
             for data in &answered.partitions {
-                let Some(log) = cx.replicas.find(topic.id, data.partition_index) else { continue };
+                let Some(log) = cx.replicas.table().find(topic.id, data.partition_index) else { continue };
                 fetcher.mark_changed(log);
-                let (Some(copy), Ok(leader)) = (self.copies.get_mut(&log), cx.replicas.leader_at(log, -1)) else {
+                let (Some(copy), Ok(leader)) = (self.copies.get_mut(&log), cx.replicas.table().leader_at(log, -1))
+                else {
                     continue;
                 };
                 let asked_of_this = copy.source_leader.filter(|(id, _)| *id == node).map(|(_, epoch)| epoch);
@@ -261,7 +263,7 @@ impl Copier {
                     continue;
                 }
                 let bytes = copy.on_fetched(cx, log, data, check.is_intact, topic.attempt_at);
-                if let Some(leader) = cx.replicas.leader_at(log, -1).ok().filter(|_| bytes > 0) {
+                if let Some(leader) = cx.replicas.table().leader_at(log, -1).ok().filter(|_| bytes > 0) {
                     self.unwritten.push_back((log, leader.end(), bytes));
                     self.unwritten_bytes += bytes;
                     self.bytes += bytes as u64;
@@ -280,7 +282,7 @@ impl Copier {
             && let Some(log) = self.unread.pop_first()
         {
             let token = cx.new_id();
-            let (Some(copy), Ok(leader)) = (self.copies.get_mut(&log), cx.replicas.leader_at(log, -1)) else {
+            let (Some(copy), Ok(leader)) = (self.copies.get_mut(&log), cx.replicas.table().leader_at(log, -1)) else {
                 continue;
             };
             let end = leader.end();
@@ -346,10 +348,10 @@ impl Copier {
 
 /// Takes the next step in truncating a partition that is led here. Returns whether it is truncated.
 fn truncate(cx: &mut Cx<'_, '_>, log: LogId, to: Offset) -> bool {
-    if !cx.remote.truncate(&mut cx.base, cx.replicas, log, to) {
+    if !cx.remote.truncate(&mut cx.base, cx.replicas.table(), log, to) {
         return false;
     }
-    let leader = cx.replicas.leader_at(log, -1).expect("the partition is led here");
+    let leader = cx.replicas.table().leader_at(log, -1).expect("the partition is led here");
     let is_done = leader.end() <= to;
     let truncation = if to == 0 || to < leader.start() { Truncation::All(to) } else { Truncation::From(to) };
     if !is_done {

@@ -106,7 +106,7 @@ impl Fetcher {
         copies: &BTreeMap<LogId, Copy>,
         max_bytes: i64,
     ) -> Option<FetchRequest<'static>> {
-        let replicas = &*cx.replicas;
+        let replicas = cx.replicas.table();
         let mut added = Vec::new();
         let mut removed = Vec::new();
         let lacks_memory = cx.base.state.memory.refuses_first_batches();
@@ -199,11 +199,11 @@ impl Fetcher {
 }
 
 fn is_blocked(cx: &Cx<'_, '_>, log: LogId, copy: Option<&Copy>) -> bool {
-    let leader = cx.replicas.leader_at(log, -1).ok();
+    let leader = cx.replicas.table().leader_at(log, -1).ok();
     copy.zip(leader).is_some_and(|(copy, leader)| {
         leader.high_watermark() < copy.window
             || leader.is_under_min_isr()
-            || cx.replicas.is_at_reserve(cx.base.state, log)
+            || cx.replicas.table().is_at_reserve(cx.base.state, log)
             || cx.base.state.memory.refuses_first_batches()
     })
 }

@@ -392,7 +392,8 @@ fn shard<'s>(cx: &'s Cx<'_, '_>, partition: Partition) -> Option<&'s Shard> {
 
 fn loaded_shards(cx: &Cx<'_, '_>) -> Shards {
     let Some(topic) = cx.image().topic(OFFSETS_TOPIC) else { return Shards::new() };
-    let epoch = |index| Some(cx.replicas.leader_at(cx.replicas.find(topic.id, index)?, -1).ok()?.epoch);
+    let replicas = cx.replicas.table();
+    let epoch = |index| Some(replicas.leader_at(replicas.find(topic.id, index)?, -1).ok()?.epoch);
     cx.groups.loaded_shards(0).filter_map(|(index, _)| Some((index, epoch(index)?))).collect()
 }
 

@@ -171,7 +171,7 @@ impl Copy {
         }
         if self.has_converted || self.source_start >= end {
             self.format_probe = FormatProbe::Answered;
-        } else if cx.replicas.hosted(log).is_some_and(|hosted| hosted.settings.retention_bytes >= 0) {
+        } else if cx.replicas.table().hosted(log).is_some_and(|hosted| hosted.settings.retention_bytes >= 0) {
             self.format_probe = FormatProbe::Fetching { offset: self.source_start.max(0), since: cx.now };
         }
     }
@@ -371,7 +371,7 @@ impl Copy {
         attempt_at: Millis,
         appended: &mut usize,
     ) -> Result<(), String> {
-        let hosted = cx.replicas.hosted(log).expect("the partition is led here");
+        let hosted = cx.replicas.table().hosted(log).expect("the partition is led here");
         let is_compacted = hosted.settings.compact;
         let tombstone_ms = hosted.settings.delete_retention_ms;
         // Without a time in memory, a missed tombstone was written after the last batch.
@@ -449,7 +449,7 @@ impl Copy {
 }
 
 fn log_end(cx: &Cx<'_, '_>, log: LogId) -> Offset {
-    cx.replicas.leader_at(log, -1).expect("the partition is led here").end()
+    cx.replicas.table().leader_at(log, -1).expect("the partition is led here").end()
 }
 
 pub(super) fn deleted_before_copy(topic: &str, index: Partition, Range { start, end }: Range<Offset>) -> String {

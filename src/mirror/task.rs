@@ -176,7 +176,7 @@ impl Task {
         let mut report = self.groups.report(cx.now);
         report.name = self.plan.name.clone().into();
         report.bytes_per_second = self.copier.measure_rate(cx.now);
-        report.topics = self.copier.report(cx.base.state, cx.replicas, &self.plan);
+        report.topics = self.copier.report(cx.base.state, cx.replicas.table(), &self.plan);
         self.groups.report_clamped(&self.plan, &mut report.topics);
         report
     }
@@ -192,7 +192,7 @@ impl Task {
     }
 
     pub fn needed_limits(&self, cx: &Cx<'_, '_>) -> Vec<NeededLimit> {
-        self.copier.needed_limits(cx.base.state, cx.replicas, &self.plan)
+        self.copier.needed_limits(cx.base.state, cx.replicas.table(), &self.plan)
     }
 
     pub fn on_progress(&mut self, progress: MirrorProgress<'_>) {

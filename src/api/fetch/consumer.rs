@@ -92,7 +92,7 @@ pub(super) fn attempt(broker: &mut Broker, fetch: Box<DelayedFetch>, out: &mut V
     let mut plans = plan::check_due(broker, &fetch);
     let unconfirmed: Vec<LogId> = plans.iter().filter(|it| it.needs_leader_check).filter_map(|it| it.log).collect();
     if !unconfirmed.is_empty() && fetch.confirmed_leaders.is_none() {
-        return LeadershipChecks::confirm_partitions(cx!(broker, out), &broker.replicas, &unconfirmed, fetch);
+        return LeadershipChecks::confirm_partitions(cx!(broker, out), broker.replicas.table(), &unconfirmed, fetch);
     }
 
     let Some(mut fetch) = remote::fill(broker, fetch, &mut plans, out) else { return };

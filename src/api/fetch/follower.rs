@@ -150,10 +150,10 @@ fn serve(broker: &mut Broker, wanted: FollowerFetchRequest, out: &mut Vec<Effect
 }
 
 fn record_sync(broker: &mut Broker, request: &FollowerFetchRequest, synced: SyncedPart, out: &mut Vec<Effect<'_>>) {
-    let log = broker.replicas.find(synced.topic, synced.partition);
+    let log = broker.replicas.table().find(synced.topic, synced.partition);
     let Some(log) = log.filter(|_| synced.epoch >= 0) else { return };
     broker.fetch.followers.set_synced(request.node, log, synced);
-    if broker.replicas.leader_at(log, synced.epoch).is_ok() {
+    if broker.replicas.table().leader_at(log, synced.epoch).is_ok() {
         broker.fetch.windows.on_progress(&broker.state, request.node, log, None, synced.offset);
         broker.replicas.record_follower_sync(cx!(broker, out), log, request.node, request.broker_epoch, synced.offset);
     }
@@ -183,12 +183,12 @@ struct PartitionResult {
 /// The local leader for a follower's fetch. Both must be in the same leader epoch.
 fn leader_for<'b>(broker: &'b Broker, node: NodeId, position: &FetchPosition) -> Result<&'b Leader, ErrorCode> {
     broker.state.image.topic_by_id(position.topic).ok_or(ErrorCode::UnknownTopicId)?;
-    let leader =
-        broker.replicas.leader_at(broker.cache().log_of(position.topic, position.partition)?, position.epoch)?;
+    let log = broker.cache().log_of(position.topic, position.partition)?;
+    let leader = broker.replicas.table().leader_at(log, position.epoch)?;
     match position.epoch {
         ..0 => Err(ErrorCode::UnknownLeaderEpoch),
         _ if !leader.has_replica(node) => Err(ErrorCode::NotLeaderOrFollower),
-        _ if broker.replicas.is_stalled(leader.log) => Err(ErrorCode::NotLeaderOrFollower),
+        _ if broker.replicas.table().is_stalled(leader.log) => Err(ErrorCode::NotLeaderOrFollower),
         _ => Ok(leader),
     }
 }
@@ -207,13 +207,14 @@ fn try_complete(broker: &mut Broker, mut fetch: DelayedFollowerFetch, out: &mut 
     for (log, open) in due {
         let (data, read) = check(broker, node, &open.position);
         let (allowed_at, quota_bytes) =
-            broker.replicas.throttles().follower_quota(cx!(broker, out), &broker.replicas, log, node);
+            broker.replicas.throttles().follower_quota(cx!(broker, out), broker.replicas.table(), log, node);
         let more = read.is_some();
         let lag_bytes = read
             .filter(|_| {
-                !is_awaited(broker, node, log) || broker.replicas.hosted(log).is_some_and(|it| it.has_overdue_commits())
+                !is_awaited(broker, node, log)
+                    || broker.replicas.table().hosted(log).is_some_and(|it| it.has_overdue_commits())
             })
-            .map_or(0, |read| estimate_bytes(&broker.state, &broker.replicas, log, read.upto - read.offset));
+            .map_or(0, |read| estimate_bytes(&broker.state, broker.replicas.table(), log, read.upto - read.offset));
         let is_backlog = lag_bytes > broker.state.tuning.light_bytes;
         if allowed_at > broker.state.now && more {
             // Throttled: respond when the quota allows more, so that the follower fetches again.
@@ -228,7 +229,7 @@ fn try_complete(broker: &mut Broker, mut fetch: DelayedFollowerFetch, out: &mut 
             });
             part_indexes.push(fetch.parts.len());
         }
-        let generation = broker.replicas.hosted(log).map_or(0, |hosted| hosted.generation);
+        let generation = broker.replicas.table().hosted(log).map_or(0, |hosted| hosted.generation);
         fetch.parts.push(PartitionResult { log, generation, pending: open, data, more, is_backlog });
     }
     if reads.is_empty() {
@@ -272,7 +273,7 @@ fn fill(broker: &Broker, fetch: &mut DelayedFollowerFetch, part_indexes: &[usize
         let part = &mut fetch.parts[*part_index];
         match found {
             // File ranges must not be read from a log that has since been truncated, reopened or deleted.
-            _ if broker.replicas.hosted(part.log).is_none_or(|hosted| hosted.generation != part.generation) => {
+            _ if broker.replicas.table().hosted(part.log).is_none_or(|hosted| hosted.generation != part.generation) => {
                 part.data.error_code = ErrorCode::NotLeaderOrFollower.code();
             }
             // The first batch is always returned. Later ranges that do not fit wait for the next fetch.
@@ -364,7 +365,7 @@ fn has_commit_for_consumers(broker: &Broker, fetch: &DelayedFollowerFetch) -> bo
     let is_awaited_commit = |part: &PartitionResult| {
         part.pending.position.known_offsets.0 < part.data.high_watermark
             && is_awaited(broker, fetch.request.node, part.log)
-            && broker.replicas.hosted(part.log).is_some_and(|hosted| !is_coordinator_topic(&hosted.name.topic))
+            && broker.replicas.table().hosted(part.log).is_some_and(|hosted| !is_coordinator_topic(&hosted.name.topic))
     };
     broker.state.do_followers_serve_consumers() && fetch.parts.iter().any(is_awaited_commit)
 }
@@ -411,7 +412,7 @@ fn has_news(broker: &Broker, log: LogId, pending: &PendingFetch, data: &Partitio
 
 /// What every member has synced, if the follower needs that to compact the log.
 fn synced_by_all(broker: &Broker, log: LogId) -> Option<Offset> {
-    let hosted = broker.replicas.hosted(log).filter(|hosted| hosted.settings.compact)?;
+    let hosted = broker.replicas.table().hosted(log).filter(|hosted| hosted.settings.compact)?;
     ReplicaView::Leader(hosted.leader().ok()?).synced_by_all()
 }
 
@@ -425,7 +426,7 @@ fn start_to_send(
     if data.log_start_offset <= 0 {
         return None;
     }
-    let start = broker.replicas.hosted(log).and_then(|hosted| hosted.log_start()).unwrap_or_default();
+    let start = broker.replicas.table().hosted(log).and_then(|hosted| hosted.log_start()).unwrap_or_default();
     let is_settled = data.log_start_offset <= position.start.min(start.agreed());
     (!is_settled).then(|| PartitionStart::of(position.topic, position.partition, start))
 }
@@ -454,7 +455,7 @@ fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec
             broker.replicas.record_bytes_sent(cx!(broker, out), log, node, super::bytes_of(&data));
             broker.fetch.followers.complete(node, log);
             if is_backlog && super::bytes_of(&data) > 0 {
-                let leader = broker.replicas.leader_at(log, -1);
+                let leader = broker.replicas.table().leader_at(log, -1);
                 let awaits_sync = !leader.is_ok_and(|leader| leader.spared_member(broker.state.node) == Some(node));
                 broker.fetch.windows.on_sent(&broker.state, node, log, super::bytes_of(&data), awaits_sync);
             }
@@ -479,7 +480,7 @@ fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec
 
 /// Whether writes wait for the node's replica.
 fn is_awaited(broker: &Broker, node: NodeId, log: LogId) -> bool {
-    broker.replicas.leader_at(log, -1).is_ok_and(|leader| leader.waits_for(node))
+    broker.replicas.table().leader_at(log, -1).is_ok_and(|leader| leader.waits_for(node))
 }
 
 fn add(response: &mut FetchResponse<'static>, position: &FetchPosition, data: PartitionData<'static>) {

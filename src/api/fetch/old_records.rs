@@ -16,7 +16,8 @@ pub(super) fn must_wait(broker: &mut Broker, fetch: &mut DelayedFetch, reads: &[
         return false;
     }
     let threshold = state.tuning.old_read_bytes;
-    let lags = reads.iter().map(|read| estimate_bytes(state, &broker.replicas, read.log, read.upto - read.offset));
+    let lags =
+        reads.iter().map(|read| estimate_bytes(state, broker.replicas.table(), read.log, read.upto - read.offset));
     if lags.fold(0, u64::saturating_add) <= threshold {
         return false;
     }

@@ -63,8 +63,9 @@ impl PartitionPlan {
 
     /// Whether the log has been truncated, reopened or deleted since the check.
     pub fn is_stale(&self, broker: &Broker) -> bool {
-        let current =
-            |read: &Read| broker.replicas.hosted(read.log).is_some_and(|hosted| hosted.generation == self.generation);
+        let current = |read: &Read| {
+            broker.replicas.table().hosted(read.log).is_some_and(|hosted| hosted.generation == self.generation)
+        };
         self.read.is_some_and(|read| !current(&read))
     }
 
@@ -173,7 +174,7 @@ fn check(broker: &Broker, fetch: &DelayedFetch, topic: Result<Uuid, ErrorCode>, 
     data.log_start_offset = replica.log_start();
     if let ReplicaView::Leader(leader) = replica
         && let Some(read_replica) = preferred_read_replica(broker, fetch, leader, part)
-        && !broker.replicas.serves_committed_only(replica.log())
+        && !broker.replicas.table().serves_committed_only(replica.log())
     {
         data.preferred_read_replica = read_replica;
         return PartitionPlan::without_read(index, data);
@@ -225,7 +226,7 @@ fn check(broker: &Broker, fetch: &DelayedFetch, topic: Result<Uuid, ErrorCode>, 
         at_least_one: false,
         skip_empty: true,
     });
-    let hosted = broker.replicas.hosted(replica.log()).expect("the replica is hosted");
+    let hosted = broker.replicas.table().hosted(replica.log()).expect("the replica is hosted");
     let (read, remote) = if part.fetch_offset < replica.start() { (None, read) } else { (read, None) };
     let baseline = if fetch.options.is_committed_only && data.last_stable_offset < data.high_watermark {
         Baseline::LastStable(data.last_stable_offset)

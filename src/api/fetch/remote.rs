@@ -27,7 +27,8 @@ pub(super) type RemoteResults = BTreeMap<usize, ReadResult>;
 pub(super) fn first_offset(broker: &Broker, replica: ReplicaView<'_>) -> Offset {
     match replica {
         ReplicaView::Leader(leader) if leader.is_tiered() => {
-            let is_known = broker.replicas.hosted(leader.log).is_some_and(|hosted| hosted.remote.manifest.is_some());
+            let is_known =
+                broker.replicas.table().hosted(leader.log).is_some_and(|hosted| hosted.remote.manifest.is_some());
             if is_known { leader.log_start() } else { 0 }
         }
         _ => replica.start(),
@@ -67,7 +68,7 @@ pub(super) fn fill(
         let indexes = reads.iter().map(|(index, _)| *index).collect();
         let operation: Callback<Vec<ReadResult>> = Box::new(ReadingFetch { fetch, indexes });
         for ((_, read), part) in reads.iter().zip(fan_out(reads.len(), operation)) {
-            broker.remote.read(cx!(broker, out), &broker.replicas, *read, part);
+            broker.remote.read(cx!(broker, out), broker.replicas.table(), *read, part);
         }
         return None;
     }

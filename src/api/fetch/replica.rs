@@ -17,12 +17,12 @@ pub(super) fn replica_for<'b>(
     log: LogId,
     part: &SessionPart,
 ) -> Result<ReplicaView<'b>, ErrorCode> {
-    if let Err(code) = broker.replicas.check_not_suspended(log) {
+    if let Err(code) = broker.replicas.table().check_not_suspended(log) {
         return committed_reader(broker, fetch, log, part).ok_or(code);
     }
     let found = match fetch.to.version {
-        FOLLOWER_FETCH_MIN_VERSION.. => broker.replicas.replica_at(broker.state.node, log, part.current_epoch),
-        _ => broker.replicas.leader_at(log, part.current_epoch).map(ReplicaView::Leader),
+        FOLLOWER_FETCH_MIN_VERSION.. => broker.replicas.table().replica_at(broker.state.node, log, part.current_epoch),
+        _ => broker.replicas.table().leader_at(log, part.current_epoch).map(ReplicaView::Leader),
     };
     if matches!(found, Ok(ReplicaView::Follower(_))) && !broker.cache().is_in_sync(log) {
         // A lagging follower could report an end offset that goes backwards, or a false OFFSET_OUT_OF_RANGE.
@@ -43,11 +43,8 @@ fn committed_reader<'b>(
     log: LogId,
     part: &SessionPart,
 ) -> Option<ReplicaView<'b>> {
-    let leader = broker
-        .replicas
-        .leader_at(log, part.current_epoch)
-        .ok()
-        .filter(|_| broker.replicas.serves_committed_only(log))?;
+    let replicas = broker.replicas.table();
+    let leader = replicas.leader_at(log, part.current_epoch).ok().filter(|_| replicas.serves_committed_only(log))?;
     let replica = ReplicaView::Leader(leader);
     let end = if fetch.options.is_committed_only { replica.last_stable_offset() } else { replica.high_watermark() };
     let has_records = (remote::first_offset(broker, replica)..end).contains(&part.fetch_offset);

@@ -216,12 +216,12 @@ fn handle_partition<'a>(
         batches,
     };
     // A log that is being reopened or written ignores the response, so it has to fetch again.
-    let is_accepted = broker.replicas.hosted(part.log).is_some_and(|hosted| match &hosted.state {
+    let is_accepted = broker.replicas.table().hosted(part.log).is_some_and(|hosted| match &hosted.state {
         State::Following(follower) => follower.position_ahead(now).is_some(),
         _ => false,
     });
     broker.replicas.apply_fetch_response(cx!(broker, out), part.log, part.position, partition, start, is_verified);
     if ends || !is_accepted {
-        broker.fetch.fetcher.reschedule_fetch(now, &broker.replicas, node, part, ends);
+        broker.fetch.fetcher.reschedule_fetch(now, broker.replicas.table(), node, part, ends);
     }
 }

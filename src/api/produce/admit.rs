@@ -21,7 +21,7 @@ pub(super) fn find_wait(
         let Ok(id) = checks.topic_of(broker, sender.to.version, t, topic) else { continue };
         for data in &topic.partition_data {
             let bytes = data.records.as_ref().map_or(0, |records| records.bytes().len() as u64);
-            batches.extend(broker.replicas.find(id, data.index).map(|log| (log, bytes)));
+            batches.extend(broker.replicas.table().find(id, data.index).map(|log| (log, bytes)));
             let partition = broker.state.image.partition(id, data.index);
             is_misdirected |= partition.is_some_and(|it| it.leader >= 0 && it.leader != broker.state.node);
         }

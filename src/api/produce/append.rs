@@ -143,6 +143,6 @@ impl Appender {
 /// Whether this node leads a log that does not end at the batch's base offset.
 fn ends_elsewhere(broker: &Broker, log: LogId, records: Option<&Records<'_>>) -> bool {
     let base_offset = records.and_then(|records| BatchHeader::peek(records.bytes()).ok()).map(|it| it.base_offset);
-    let leader = broker.replicas.hosted(log).and_then(|hosted| hosted.leader().ok());
+    let leader = broker.replicas.table().hosted(log).and_then(|hosted| hosted.leader().ok());
     leader.is_some_and(|leader| Some(leader.end()) != base_offset)
 }

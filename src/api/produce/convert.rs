@@ -47,7 +47,8 @@ pub(super) fn convert_and_append(
     for (t, topic) in request.topic_data.iter_mut().enumerate() {
         let Ok(id) = checks.topic_of(broker, to.version, t, topic) else { continue };
         for (p, data) in topic.partition_data.iter_mut().enumerate() {
-            if let Some(hosted) = broker.replicas.find(id, data.index).and_then(|log| broker.replicas.hosted(log))
+            let replicas = broker.replicas.table();
+            if let Some(hosted) = replicas.find(id, data.index).and_then(|log| replicas.hosted(log))
                 && let Some(records) = data.records.take_if(|records| legacy::starts_with_message(records.bytes()))
             {
                 let max_bytes = hosted.settings.max_message_bytes as usize;

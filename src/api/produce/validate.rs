@@ -86,7 +86,7 @@ pub(super) fn validate_and_append<'a>(
             let hosted = id
                 .and_then(|id| broker.cache().log_of(id, data.index))
                 .ok()
-                .and_then(|log| broker.replicas.hosted(log));
+                .and_then(|log| broker.replicas.table().hosted(log));
             let (Some(hosted), Ok(header)) = (hosted, BatchHeader::peek(batch)) else { continue };
             let rules = validation_rules(&hosted.settings, &header, broker.state.clocks());
             let may_be_accepted = hosted.leader().is_ok() && batch.len() <= rules.max_bytes;

@@ -61,15 +61,15 @@ pub(super) fn verify<'a>(
             let header = transactional_header(data.records.as_ref());
             let (Some(header), Ok(log)) = (header, broker.cache().log_of(id, data.index)) else { continue };
             let producer = TxnProducer { id: header.producer_id, epoch: header.producer_epoch, protocol };
-            if transactions::is_new_batch(&broker.replicas, log, &header)
+            if transactions::is_new_batch(broker.replicas.table(), log, &header)
                 && let Some(guard) = transactions::begin_verification(
                     cx!(broker, out),
-                    &broker.replicas,
+                    broker.replicas.table(),
                     log,
                     producer,
                     transactional_id,
                 )
-                && let Some(hosted) = broker.replicas.hosted(log)
+                && let Some(hosted) = broker.replicas.table().hosted(log)
             {
                 guards.push(((t, p), guard));
                 partitions.push((hosted.name.topic.clone(), data.index));

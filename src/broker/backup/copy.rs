@@ -177,7 +177,7 @@ impl Copies {
             (Phase::Reading { name, .. }, Outcome::Read(Err(error))) => back_off(cx, &name, &refusal_of(error)),
             (Phase::Reading { name, end, wanted }, Outcome::Read(Ok((manifest, batches)))) => {
                 // Another leader may have continued meanwhile.
-                if parts.replicas.leader_at(log, -1).is_ok_and(|leader| leader.end() == end) {
+                if parts.replicas.table().leader_at(log, -1).is_ok_and(|leader| leader.end() == end) {
                     report_expired(cx, &name, wanted..manifest.start);
                     for batch in batches {
                         parts.replicas.append_internal(cx, log, batch).expect("this node leads the log");
@@ -213,7 +213,7 @@ impl PartitionCopy {
             // Only the log start offset is left to move.
             return Phase::Paused(cx.now.saturating_add(TRIM_WAIT_MS));
         }
-        if parts.replicas.lacks_space_for_restore(cx.state, log) {
+        if parts.replicas.table().lacks_space_for_restore(cx.state, log) {
             let message = "less than twice log.dir.reserve.bytes is free; the restore continues once it has space";
             return back_off(cx, &source.name, &Refusal::new(ErrorCode::KafkaStorageError, message));
         }
@@ -254,14 +254,16 @@ fn report_expired(cx: &mut Cx<'_, '_>, name: &str, offsets: Range<Offset>) {
 
 /// Does the work that needs no read. The copy ends once the log has its restored start and end, or another leader.
 fn advance(cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, log: LogId) -> Option<Phase> {
-    let source = source_of(cx.image, parts.replicas, log)?;
-    let leader = parts.replicas.leader_at(log, -1).expect("this node leads the log");
+    let source = source_of(cx.image, parts.replicas.table(), log)?;
+    let leader = parts.replicas.table().leader_at(log, -1).expect("this node leads the log");
     let start = source.offsets.start;
     let end = leader.end();
     let has_start = leader.log_start() >= start;
     match (!has_start && start <= leader.high_watermark(), leader.is_tiered()) {
         (true, true) => parts.remote.delete_records(cx.now, log, start),
-        (true, false) => log_start::trim(cx, parts.replicas, log, Trim::of_source(start, leader.high_watermark())),
+        (true, false) => {
+            log_start::trim(cx, parts.replicas.table(), log, Trim::of_source(start, leader.high_watermark()))
+        }
         (false, _) => {}
     }
     if end >= source.offsets.end {
@@ -278,7 +280,7 @@ fn advance(cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, log: LogId) -> Option<Pha
 
 /// No coordinator knows the copied producers, so nothing else would end their transactions.
 fn abort_open_transactions(cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
-    for marker in open_transactions(replicas, log) {
+    for marker in open_transactions(replicas.table(), log) {
         replicas.append_internal(cx, log, marker.encode(cx.state.wall_time())).expect("this node leads the log");
     }
 }

@@ -256,7 +256,8 @@ fn kept_topics(cx: &Cx<'_, '_>, grace_ms: Millis) -> BTreeSet<TopicId> {
 /// The leader epoch and the offsets of a shard, unless it was unloaded.
 fn read_shard(cx: &Cx<'_, '_>, parts: &Parts<'_>, (kind, index): Shard) -> Option<(Epoch, Vec<GroupOffset>)> {
     let topic = cx.image.topic(if kind == Kind::Committed { OFFSETS_TOPIC } else { SHARE_STATE_TOPIC })?;
-    let epoch = parts.replicas.leader_at(parts.replicas.find(topic.id, index)?, -1).ok()?.epoch;
+    let replicas = parts.replicas.table();
+    let epoch = replicas.leader_at(replicas.find(topic.id, index)?, -1).ok()?.epoch;
     let mut offsets = Vec::new();
     if kind == Kind::Share {
         let (_, shard) = parts.share_coordinator.loaded_shards(index).next().filter(|(found, _)| *found == index)?;
@@ -288,7 +289,7 @@ fn read_shard(cx: &Cx<'_, '_>, parts: &Parts<'_>, (kind, index): Shard) -> Optio
 pub(super) fn read_all(cx: &Cx<'_, '_>, parts: &Parts<'_>) -> Option<(Vec<GroupOffset>, Vec<GroupOffset>)> {
     let mut committed = Vec::new();
     let mut share = Vec::new();
-    for (_, hosted) in parts.replicas.all_hosted().filter(|(_, hosted)| hosted.leader().is_ok()) {
+    for (_, hosted) in parts.replicas.table().all_hosted().filter(|(_, hosted)| hosted.leader().is_ok()) {
         let (kind, all) = match hosted.name.topic.as_str() {
             OFFSETS_TOPIC => (Kind::Committed, &mut committed),
             SHARE_STATE_TOPIC => (Kind::Share, &mut share),

@@ -46,8 +46,8 @@ impl Findings {
 /// Passes the first gap in a partition on to its replica on this broker, if there is one.
 pub(super) fn report_gap(cx: &Cx<'_, '_>, parts: &mut Parts<'_>, topic: TopicId, findings: &Findings) {
     if let Some((_, partition, gap)) = findings.gaps.iter().find(|(.., gap)| !gap.offsets.is_empty())
-        && let Some(log) = parts.replicas.find(topic, *partition)
-        && let Some(hosted) = parts.replicas.hosted(log)
+        && let Some(log) = parts.replicas.table().find(topic, *partition)
+        && let Some(hosted) = parts.replicas.table().hosted(log)
     {
         parts.remote.report_gap(cx, hosted, log, gap);
     }

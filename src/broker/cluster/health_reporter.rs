@@ -42,10 +42,10 @@ impl HealthReporter {
             self.report = self.build(cx, replicas, fetch, repairs);
         }
         self.report.used_topics = used_topics;
-        self.report.offers = replicas.handovers().offers(cx.state, replicas);
+        self.report.offers = replicas.handovers().offers(cx.state, replicas.table());
         self.report.commit_sets = replicas.commit_sets().pending_changes(cx.state);
-        self.report.final_ends = commit_sets::final_ends(cx.state, replicas);
-        self.report.shortened_starts = log_start::unrecorded_starts(cx.state, replicas);
+        self.report.final_ends = commit_sets::final_ends(cx.state, replicas.table());
+        self.report.shortened_starts = log_start::unrecorded_starts(cx.state, replicas.table());
     }
 
     /// Whether a directory has stalled, filled, recovered or stored its epoch since the last heartbeat.
@@ -64,7 +64,7 @@ impl HealthReporter {
     ) -> HealthReport {
         let state = cx.state;
         let (unreachable, reachable) = fetch.fetcher.leader_contact(state);
-        let damaged = repairs.damaged_logs().filter_map(|log| reported_partition(replicas, log));
+        let damaged = repairs.damaged_logs().filter_map(|log| reported_partition(replicas.table(), log));
         let damaged = damaged.take(REPORTED_REPLICAS_MAX).collect();
         let mut report =
             HealthReport { dirs: dir_reports(state, replicas), unreachable, reachable, damaged, ..Default::default() };
@@ -76,12 +76,12 @@ impl HealthReporter {
         let (written, sent) = replicas.traffic().network_bytes();
         report.moved = MovedBytes { written, sent, disk: self.count_disk_bytes(state, replicas) };
         let recipient = (cx.status.controller, cx.status.broker_epoch);
-        let knows_sizes = !state.log_sizes.all().is_empty() || replicas.all_hosted().next().is_none();
+        let knows_sizes = !state.log_sizes.all().is_empty() || replicas.table().all_hosted().next().is_none();
         let has_sizes = knows_sizes && cx.status.is_ready();
         if has_sizes && (self.sizes_sent_to != recipient || self.sizes_due <= state.now) {
             self.sizes_sent_to = recipient;
             self.sizes_due = state.now.saturating_add(3 * state.settings.healing.probe_interval_ms());
-            add_largest_sizes(state, replicas, &mut report);
+            add_largest_sizes(state, replicas.table(), &mut report);
         }
         report
     }
@@ -112,7 +112,7 @@ fn add_largest_sizes(state: &NodeState, replicas: &Replicas, report: &mut Health
 }
 
 fn dir_reports(state: &NodeState, replicas: &ReplicaManager) -> Vec<DirReport> {
-    let withholds_epochs = replicas.dirs().has_unrecorded_suspect(state, replicas)
+    let withholds_epochs = replicas.dirs().has_unrecorded_suspect(state, replicas.table())
         || replicas.losses().is_saving_dir_epochs(state, replicas.dirs());
     let reports = state.dir_health.iter().filter_map(|(index, health)| {
         Some(DirReport {

@@ -342,7 +342,7 @@ impl BrokerLifecycle {
 
     /// Whether the broker may be unfenced: metadata is replayed up to its registration, and all logs are open.
     fn may_serve(&self, cx: &Cx<'_, '_>, node: NodeView<'_>) -> bool {
-        self.own_registration(cx).is_some() && !node.replicas.is_opening_logs()
+        self.own_registration(cx).is_some() && !node.replicas.table().is_opening_logs()
     }
 
     fn start_serving(&mut self, cx: &mut Cx<'_, '_>) {
@@ -459,7 +459,7 @@ impl BrokerLifecycle {
                 || (self.metadata_stalled && node.metadata.is_zookeeper_unresponsive(cx)),
             want_shutdown: stops,
             offline_dirs: node.replicas.dirs().failed(),
-            log_ends: crash::log_ends(cx, node.replicas),
+            log_ends: crash::log_ends(cx, node.replicas.table()),
         };
         self.request_in_flight = true;
         self.expedite = false;

@@ -176,8 +176,8 @@ impl GroupCoordinator {
         (producer, verified): (TxnProducer, Option<VerificationGuard>),
         operation: Callback<CoordinatorResult>,
     ) {
-        let checked = self.locate(cx, replicas, group).and_then(|(partition, log)| {
-            transactions::check_producer(cx, replicas, log, producer, verified).map(|()| partition)
+        let checked = self.locate(cx, replicas.table(), group).and_then(|(partition, log)| {
+            transactions::check_producer(cx, replicas.table(), log, producer, verified).map(|()| partition)
         });
         let partition = match checked {
             Ok(partition) => partition,
@@ -236,7 +236,7 @@ impl GroupCoordinator {
         operation: Callback<CoordinatorResult>,
     ) {
         let sender = caller.map_or(Sender::Unspecified, Sender::Client);
-        match self.locate(cx, replicas, group) {
+        match self.locate(cx, replicas.table(), group) {
             Ok((partition, _)) => self.execute(cx, replicas, sender, (partition, group), command, operation),
             Err(code) => cx.complete(operation, Err(code)),
         }
@@ -304,7 +304,7 @@ impl GroupCoordinator {
         topics: Vec<CommitTopic>,
         operation: Callback<CoordinatorResult>,
     ) {
-        if let Err(code) = self.runtime.check(cx, replicas, partition) {
+        if let Err(code) = self.runtime.check(cx, replicas.table(), partition) {
             return cx.complete(operation, Err(code));
         }
         let command = GroupCommand::CommitMirrored(topics);
@@ -350,7 +350,7 @@ impl GroupCoordinator {
     }
 
     pub fn on_leader_ready(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
-        if self.runtime.load(cx, replicas, log) {
+        if self.runtime.load(cx, replicas.table(), log) {
             let interval = cx.settings.groups.offsets_retention_check_interval_ms.max(1);
             self.expire_at.get_or_insert((cx.now.saturating_add(interval), 0));
             self.activate_loaded(cx, replicas);
@@ -369,7 +369,7 @@ impl GroupCoordinator {
         read: ShardRead,
         result: QueryResult,
     ) {
-        self.runtime.on_read(cx, replicas, read, result);
+        self.runtime.on_read(cx, replicas.table(), read, result);
         self.activate_loaded(cx, replicas);
     }
 
@@ -431,7 +431,7 @@ impl GroupCoordinator {
     /// Runs due timers and offset expiration.
     pub fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
         let now = cx.now;
-        self.runtime.retry_loads(cx, replicas);
+        self.runtime.retry_loads(cx, replicas.table());
         self.activate_loaded(cx, replicas);
         if let Some((due, overdue_ms)) = self.runtime.take_due(now) {
             for partition in due {

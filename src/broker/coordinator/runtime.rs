@@ -237,7 +237,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
         }
         let overhead = Builder::size_of(None, None, &[]) + record::HEADER_BYTES;
         let Write { records, replies } =
-            operation(&mut state.shard, batch_bytes_max(replicas, state.log).saturating_sub(overhead));
+            operation(&mut state.shard, batch_bytes_max(replicas.table(), state.log).saturating_sub(overhead));
         let count = records.len();
         state.produced += count as u64;
         let queued = |(number, (key, value))| QueuedRecord { key, value, ends_operation: number == count };
@@ -277,9 +277,11 @@ impl<S: Shard> CoordinatorRuntime<S> {
     /// The high watermark of a log has advanced: continues a load, or releases the replies of a committed batch.
     pub fn on_committed(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
         let Some(&partition) = self.by_log.get(&log) else { return };
-        self.continue_load(cx, replicas, partition);
+        self.continue_load(cx, replicas.table(), partition);
         let Some(state) = self.partitions.get_mut(&partition) else { return };
-        let Ok(high_watermark) = replicas.leader_at(log, -1).map(|leader| leader.high_watermark()) else { return };
+        let Ok(high_watermark) = replicas.table().leader_at(log, -1).map(|leader| leader.high_watermark()) else {
+            return;
+        };
         while let Some((_, committed)) = state.in_flight.pop_front_if(|(end, _)| *end <= high_watermark) {
             state.committed = committed;
         }
@@ -337,7 +339,7 @@ impl<S: Shard> ShardState<S> {
         replicas: &mut ReplicaManager,
         producer: Option<TxnProducer>,
     ) -> bool {
-        if self.queued.is_empty() || replicas.leader_at(self.log, -1).is_err() {
+        if self.queued.is_empty() || replicas.table().leader_at(self.log, -1).is_err() {
             return false;
         }
         let mut builder = Builder::new(S::codec(cx.settings), None);
@@ -345,7 +347,7 @@ impl<S: Shard> ShardState<S> {
             builder.set_producer(producer.id, producer.epoch, 0);
             builder.set_transactional();
         }
-        let count = self.count_for_batch(batch_bytes_max(replicas, self.log).saturating_sub(builder.size()));
+        let count = self.count_for_batch(batch_bytes_max(replicas.table(), self.log).saturating_sub(builder.size()));
         for QueuedRecord { key, value, .. } in self.queued.drain(..count) {
             builder.push(cx.state.clocks().1, Some(&key), value.as_deref(), &[]);
         }

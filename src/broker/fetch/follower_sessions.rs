@@ -367,7 +367,8 @@ impl FollowerFetchSessions {
     /// resend them.
     pub fn reapply_follower_positions(&self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
         for (node, broker_epoch, PendingFetch { position, synced, .. }) in self.positions_for(log) {
-            if replicas.leader_at(log, position.epoch).is_ok_and(|leader| is_prefix_of_leader(leader, &position)) {
+            let leader = replicas.table().leader_at(log, position.epoch);
+            if leader.is_ok_and(|leader| is_prefix_of_leader(leader, &position)) {
                 // Only a previous incarnation of the node is rejected here.
                 let has = (position.start, synced, position.offset);
                 let _ = replicas.record_follower_fetch(cx, log, node, broker_epoch, has);

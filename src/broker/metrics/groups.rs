@@ -202,7 +202,8 @@ impl GroupScan {
         }
         let lag = self.lags.len() - 1;
         let node = sources.state.node;
-        let hosted = sources.replicas.find(topic.id, partition).and_then(|log| sources.replicas.hosted(log));
+        let replicas = sources.replicas.table();
+        let hosted = replicas.find(topic.id, partition).and_then(|log| replicas.hosted(log));
         let (start, end) = hosted.and_then(|hosted| local_range(node, known, hosted)).unzip();
         let committed = committed.or(start).unwrap_or(0);
         let is_remote = sources.state.settings.cluster.is_cluster() && known.leader >= 0 && known.leader != node;

@@ -187,7 +187,7 @@ fn collect_totals(sources: &Sources<'_>, slice: &mut Slice<'_>) {
         slice.count(metric, value);
     }
     sources.metadata.collect_metrics(state.node, slice.sink);
-    sources.remote.collect_metrics(state, sources.replicas, slice.sink);
+    sources.remote.collect_metrics(state, sources.replicas.table(), slice.sink);
     sources.repairs.collect_metrics(slice.sink);
     sources.backups.collect_metrics(state.now, slice.sink);
     sources.counters.collect(slice);

@@ -48,8 +48,8 @@ impl PartitionScan {
                     return false;
                 }
                 slice.work += 1;
-                let log = sources.replicas.find(topic.id, index as Partition);
-                let hosted = log.and_then(|log| sources.replicas.hosted(log));
+                let log = sources.replicas.table().find(topic.id, index as Partition);
+                let hosted = log.and_then(|log| sources.replicas.table().hosted(log));
                 if let Some(hosted) = hosted {
                     self.add_replica(sources, known, hosted);
                 }

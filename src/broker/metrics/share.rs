@@ -49,7 +49,7 @@ impl ShareScan {
                 return false;
             }
             slice.work += 1;
-            let Ok(leader) = sources.replicas.leader_at(log, -1) else { continue };
+            let Ok(leader) = sources.replicas.table().leader_at(log, -1) else { continue };
             let lag = (leader.high_watermark() - start_offset - Offset::from(complete_count.max(0))).max(0);
             match &mut self.current {
                 Some((current, sum)) if current.group == key.group && current.topic_id == key.topic_id => *sum += lag,

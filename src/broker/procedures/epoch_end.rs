@@ -13,7 +13,7 @@ pub(crate) fn epoch_end(
     epoch: i32,
 ) -> Result<Option<(i32, Offset)>, ErrorCode> {
     let log = broker.cache().log_of_name(topic, partition)?;
-    let leader = broker.replicas.leader_at(log, current_epoch)?;
+    let leader = broker.replicas.table().leader_at(log, current_epoch)?;
     // The current epoch ends at the log end offset, even if it has no records yet.
     if epoch == leader.epoch {
         return Ok(Some((epoch, leader.end())));

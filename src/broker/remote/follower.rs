@@ -61,8 +61,9 @@ impl RemoteLogManager {
             let Some(mut local) = local else { return Err(closed_log()) };
             task.local_trim(&store, &mut *local).await
         };
-        let operation =
-            remote_call(move |manager, cx, replicas, start| manager.on_local_start(cx, replicas, (log, term), start));
+        let operation = remote_call(move |manager, cx, replicas, start| {
+            manager.on_local_start(cx, replicas.table_mut(), (log, term), start)
+        });
         cx.run_remote_on(Pool::Metadata, "follower task", Some((log, hosted.generation)), work, operation);
     }
 
@@ -75,20 +76,20 @@ impl RemoteLogManager {
     ) {
         self.counters.count(Operation::Metadata, 1, 0, seed.is_err());
         // The role may have changed while the job ran. The next term has its own tasks.
-        if self.current(replicas, log, term).is_none() {
+        if self.current(replicas.table(), log, term).is_none() {
             return;
         }
-        let end = follower_of(replicas.hosted(log).expect(IS_HOSTED)).end();
+        let end = follower_of(replicas.table().hosted(log).expect(IS_HOSTED)).end();
         match seed {
             Ok(seed) if end < seed.start => replicas.restart_with(cx, log, seed),
-            other => self.end_task(cx, replicas, log, other.map(|_| false)),
+            other => self.end_task(cx, replicas.table(), log, other.map(|_| false)),
         }
     }
 
     fn on_local_start(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        replicas: &mut ReplicaManager,
+        replicas: &mut Replicas,
         (log, term): (LogId, u64),
         start: StoreResult<Option<Trim>>,
     ) {
@@ -98,7 +99,7 @@ impl RemoteLogManager {
             return;
         }
         if let Ok(Some(trim)) = start {
-            tiered::trim_local(cx, replicas.table_mut(), log, trim);
+            tiered::trim_local(cx, replicas, log, trim);
         }
         self.end_task(cx, replicas, log, start.map(|_| false));
     }

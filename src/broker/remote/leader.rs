@@ -185,7 +185,7 @@ impl RemoteLogManager {
     pub(super) fn begin_leader_task(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        replicas: &mut ReplicaManager,
+        replicas: &mut Replicas,
         log: LogId,
         settings: &Arc<RemoteSettings>,
     ) {
@@ -294,11 +294,11 @@ impl RemoteLogManager {
     ) {
         self.counters.count(Operation::Metadata, 1, 0, result.is_err());
         // The role may have changed while the job ran. The next term has its own tasks.
-        let Some(tracked) = self.current(replicas, log, term) else { return };
+        let Some(tracked) = self.current(replicas.table(), log, term) else { return };
         tracked.leader.backlog = backlog.unwrap_or_default();
         let Claimed { claim, restart, transactions } = match result {
             Ok(claimed) => claimed,
-            Err(error) => return self.end_task(cx, replicas, log, Err(error)),
+            Err(error) => return self.end_task(cx, replicas.table(), log, Err(error)),
         };
         if let Some(seed) = restart {
             // The new log begins another term, whose claim confirms it.
@@ -308,7 +308,7 @@ impl RemoteLogManager {
         tracked.leader.accept(claim);
         replicas.release_leader(cx, log);
         end_transactions(cx, replicas, log, manifest.end, &transactions);
-        publish(cx, replicas, log, manifest);
+        publish(cx, replicas.table_mut(), log, manifest);
         // A claim alone does not end a failure: the task after it may fail again.
         self.set_phase(log, Phase::Due(cx.now));
     }
@@ -317,7 +317,7 @@ impl RemoteLogManager {
     pub(super) fn run_leader_task(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        replicas: &mut ReplicaManager,
+        replicas: &mut Replicas,
         log: LogId,
         settings: &Arc<RemoteSettings>,
         is_upload: bool,
@@ -400,7 +400,7 @@ impl RemoteLogManager {
         let term = tracked.term;
         let generation = tracked.role.generation;
         if stable < last_stable && (task.is_overdue || mode == Mode::Tiered) {
-            tiered::sync_for_upload(cx, replicas.table_mut(), log);
+            tiered::sync_for_upload(cx, replicas, log);
         }
         let work = move |store: Store, local: Snapshot| async move {
             let mut progress = Progress::default();
@@ -415,7 +415,7 @@ impl RemoteLogManager {
                 manager.running_uploads -= usize::from(is_upload);
                 if result.is_ok()
                     && progress.warning.is_none()
-                    && let Some(tracked) = manager.current(replicas, log, term)
+                    && let Some(tracked) = manager.current(replicas.table(), log, term)
                 {
                     tracked.leader.erases &= !erases;
                     tiered::forget_short_retention(replicas.table_mut(), log, shortest);
@@ -444,7 +444,7 @@ impl RemoteLogManager {
         self.counters.count(Operation::Delete, progress.deletions, 0, progress.undeleted.0 > 0);
         let may_delete = self.health.is_reachable();
         // The role may have changed while the job ran. The next term has its own tasks.
-        let Some(tracked) = self.current(replicas, log, term) else { return };
+        let Some(tracked) = self.current(replicas.table(), log, term) else { return };
         let state = &mut tracked.leader;
         state.backlog = backlog.unwrap_or(state.backlog);
         state.undeleted = (state.undeleted.0 + progress.undeleted.0, state.undeleted.1 + progress.undeleted.1);
@@ -470,7 +470,7 @@ impl RemoteLogManager {
         // Compaction also makes local reads fail, but not repeatedly.
         let is_repeated = tracked.failures > 1 && tracked.failures.is_power_of_two();
         if result.as_ref().is_err_and(|error| is_repeated && error.kind == StoreErrorKind::Local)
-            && let Some(hosted) = replicas.hosted(log)
+            && let Some(hosted) = replicas.table().hosted(log)
             && let Ok(leader) = hosted.leader()
         {
             let uploaded = state.manifest.as_ref().filter(|_| !hosted.settings.compact).map_or(0, |known| known.end);
@@ -484,8 +484,8 @@ impl RemoteLogManager {
             Ok(claim) => {
                 let manifest = Arc::clone(&claim.manifest);
                 state.accept(claim);
-                publish(cx, replicas, log, manifest);
-                end_recovery(cx, replicas, log);
+                publish(cx, replicas.table_mut(), log, manifest);
+                end_recovery(cx, replicas.table(), log);
                 warning.map_or(Ok(progress.has_more), Err)
             }
             Err(error) => Err(error),
@@ -493,7 +493,7 @@ impl RemoteLogManager {
         if let Some(trim) = progress.local_trim.filter(|_| may_delete) {
             tiered::trim_local(cx, replicas.table_mut(), log, trim);
         }
-        self.end_task(cx, replicas, log, ended);
+        self.end_task(cx, replicas.table(), log, ended);
     }
 }
 
@@ -521,7 +521,7 @@ fn topic_info(cx: &Cx<'_, '_>, hosted: &HostedReplica) -> TopicInfo {
 }
 
 /// Lets readers use a manifest. A backup, and a history that the log does not continue, add nothing to the local log.
-pub(super) fn publish(cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId, manifest: Arc<Manifest>) {
+pub(super) fn publish(cx: &mut Cx<'_, '_>, replicas: &mut Replicas, log: LogId, manifest: Arc<Manifest>) {
     // A held leader that is released may still have to wait for a new leader epoch.
     let Ok(start) = replicas.leader_at(log, -1).map(Leader::start) else { return };
     let is_served = manifest.is_tiered && manifest.diverged_at == 0;
@@ -530,7 +530,7 @@ pub(super) fn publish(cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: L
         return;
     }
     let manifest = if is_served { manifest } else { Arc::new(Manifest { start, end: start, ..Manifest::default() }) };
-    tiered::publish_manifest(cx, replicas.table_mut(), log, manifest);
+    tiered::publish_manifest(cx, replicas, log, manifest);
 }
 
 /// Writes the markers that were lost with the records after the manifest's `end`. No coordinator sends them again.
@@ -542,11 +542,11 @@ fn end_transactions(
     transactions: &[OpenTransaction],
 ) {
     // A mirror copies the markers again, at their offsets.
-    if replicas.hosted(log).is_some_and(HostedReplica::is_read_only) {
+    if replicas.table().hosted(log).is_some_and(HostedReplica::is_read_only) {
         return;
     }
     for txn in transactions {
-        let known = replicas.leader_at(log, -1).ok().and_then(|leader| leader.producers().get(txn.producer_id));
+        let known = replicas.table().leader_at(log, -1).ok().and_then(|leader| leader.producers().get(txn.producer_id));
         // The local log may have the marker.
         let Some(producer) = known.filter(|known| known.txn_first_offset.is_some_and(|first| first < end)) else {
             continue;

@@ -16,7 +16,7 @@ mod truncate;
 pub(crate) use read::{ReadFailure, ReadResult};
 
 use super::context::{Cx, Event};
-use super::replica_manager::{HostedReplica, ReplicaManager, Replicas, State};
+use super::replica_manager::{HostedReplica, Replicas, State};
 use crate::config::{BrokerSettings, RemoteSettings};
 use crate::event::Level;
 use crate::meta::splitmix;
@@ -156,7 +156,7 @@ impl RemoteLogManager {
     }
 
     #[inline]
-    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
+    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut Replicas) {
         if self.settings.is_some() {
             self.run_due(cx, replicas);
         }
@@ -184,7 +184,7 @@ impl RemoteLogManager {
         assert_eq!(self.health.failing_partitions(), failing, "a failure is forgotten with its term");
     }
 
-    fn run_due(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
+    fn run_due(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut Replicas) {
         if !Arc::ptr_eq(&self.source, cx.settings) {
             self.reconfigure(cx);
         }

@@ -92,8 +92,8 @@ impl RemoteLogManager {
         let search_local = move |cx: &mut Cx<'_, '_>, operation: Callback<QueryResult>| {
             let operation = remote_call(move |manager, cx, replicas, found: QueryResult| {
                 // Records may have left the disk after the bucket was searched up to them.
-                match replicas.leader_at(log, -1).is_ok_and(|leader| leader.start() > local_start) {
-                    true => manager.find_time(cx, replicas, (log, timestamp, upto), timeout_ms, operation),
+                match replicas.table().leader_at(log, -1).is_ok_and(|leader| leader.start() > local_start) {
+                    true => manager.find_time(cx, replicas.table(), (log, timestamp, upto), timeout_ms, operation),
                     false => cx.complete(operation, found),
                 }
             });
@@ -169,7 +169,7 @@ impl RemoteLogManager {
             manager.pending_reads -= 1;
             manager.fetch_quota.charge(cx.now, rate, bytes);
             manager.counters.count(Operation::Fetch, 1, bytes, result.is_err());
-            if let (Err(error), Some(hosted)) = (&result, replicas.hosted(log)) {
+            if let (Err(error), Some(hosted)) = (&result, replicas.table().hosted(log)) {
                 // Retention may have deleted a missing object since the read began.
                 manager.health.report_read(cx, &hosted.name, error, error.kind == StoreErrorKind::Damaged);
                 if error.kind == StoreErrorKind::NotFound {
@@ -189,8 +189,8 @@ fn read_local(cx: &mut Cx<'_, '_>, leader: &Leader, read: Read, operation: Callb
     let aborted = leader.producers().aborted(read.offset, read.upto);
     let operation = remote_call(move |manager, cx, replicas, result: QueryResult| {
         // Storage skips what local retention has deleted meanwhile.
-        if replicas.leader_at(read.log, -1).is_ok_and(|leader| read.offset < leader.start()) {
-            return manager.read(cx, replicas, read, operation);
+        if replicas.table().leader_at(read.log, -1).is_ok_and(|leader| read.offset < leader.start()) {
+            return manager.read(cx, replicas.table(), read, operation);
         }
         let result = match result {
             QueryResult::Content(Ok(batches)) => Ok(RemoteRead { batches, aborted }),

@@ -25,13 +25,7 @@ pub(super) enum Truncation {
 impl RemoteLogManager {
     /// Removes the records at and above `to` from the bucket. Returns whether that is done, and the partition is led
     /// here. The caller polls, also after it has truncated the local log.
-    pub(crate) fn truncate(
-        &mut self,
-        cx: &mut Cx<'_, '_>,
-        replicas: &mut ReplicaManager,
-        log: LogId,
-        to: Offset,
-    ) -> bool {
+    pub(crate) fn truncate(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId, to: Offset) -> bool {
         let Some(hosted) = replicas.hosted(log).filter(|hosted| hosted.leader().is_ok()) else { return false };
         // The next claim finds that the log does not continue its backup, which stays until the log replaces it.
         let is_replacing = cx.image.mirrored_row_of(hosted.name.topic_id).is_some_and(|row| row.is_replacing);
@@ -89,17 +83,17 @@ impl RemoteLogManager {
     ) {
         self.counters.count(Operation::Metadata, 1, 0, result.is_err());
         // The role may have changed while the job ran. The next term has its own tasks.
-        let Some(tracked) = self.current(replicas, log, term) else { return };
+        let Some(tracked) = self.current(replicas.table(), log, term) else { return };
         match result {
             Ok((_, Some(seed))) => self.restart_leader(cx, replicas, log, seed),
             Ok((claim, None)) => {
                 let manifest = Arc::clone(&claim.manifest);
                 tracked.leader.accept(claim);
                 tracked.leader.truncation = Some(Truncation::Done(to));
-                publish(cx, replicas, log, manifest);
-                self.end_task(cx, replicas, log, Ok(false));
+                publish(cx, replicas.table_mut(), log, manifest);
+                self.end_task(cx, replicas.table(), log, Ok(false));
             }
-            Err(error) => self.end_task(cx, replicas, log, Err(error)),
+            Err(error) => self.end_task(cx, replicas.table(), log, Err(error)),
         }
     }
 
@@ -111,11 +105,11 @@ impl RemoteLogManager {
         log: LogId,
         seed: LogSeed,
     ) {
-        let hosted = replicas.hosted(log).expect(IS_HOSTED);
+        let hosted = replicas.table().hosted(log).expect(IS_HOSTED);
         if hosted.leader().is_ok() {
             // The topic's state may have changed while the job ran.
             if !hosted.is_truncating() {
-                return self.end_task(cx, replicas, log, Ok(true));
+                return self.end_task(cx, replicas.table(), log, Ok(true));
             }
             replicas.suspend_leader(cx, log);
         }

@@ -130,7 +130,7 @@ impl Repairs {
                 if log == META_LOG && !ranges.is_empty() {
                     metadata.request_snapshot(cx);
                 }
-                self.on_damage(cx, replicas, log, &ranges);
+                self.on_damage(cx, replicas.table(), log, &ranges);
                 damage::set_damaged_ranges(cx, replicas.table_mut(), log, ranges);
             }
             ScrubEvent::Verified { log, offsets, is_complete } => self.on_verified(cx, log, &offsets, is_complete),
@@ -143,7 +143,7 @@ impl Repairs {
                     self.record(log, &range, source, Outcome::Mismatch);
                 }
                 (_, Err(RepairError::Failed(reason))) => {
-                    cx.log(Level::Warn, format!("cannot repair {}: {reason}", status::log_name(replicas, log)));
+                    cx.log(Level::Warn, format!("cannot repair {}: {reason}", status::log_name(replicas.table(), log)));
                 }
                 _ => {}
             },

@@ -61,16 +61,16 @@ impl Repairs {
         remote: &RemoteLogManager,
         log: LogId,
     ) {
-        if log == META_LOG || !cx.status.logs_loaded() || cx.status.is_shut_down || replicas.is_recopying(log) {
-            return self.end_round(cx, replicas, log, false);
+        if log == META_LOG || !cx.status.logs_loaded() || cx.status.is_shut_down || replicas.table().is_recopying(log) {
+            return self.end_round(cx, replicas.table(), log, false);
         }
-        let Some(hosted) = replicas.hosted(log) else {
+        let Some(hosted) = replicas.table().hosted(log) else {
             self.tasks.remove(&log);
             return;
         };
         let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
         let (Some(known), Some((view, _))) = (known, hosted.open_replica()) else {
-            return self.end_round(cx, replicas, log, false);
+            return self.end_round(cx, replicas.table(), log, false);
         };
         let mut others: Vec<NodeId> = known.replicas.iter().copied().filter(|id| *id != cx.node).collect();
         others.shared_sort_by_key(|id| !known.isr.contains(id));
@@ -88,7 +88,7 @@ impl Repairs {
                 self.running.insert(log, Operation::Ask);
                 let offsets = range.start.max(view.start())..range.end;
                 let operation = repair_call(move |repairs, cx, replicas, result| {
-                    let hosted = replicas.hosted(log).filter(|hosted| hosted.generation == generation);
+                    let hosted = replicas.table().hosted(log).filter(|hosted| hosted.generation == generation);
                     repairs.on_fetched(cx, hosted, (log, range), source, is_last_resort, result);
                 });
                 return match source {
@@ -108,7 +108,7 @@ impl Repairs {
             let differs = |entry: &Entry| entry.tried.get(&Source::Replica(*leader)) == Some(&Outcome::Mismatch);
             task.entries.iter().all(|entry| entry.is_exhausted() && differs(entry))
         };
-        let source = damage::recopy_source(cx, replicas, replicas.dirs(), log);
+        let source = damage::recopy_source(cx, replicas.table(), replicas.dirs(), log);
         if let Some(leader) = source.filter(needs_recopy).filter(|id| is_up(cx, *id)) {
             self.running.insert(log, Operation::Ask);
             let operation = repair_call(move |repairs, cx, replicas, result| {
@@ -124,9 +124,9 @@ impl Repairs {
         }
         // Leadership would rotate for ever among replicas that all lack the same records.
         if task.entries.iter().any(|entry| entry.tried.values().any(|outcome| *outcome != Outcome::Missing)) {
-            step_aside(cx, replicas, log);
+            step_aside(cx, replicas.table(), log);
         }
-        self.end_round(cx, replicas, log, true);
+        self.end_round(cx, replicas.table(), log, true);
     }
 
     /// `hosted` is `None` if the log was truncated or deleted meanwhile.
@@ -176,7 +176,7 @@ impl Repairs {
         match RecopyAnswer::parse(result) {
             Ok(RecopyAnswer::Approved) if self.tasks.contains_key(&log) => replicas.begin_recopy(cx, log, leader),
             Ok(RecopyAnswer::RetryLater) => {}
-            _ => return self.end_round(cx, replicas, log, true),
+            _ => return self.end_round(cx, replicas.table(), log, true),
         }
         for entry in self.tasks.get_mut(&log).into_iter().flat_map(|task| &mut task.entries) {
             entry.state = RangeState::Repairing;

@@ -138,7 +138,7 @@ impl Repairs {
     }
 
     pub fn request_producers(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, restart: PendingRestart) {
-        let Some(hosted) = replicas.hosted(restart.log) else { return };
+        let Some(hosted) = replicas.table().hosted(restart.log) else { return };
         if !is_up(cx, restart.leader) {
             return replicas.restart_follower(cx, restart, Err(ErrorCode::InvalidRequest));
         }

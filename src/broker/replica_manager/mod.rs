@@ -91,7 +91,6 @@ use replicas::Role;
 use space::FullDirs;
 use startup::Startup;
 use state::Transition;
-use std::ops::Deref;
 use suspension::Suspensions;
 use throttles::Throttles;
 use traffic::Traffic;
@@ -144,16 +143,6 @@ pub(crate) struct PartsMut<'a> {
     pub rejections: &'a mut Rejections,
     pub checkpoints: &'a mut HighWatermarkCheckpoints,
     pub cleanups: &'a mut CleanupSchedule,
-}
-
-/// Any component may look replicas up, and one that does nothing else takes only `&Replicas`.
-impl Deref for ReplicaManager {
-    type Target = Replicas;
-
-    #[inline]
-    fn deref(&self) -> &Replicas {
-        &self.replicas
-    }
 }
 
 impl ReplicaManager {
@@ -239,6 +228,12 @@ impl ReplicaManager {
 
 /// Access to the parts.
 impl ReplicaManager {
+    /// The table, in which any component may look replicas up. A function that does nothing else takes `&Replicas`.
+    #[inline]
+    pub(crate) fn table(&self) -> &Replicas {
+        &self.replicas
+    }
+
     /// The table, for the functions that change a replica but no other part.
     #[inline]
     pub(crate) fn table_mut(&mut self) -> &mut Replicas {

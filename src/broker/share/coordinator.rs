@@ -232,7 +232,7 @@ impl ShareCoordinator {
         command: StateRequest,
         operation: Callback<StateResult>,
     ) {
-        let (partition, state_cx) = match self.admit(cx, replicas, key, &command) {
+        let (partition, state_cx) = match self.admit(cx, replicas.table(), key, &command) {
             Ok(admitted) => admitted,
             Err(error) => return cx.complete(operation, Err(error)),
         };
@@ -346,7 +346,7 @@ impl ShareCoordinator {
 
     /// Deletes the records of a state log below `offset`, whose snapshots are committed, once every member has synced
     /// those. Under load, that is true only at the next call.
-    pub fn prune(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId, offset: Offset) {
+    pub fn prune(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId, offset: Offset) {
         let Ok(leader) = replicas.leader_at(log, -1) else { return };
         let latest = Redundant { below: offset, snapshots_end: leader.high_watermark() };
         let earlier = self.redundant.insert(log, latest);
@@ -361,7 +361,7 @@ impl ShareCoordinator {
 
     /// Activates loaded shards, and runs the periodic snapshots and pruning.
     pub fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
-        self.runtime.retry_loads(cx, replicas);
+        self.runtime.retry_loads(cx, replicas.table());
         let image = cx.image;
         let settings = &cx.settings.share;
         let cold_ms = settings.cold_snapshot_interval_ms;
@@ -376,12 +376,12 @@ impl ShareCoordinator {
             }
         }
         if let Some(partition) = self.cold_snapshots.advance(cx.now, cold_ms, &self.runtime)
-            && let Ok((_, state_cx)) = self.check(cx, replicas, partition, true)
+            && let Ok((_, state_cx)) = self.check(cx, replicas.table(), partition, true)
         {
             self.append(cx, replicas, partition, &|shard| shard.snapshot_cold(state_cx, cold_ms));
         }
         if let Some(partition) = self.pruning.advance(cx.now, prune_ms, &self.runtime)
-            && let Ok((log, state_cx)) = self.check(cx, replicas, partition, true)
+            && let Ok((log, state_cx)) = self.check(cx, replicas.table(), partition, true)
         {
             self.runtime.write(cx, replicas, partition, |shard, _| Write {
                 records: Vec::new(),

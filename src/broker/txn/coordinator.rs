@@ -223,10 +223,11 @@ impl TxnCoordinator {
             let retry = |(): ()| txn::Reply::Refused(ErrorCode::CoordinatorLoadInProgress);
             return TxnCoordinator::enable(cx, map(operation, retry));
         }
-        let partition = match partition.and_then(|partition| self.check(cx, replicas, partition).map(|()| partition)) {
-            Ok(partition) => partition,
-            Err(code) => return cx.complete(operation, txn::Reply::Refused(code)),
-        };
+        let partition =
+            match partition.and_then(|partition| self.check(cx, replicas.table(), partition).map(|()| partition)) {
+                Ok(partition) => partition,
+                Err(code) => return cx.complete(operation, txn::Reply::Refused(code)),
+            };
         if self.lacks_memory(cx, (partition, transactional_id), &command) {
             return cx.complete(operation, txn::Reply::Refused(ErrorCode::CoordinatorLoadInProgress));
         }
@@ -291,7 +292,7 @@ impl TxnCoordinator {
         operation: Callback<Result<Vec<Description>, ErrorCode>>,
     ) {
         let partitions: Vec<Partition> = self.runtime.shards().map(|(partition, _)| partition).collect();
-        if let Err(code) = partitions.iter().try_for_each(|partition| self.check(cx, replicas, *partition)) {
+        if let Err(code) = partitions.iter().try_for_each(|partition| self.check(cx, replicas.table(), *partition)) {
             let code = if code == ErrorCode::NotCoordinator { ErrorCode::CoordinatorLoadInProgress } else { code };
             return cx.complete(operation, Err(code));
         }
@@ -390,7 +391,7 @@ impl TxnCoordinator {
 
     /// Activates loaded shards, runs due timers and sends due markers.
     pub fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, peers: &mut TxnPeers) {
-        self.runtime.retry_loads(cx, replicas);
+        self.runtime.retry_loads(cx, replicas.table());
         if cx.now >= self.held_until {
             for (id, command, operation) in std::mem::take(&mut self.held) {
                 self.submit(cx, replicas, &id, command, operation);

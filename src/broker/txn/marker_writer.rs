@@ -30,7 +30,7 @@ pub fn write_markers(
 ) {
     let mut append = |(topic, index): &TopicPartition| -> Result<(LogId, Offset), ErrorCode> {
         let id = cx.image.topic(topic).map(|topic| topic.id).filter(|id| cx.image.partition(*id, *index).is_some());
-        let log = replicas.find(id.ok_or(ErrorCode::UnknownTopicOrPartition)?, *index);
+        let log = replicas.table().find(id.ok_or(ErrorCode::UnknownTopicOrPartition)?, *index);
         let log = log.ok_or(ErrorCode::NotLeaderOrFollower)?;
         let end = match topic.as_str() {
             OFFSETS_TOPIC => groups.write_marker(cx, replicas, *index, &write.marker, write.protocol),

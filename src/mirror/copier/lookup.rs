@@ -61,8 +61,10 @@ impl Copier {
         self.lookup.starts = None;
         cx.wake_at(cx.now);
         for ((name, index), start) in starts {
-            let log = plan.topics.get(&name).and_then(|topic| cx.replicas.find(topic.id, index));
-            let Some((log, Ok(leader))) = log.map(|log| (log, cx.replicas.leader_at(log, -1))) else { continue };
+            let log = plan.topics.get(&name).and_then(|topic| cx.replicas.table().find(topic.id, index));
+            let Some((log, Ok(leader))) = log.map(|log| (log, cx.replicas.table().leader_at(log, -1))) else {
+                continue;
+            };
             let Some(copy) = self.copies.get_mut(&log).filter(|copy| copy.needs_start) else { continue };
             let source_leader = copy.source_leader;
             match start {

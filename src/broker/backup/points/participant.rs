@@ -246,7 +246,9 @@ impl Part {
             parts.txns.hold_commits(0);
             return self.upload(cx, parts);
         }
-        let led = || parts.replicas.all_hosted().filter_map(|(log, hosted)| Some((log, hosted, hosted.leader().ok()?)));
+        let led = || {
+            parts.replicas.table().all_hosted().filter_map(|(log, hosted)| Some((log, hosted, hosted.leader().ok()?)))
+        };
         let hashes =
             led().map(|(_, hosted, leader)| term_hash(hosted.name.topic_id, hosted.name.partition, leader.epoch));
         let leaders = hashes.fold(0, i64::wrapping_add);
@@ -293,9 +295,10 @@ impl Part {
                 continue;
             }
             let cut = self.contents.cuts.get_mut(&(topic, partition)).expect("a pending partition has a cut");
-            let log = parts.replicas.find(topic, partition).filter(|log| parts.replicas.leader_at(*log, epoch).is_ok());
+            let replicas = parts.replicas.table();
+            let log = replicas.find(topic, partition).filter(|log| replicas.leader_at(*log, epoch).is_ok());
             let (log, hosted) =
-                log.and_then(|log| Some((log, parts.replicas.hosted(log)?))).ok_or("its partitions have changed")?;
+                log.and_then(|log| Some((log, replicas.hosted(log)?))).ok_or("its partitions have changed")?;
             if hosted.has_lost_hold() {
                 return Err("compaction could not wait for its uploads any longer");
             }

@@ -281,7 +281,7 @@ impl ReplicaFetcher {
                 break (node, parts);
             }
             let state = self.leaders.get(node)?;
-            if state.is_idle(|| replicas.followed_from(node).is_some() || state.contact.needs_probe()) {
+            if state.is_idle(|| replicas.table().followed_from(node).is_some() || state.contact.needs_probe()) {
                 self.leaders.sleep(index, state.sent.front().map(|sent| sent.at));
             } else {
                 index += 1;

@@ -23,7 +23,7 @@ struct Followers<'a, 's, 'e> {
 impl<'a> Followers<'a, '_, '_> {
     /// `None` unless the log follows this leader and may fetch.
     fn get(&self, log: LogId) -> Option<(&'a Follower, &'a HostedReplica)> {
-        let hosted = self.replicas.hosted(log)?;
+        let hosted = self.replicas.table().hosted(log)?;
         // A damaged replica must be reported to the controller first, because fetching would hide the loss.
         let awaits_report = hosted.integrity.is_damage_unreported() && self.replicas.dirs().have_ids();
         let may_fetch = !awaits_report && !hosted.suspension.is_stalled;
@@ -62,7 +62,7 @@ impl ReplicaFetcher {
             return None;
         }
 
-        let followed = replicas.followed_from(leader);
+        let followed = replicas.table().followed_from(leader);
         if !state.has_session() || state.broker_epoch != cx.status.broker_epoch {
             // A new session or broker epoch needs all positions again.
             state.due.extend(followed.into_iter().flatten());
@@ -70,7 +70,7 @@ impl ReplicaFetcher {
         }
         state.request_seq += 1;
         let parts = state.take_positions(&followers);
-        let syncs = if state.synced.is_empty() { Vec::new() } else { state.take_syncs(replicas) };
+        let syncs = if state.synced.is_empty() { Vec::new() } else { state.take_syncs(replicas.table()) };
 
         let is_fetching = !state.sent.is_empty();
         if state.reads_synced && is_fetching && parts.is_empty() && !syncs.is_empty() {

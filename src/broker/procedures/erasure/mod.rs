@@ -126,8 +126,8 @@ fn erase_copies(broker: &mut Broker, topic: &str, begins: bool, out: &mut Vec<Ef
     }
     let logs: Vec<LogId> = replicas_of(broker, topic).map(|(log, _)| log).collect();
     for log in logs {
-        broker.replicas.cleanups().clean_now(cx!(broker, out), &broker.replicas, log);
-        let hosted = broker.replicas.hosted(log).expect("the partition is hosted");
+        broker.replicas.cleanups().clean_now(cx!(broker, out), broker.replicas.table(), log);
+        let hosted = broker.replicas.table().hosted(log).expect("the partition is hosted");
         if broker.remote.erase(broker.state.now, hosted, log, begins) {
             pending = Some("objects in the remote store");
         }
@@ -153,12 +153,12 @@ fn deleted_topics(broker: &Broker, topic: &str) -> Vec<TopicBackup> {
 }
 
 fn replicas_of<'a>(broker: &'a Broker, topic: &str) -> impl Iterator<Item = (LogId, &'a HostedReplica)> {
-    broker.replicas.all_hosted().filter(move |(_, hosted)| hosted.name.topic == topic)
+    broker.replicas.table().all_hosted().filter(move |(_, hosted)| hosted.name.topic == topic)
 }
 
 /// The id of a hosted topic whose objects, if it has any, no leader maintains.
 fn unmanaged_topic(broker: &Broker, topic: &str) -> Option<TopicId> {
     broker.remote.settings()?;
-    let (_, hosted) = broker.replicas.all_hosted().find(|(_, hosted)| hosted.name.topic == topic)?;
+    let (_, hosted) = broker.replicas.table().all_hosted().find(|(_, hosted)| hosted.name.topic == topic)?;
     Mode::of(&hosted.remote.settings).is_none().then_some(hosted.name.topic_id)
 }

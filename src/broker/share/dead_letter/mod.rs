@@ -317,8 +317,8 @@ impl DeadLetterWriter {
     }
 
     fn read(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, mut job: Box<DeadLetterJob>) {
-        let log = replicas.find(job.range.key.topic_id, job.range.key.partition);
-        let Some(leader) = log.and_then(|log| replicas.leader_at(log, -1).ok()) else {
+        let log = replicas.table().find(job.range.key.topic_id, job.range.key.partition);
+        let Some(leader) = log.and_then(|log| replicas.table().leader_at(log, -1).ok()) else {
             // The new leader resumes the range.
             return self.finish(cx, *job, Err(ErrorCode::NotLeaderOrFollower.into()));
         };
@@ -353,7 +353,7 @@ impl DeadLetterWriter {
         if leader >= 0 && leader != cx.node {
             return self.peers.push(leader, DeadLetterBatch { topic_id, partition, bytes }, job);
         }
-        let Some(log) = replicas.find(topic_id, partition).filter(|_| leader == cx.node) else {
+        let Some(log) = replicas.table().find(topic_id, partition).filter(|_| leader == cx.node) else {
             let message = "the dead-letter partition has no leader";
             return self.fail(cx, *job, ShareError::new(ErrorCode::LeaderNotAvailable, message));
         };

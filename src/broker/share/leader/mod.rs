@@ -116,7 +116,7 @@ impl SharePartitionManager {
     ) {
         match (self.update_session(cx, &request), request.fetch) {
             (Ok(()), _) => {
-                self.begin_request(cx, replicas, request, operation);
+                self.begin_request(cx, replicas.table(), request, operation);
                 self.run(cx, replicas);
             }
             // The client retries at once, so this error is delayed as an empty response would be.
@@ -159,10 +159,12 @@ impl SharePartitionManager {
     /// Drops the log's share-partitions. Their locks end, and the next leader loads the stored state.
     pub fn on_leader_lost(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
         let ids: Vec<CacheId> = self.by_log.range((log, 0)..=(log, CacheId::MAX)).map(|(_, id)| *id).collect();
-        let is_suspended = replicas.check_not_suspended(log).is_err();
+        let is_suspended = replicas.table().check_not_suspended(log).is_err();
         for id in ids {
             // A suspended leader may resume, and its members still hold their locks then.
-            if let Some(cached) = self.cache.get_mut(&id).filter(|c| is_suspended && c.is_of_current_epoch(replicas)) {
+            if let Some(cached) =
+                self.cache.get_mut(&id).filter(|c| is_suspended && c.is_of_current_epoch(replicas.table()))
+            {
                 let fetches = std::mem::take(&mut cached.fetches);
                 self.fail_fetches(cx, fetches, &ErrorCode::NotLeaderOrFollower.into());
                 continue;
@@ -478,7 +480,7 @@ impl SharePartitionManager {
     fn run(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
         loop {
             if let Some(id) = self.changed.pop_first() {
-                self.maintain(cx, replicas, id);
+                self.maintain(cx, replicas.table(), id);
             } else if let Some(request) = self.runnable.pop_first() {
                 self.advance(cx, replicas, request);
             } else {
@@ -518,7 +520,7 @@ impl SharePartitionManager {
     }
 
     fn advance(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, request: RequestId) {
-        if self.poll_fetch(cx, replicas, request) {
+        if self.poll_fetch(cx, replicas.table(), request) {
             self.finish_fetch(cx, replicas, request);
         }
         if self.requests.get(&request).is_some_and(|pending| pending.open_writes == 0 && pending.fetch.is_none())
