@@ -4,7 +4,7 @@ use super::restore_backup::error_fields;
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, cx, respond};
 use crate::message;
-use crate::meta::controller::health::set_demoted;
+use crate::meta::controller::set_demoted;
 use crate::meta::{ControllerContext, Refusal, Reply};
 use crate::step::Effect;
 use crate::wire::Str;

@@ -3,8 +3,8 @@
 //!
 //! Unlike in Kafka, a replica may also leave the ISR or depose its leader: see [`IsrIntent`].
 
+use super::ControllerContext;
 use super::command::{IsrChange, PartitionState, Reply};
-use super::context::ControllerContext;
 use super::elect::{ElectionMode, PartitionChangeBuilder};
 use super::replication_policy::ReplicationPolicy;
 use crate::error::ErrorCode;
@@ -92,7 +92,7 @@ fn change_isr(
     records: &mut Vec<MetadataRecord>,
 ) -> Result<IsrOutcome, ErrorCode> {
     let (topic, partition) = find(cx.image(), &part)?;
-    if cx.elections.expels_successors(&cx.observer, broker, &part, partition) {
+    if cx.elections().expels_successors(cx.observer(), broker, &part, partition) {
         // A duplicate may be accepted later. That is safe, because the leader then waits for a larger ISR.
         return Err(ErrorCode::OperationNotAttempted);
     }
@@ -100,8 +100,8 @@ fn change_isr(
     let policy = ReplicationPolicy::of(cx, &topic.name);
     let min_isr = partition.effective_min_isr(policy.min_isr_for(crate::meta::NO_LEADER));
     if !are_eligible
-        || cx.elections.adds_stalled_replica(cx, &part, partition)
-        || cx.elections.adds_lagging_replica(&part, partition, min_isr)
+        || cx.elections().adds_stalled_replica(cx, &part, partition)
+        || cx.elections().adds_lagging_replica(&part, partition, min_isr)
     {
         // A duplicate of this proposal may still be in flight. Bump the partition epoch so that it is rejected too.
         let newer = PartitionChangeRecord {

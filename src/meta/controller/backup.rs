@@ -1,9 +1,9 @@
 //! The controller's decisions for backup and restore: the backup id, deleted topics and their grace periods, restored
 //! topics and settings, and the merge of the bucket's metadata after a recovery.
 
+use super::ControllerContext;
 use super::command::{ConfigChange, DryRun, NewTopic, Refusal, Reply};
 use super::configs::decide_configs;
-use super::context::ControllerContext;
 use super::limits::ReplicaBudget;
 use super::producer_ids::PRODUCER_ID_RANGE;
 use super::security::decide_security;
@@ -54,9 +54,9 @@ pub(crate) enum RestoreMethod {
 pub(crate) fn decide_backup_write(cx: &mut ControllerContext) -> Decision {
     let writes = cx.image().backup_writes().unwrap_or(0) + 1;
     let mut records =
-        vec![set(BackupField::Writes(Some(writes))), set(BackupField::ReportsTo(Some((cx.node, writes))))];
+        vec![set(BackupField::Writes(Some(writes))), set(BackupField::ReportsTo(Some((cx.node(), writes))))];
     if cx.image().backup_id().is_none() {
-        records.push(set(BackupField::Id(Some(cx.seeds.new_id(cx.metadata.image())))));
+        records.push(set(BackupField::Id(Some(cx.new_id()))));
     }
     Ok((records, Reply::Done))
 }
@@ -64,9 +64,9 @@ pub(crate) fn decide_backup_write(cx: &mut ControllerContext) -> Decision {
 /// The table records that accompany a topic's deletion. Its row stays until its objects are deleted.
 pub(super) fn records_of_deletion(cx: &ControllerContext, topic: &TopicImage) -> Vec<MetadataRecord> {
     let mut records = cx.image().tables().restored_topics.delete(topic.id);
-    let may_have_objects = cx.image().backup_id().is_some() || RemoteSettings::of(&cx.settings).is_some();
-    if may_have_objects && let Some(backup) = TopicBackup::of(cx.image(), &cx.settings, topic) {
-        let row = TopicBackup { deleted_at: Some(cx.now), ..backup };
+    let may_have_objects = cx.image().backup_id().is_some() || RemoteSettings::of(cx.settings()).is_some();
+    if may_have_objects && let Some(backup) = TopicBackup::of(cx.image(), cx.settings(), topic) {
+        let row = TopicBackup { deleted_at: Some(cx.now()), ..backup };
         records.extend(row.into_records(cx.image()));
     }
     records
@@ -130,12 +130,12 @@ pub(crate) fn decide_restore(cx: &mut ControllerContext, restore: Restore, dry_r
     }
     // A broker must know of the restore when it opens a log, so these records come first.
     let tables = cx.image().tables();
-    let origin = RestoredTopic { restored_at: cx.now, is_copying: in_place.is_none(), ..origin };
+    let origin = RestoredTopic { restored_at: cx.now(), is_copying: in_place.is_none(), ..origin };
     let mut all = tables.restored_topics.replace(created.id, &origin.row(&cuts));
     match method {
         RestoreMethod::InPlace(_) => all.extend(tables.remote_topics.delete(source.id)),
         RestoreMethod::Replace if !tables.remote_topics.contains(&source.id) => {
-            let row = TopicBackup { deleted_at: Some(cx.now), is_replaced: true, ..source };
+            let row = TopicBackup { deleted_at: Some(cx.now()), is_replaced: true, ..source };
             all.extend(row.into_records(cx.image()));
         }
         RestoreMethod::Replace | RestoreMethod::Copy => {
@@ -148,7 +148,7 @@ pub(crate) fn decide_restore(cx: &mut ControllerContext, restore: Restore, dry_r
     }
     if next_producer_id > cx.image().next_producer_id() {
         // The backup may be older than the source's last allocation.
-        all.push(MetadataRecord::producer_ids(cx.node, next_producer_id.saturating_add(PRODUCER_ID_RANGE)));
+        all.push(MetadataRecord::producer_ids(cx.node(), next_producer_id.saturating_add(PRODUCER_ID_RANGE)));
     }
     all.extend(records);
     if dry_run == DryRun::Yes {
@@ -159,10 +159,10 @@ pub(crate) fn decide_restore(cx: &mut ControllerContext, restore: Restore, dry_r
 
 /// A topic's configs, and those of its former defaults that a broker of this cluster may not share.
 fn restored_configs(cx: &ControllerContext, source: &TopicBackup) -> Overrides {
-    let is_only_broker = cx.settings.cluster.roles.broker && cx.image().brokers().count() <= 1;
+    let is_only_broker = cx.settings().cluster.roles.broker && cx.image().brokers().count() <= 1;
     let are_shared = is_only_broker
         || (cx.image().backup_state().defaults_agree && cx.image().brokers().all(|broker| !broker.fenced));
-    let defaults = if are_shared { cx.image().retention_defaults(&cx.settings) } else { Overrides::new() };
+    let defaults = if are_shared { cx.image().retention_defaults(cx.settings()) } else { Overrides::new() };
     let differing = source.defaults.iter().filter(|(name, value)| defaults.get(*name) != Some(value));
     differing.chain(&source.configs).map(|(name, value)| (name.clone(), value.clone())).collect_map()
 }
@@ -203,7 +203,7 @@ pub(crate) fn merge_backup(cx: &ControllerContext, newer: Option<&Image>) -> Vec
             continue;
         }
         let is_lost = topic.is_lost || topic.deleted_at.is_none();
-        let row = TopicBackup { is_lost, deleted_at: topic.deleted_at.or(Some(cx.now)), ..topic };
+        let row = TopicBackup { is_lost, deleted_at: topic.deleted_at.or(Some(cx.now())), ..topic };
         records.extend(row.into_records(cx.image()));
     }
     if let Some(newer) = newer {

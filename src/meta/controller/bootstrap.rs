@@ -3,7 +3,7 @@
 //!
 //! Every activation offers them again. The metadata shows which are recorded already, so each is written only once.
 
-use super::context::ControllerContext;
+use super::ControllerContext;
 use crate::config::security::{InitialUser, Mechanism};
 use crate::event::Level;
 use crate::meta::decoy_key::decoy_key_record;
@@ -61,8 +61,8 @@ impl Bootstrap {
 
     /// Creates the initial users that no controller has seen before, unless they exist.
     pub(super) fn apply_users(&self, cx: &mut ControllerContext) {
-        let settings = cx.settings.clone();
-        let seed = cx.seeds.id_seed();
+        let settings = cx.settings().clone();
+        let seed = cx.seeds().id_seed();
         for initial in &settings.security.initial_users {
             apply_user(cx, initial.name.clone(), initial.mechanism, || self.derive_credential(seed, initial));
         }

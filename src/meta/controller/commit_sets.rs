@@ -1,8 +1,8 @@
 //! Applies the changes of [commit sets](crate::meta::commit_set) that leaders propose, and keeps the sets away from nodes
 //! that would ignore them.
 
+use super::ControllerContext;
 use super::command::{ConfigChange, Refusal};
-use super::context::ControllerContext;
 use super::elect::PartitionChangeBuilder;
 use super::replication_policy::{ReplicationPolicy, has_own_unclean_elections};
 use crate::config::CommitRule;
@@ -36,10 +36,10 @@ pub(super) fn on_commit_sets(
     if cx.check_broker_epoch(id, epoch).is_err() {
         return;
     }
-    cx.elections.set_final_ends(id, ends);
+    cx.keep_final_ends(id, ends);
     // Leaders propose sets only while this is recorded, and withdraw theirs otherwise.
     let have_voters_support =
-        voter_without_commit_sets(cx).is_none() && cx.settings.cluster.is_cluster() && !has_own_unclean_elections(cx);
+        voter_without_commit_sets(cx).is_none() && cx.settings().cluster.is_cluster() && !has_own_unclean_elections(cx);
     if have_voters_support != cx.image().commit_defaults().have_voters_support {
         cx.apply(vec![voters_support_record(have_voters_support)]);
     }
@@ -74,7 +74,7 @@ fn decide_commit_set(
 
 /// A voter that is down counts as it did when all were last in contact.
 fn voter_without_commit_sets(cx: &ControllerContext) -> Option<NodeId> {
-    match cx.voter_support {
+    match cx.voter_support() {
         VoterSupport::Complete => None,
         VoterSupport::Unknown(id) => (!cx.image().commit_defaults().have_voters_support).then_some(id),
         VoterSupport::Lacking(id) => Some(id),

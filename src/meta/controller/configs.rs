@@ -1,8 +1,8 @@
 //! Changes of dynamic configs, with their consequences for the ELR, leader epochs and elections.
 
+use super::ControllerContext;
 use super::command::{ConfigChange, Reply};
 use super::commit_sets::check_commit_rule_change;
-use super::context::ControllerContext;
 use super::limits::check_config_size;
 use super::mirror::settings::{RETENTION, own_setting_records};
 use super::replication_policy::{ReplicationPolicy, check_flush_change, fence_page_cache_followers};
@@ -50,7 +50,7 @@ pub(super) fn decide_configs(cx: &mut ControllerContext, changes: Vec<ConfigChan
                         wanted.is_none_or(|wanted| wanted < ReplicationPolicy::of(cx, topic).min_isr_for(NO_LEADER));
                     records.extend((falls && has_elr(cx.image(), topic)).then(|| MetadataRecord::clear_elr(topic)));
                 }
-                UNCLEAN_LEADER_ELECTION_ENABLE => cx.elections.retry_unclean(cx.now),
+                UNCLEAN_LEADER_ELECTION_ENABLE => cx.retry_unclean_elections(),
                 _ => {}
             }
             records.push(MetadataRecord::config(resource, &name, key, value));

@@ -4,8 +4,8 @@
 //! records may come back with the directory. A replica that reappears in a different directory than the lost one is
 //! treated as new and empty.
 
+use super::ControllerContext;
 use super::command::{DirectoryAssignment, Reply};
-use super::context::ControllerContext;
 use super::elect::{self, ElectionMode, PartitionChangeBuilder};
 use super::replication_policy::ReplicationPolicy;
 use crate::error::ErrorCode;
@@ -100,7 +100,7 @@ fn assign_one(
     }
     let is_in_commit_set = cx.image().commit_set(assignment.topic, assignment.partition).contains(&id);
     let has_other_leader = known.leader != NO_LEADER && known.leader != id;
-    if is_recreated && is_in_commit_set && has_other_leader && !cx.sessions.has_outlived_start_of(known.leader, id) {
+    if is_recreated && is_in_commit_set && has_other_leader && !cx.sessions().has_outlived_start_of(known.leader, id) {
         // The leader may have failed together with this broker, whose disk is then needed for the comparison. It may
         // only be unmounted.
         return Err(ErrorCode::LeaderNotAvailable);

@@ -1,7 +1,7 @@
 //! Feature level updates (KIP-584). A request is applied atomically.
 
+use super::ControllerContext;
 use super::command::{DryRun, FeatureUpdate, LevelChange, Refusal, Registration, Reply};
-use super::context::ControllerContext;
 use crate::error::ErrorCode;
 use crate::meta::feature::{
     Feature, SHARE, STREAMS, TRANSACTION, equals_highest_level, level_records, unsupported_reason,
@@ -62,7 +62,7 @@ fn check_feature(cx: &ControllerContext, update: &FeatureUpdate) -> Result<(), S
         return Err("A feature version cannot be less than 0.".to_owned());
     }
     let supported = Feature::find(name);
-    let controller = format!("Local controller {}", cx.node);
+    let controller = format!("Local controller {}", cx.node());
     let brokers = cx.image().brokers().map(|broker| {
         let known = broker.features.iter().find(|(feature, ..)| feature == name).map(|(_, min, max)| (*min, *max));
         (format!("Broker {}", broker.id), known)

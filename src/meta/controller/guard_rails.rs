@@ -1,7 +1,7 @@
 //! The controller's checks of new topics and of registrations against the [guard rails](crate::meta::guard_rails).
 
+use super::ControllerContext;
 use super::command::{NewTopic, Refusal, Registration};
-use super::context::ControllerContext;
 use crate::collections::CollectMap;
 use crate::config::guard_rails::is_protected;
 use crate::event::Level;
@@ -19,7 +19,7 @@ pub(super) fn check_new_topic(cx: &ControllerContext, topic: &NewTopic) -> Resul
     if is_protected(&own) {
         cx.image().check_retention_agrees(&topic.name, &own).map_err(violation)?;
     }
-    let limits = cx.image().limits_for(&cx.settings, &topic.name);
+    let limits = cx.image().limits_for(cx.settings(), &topic.name);
     if limits.is_off() {
         return Ok(());
     }
@@ -27,8 +27,8 @@ pub(super) fn check_new_topic(cx: &ControllerContext, topic: &NewTopic) -> Resul
     let (partitions, factor) = match topic.assignments.first() {
         Some((_, replicas)) => (Some(topic.assignments.len()), Some(replicas.len())),
         None => (
-            or_default(topic.partitions, cx.settings.num_partitions),
-            or_default(topic.replication_factor.into(), cx.settings.default_replication_factor),
+            or_default(topic.partitions, cx.settings().num_partitions),
+            or_default(topic.replication_factor.into(), cx.settings().default_replication_factor),
         ),
     };
     let (Some(partitions), Some(factor @ 1..)) = (partitions, factor) else { return Ok(()) };
@@ -36,7 +36,7 @@ pub(super) fn check_new_topic(cx: &ControllerContext, topic: &NewTopic) -> Resul
     limits
         .check_partitions(partitions)
         .and_then(|()| limits.check_replication_factor(factor))
-        .and_then(|()| limits.check_min_isr(cx.image().lowest_min_isr(&cx.settings, &own)))
+        .and_then(|()| limits.check_min_isr(cx.image().lowest_min_isr(cx.settings(), &own)))
         .map_err(violation)
 }
 

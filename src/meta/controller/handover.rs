@@ -1,6 +1,6 @@
 //! Completes the [handovers](crate::meta::handover) that leaders offer, and ends those that other changes overtake.
 
-use super::context::ControllerContext;
+use super::ControllerContext;
 use super::elect::{ElectionMode, PartitionChangeBuilder};
 use super::replication_policy::ReplicationPolicy;
 use crate::collections::CollectMap;
@@ -20,7 +20,7 @@ pub(super) fn on_offers(cx: &mut ControllerContext, id: NodeId, epoch: i64, offe
     }
     let (stops, others): (Vec<_>, Vec<_>) = offers.into_iter().partition(|offer| offer.kind.is_stop());
     let stops = stops.into_iter().map(|offer| ((offer.topic, offer.partition), offer)).collect_map();
-    cx.sessions.set_stop_offers(id, stops);
+    cx.keep_stop_offers(id, stops);
     for offer in others {
         cx.apply(decide_offer(cx, id, offer));
     }

@@ -1,7 +1,7 @@
 //! Adds the [history](crate::meta::topic_history) of a topic to every decision that deletes it, moves a replica, or
 //! elects a leader whose log may be incomplete.
 
-use super::context::ControllerContext;
+use super::ControllerContext;
 use crate::meta::rows::TableRow;
 use crate::meta::topic_history::{ShortenedStart, TopicHistory, TopicHistoryField};
 use crate::meta::{Image, MetadataRecord};
@@ -17,7 +17,7 @@ pub(super) fn history_records(cx: &ControllerContext, record: &MetadataRecord) -
         // A restore can bring a topic back under its id.
         MetadataRecord::Topic(topic) => history.delete(topic.topic_id),
         MetadataRecord::RemoveTopic(topic) => {
-            let deleted = TopicHistory { deleted_at: Some(cx.now), ..TopicHistory::default() };
+            let deleted = TopicHistory { deleted_at: Some(cx.now()), ..TopicHistory::default() };
             [forget_oldest_deletions(cx.image()), history.replace(topic.topic_id, &deleted)].concat()
         }
         MetadataRecord::PartitionChange(change) if change.leader >= 0 || change.replicas.is_some() => {
@@ -36,7 +36,7 @@ pub(super) fn history_records(cx: &ControllerContext, record: &MetadataRecord) -
                 .collect();
             // A new controller cannot rule out a crash before the broker's first heartbeat.
             let may_have_crashed =
-                cx.elections.log_ends(after.leader).is_none_or(|ends| ends.contains_key(&(id, index)));
+                cx.elections().log_ends(after.leader).is_none_or(|ends| ends.contains_key(&(id, index)));
             let has_others = before.replicas.len().max(after.replicas.len()) > 1;
             if change.leader >= 0 && has_others && (after.recovering || may_have_crashed) {
                 fields.push(TopicHistoryField::UnverifiedEpoch((index, Some(after.leader_epoch))));

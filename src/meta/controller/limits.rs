@@ -1,8 +1,8 @@
 //! Limits on the number of replicas (`max.partitions.per.log.dir` per log directory of a broker) and on the size of
 //! dynamic configs, which every node keeps in memory and reloads at startup.
 
+use super::ControllerContext;
 use super::command::{ConfigChange, Refusal};
-use super::context::ControllerContext;
 use super::topics::Placement;
 use crate::error::ErrorCode;
 use crate::meta::image::{Image, Overrides};
@@ -34,7 +34,7 @@ impl ReplicaBudget {
     /// # Errors
     /// POLICY_VIOLATION if a broker would exceed its limit. Nothing is reserved in that case.
     pub fn reserve(&mut self, cx: &ControllerContext, new: &[Placement]) -> Result<(), Refusal> {
-        let each = cx.settings.max_partitions_per_log_dir;
+        let each = cx.settings().max_partitions_per_log_dir;
         let image = cx.image();
         let each = usize::try_from(each).unwrap_or(usize::MAX);
         let mut wanted: BTreeMap<NodeId, usize> = BTreeMap::new();

@@ -2,7 +2,7 @@
 //!
 //! Only the active controller makes decisions. This is the quorum leader, after [`Controller::activate`]. A decision is a
 //! function that takes the [`ControllerContext`] and returns records. Each subject has a file of such functions, and
-//! `decide` at the end of this file leads from a [`Command`] to its function.
+//! `decide` in `state_machine/mod.rs` leads from a [`Command`] to its function.
 //!
 //! Decisions are based on an image that includes uncommitted records. Nothing in it is exposed before
 //! [`Controller::commit_batch`] returns it, and each reply waits for its records. All other state exists only in memory,
@@ -21,16 +21,15 @@
 //! | `Bootstrap` | The features and users that a new cluster starts with |
 //! | `TokenExpiry` | The timer that deletes expired delegation tokens |
 //!
-//! The first five are in the context, because decisions depend on them. The others make decisions of their own.
+//! The first five are in the context, because decisions depend on them. The others make decisions of their own. Only the
+//! files in `state_machine` reach the context's fields. All others read it, and change it through its few transitions.
 
 mod alter;
 pub(crate) mod backup;
 mod bootstrap;
-mod brokers;
 mod command;
 mod commit_sets;
 mod configs;
-mod context;
 pub(crate) mod cordon;
 mod dirs;
 mod elect;
@@ -38,7 +37,6 @@ mod features;
 mod guard_rails;
 mod handover;
 pub(crate) mod heal;
-pub(crate) mod health;
 mod history;
 mod limits;
 pub(crate) mod mirror;
@@ -50,6 +48,7 @@ mod replication_policy;
 pub(crate) mod security;
 mod seeds;
 mod sessions;
+mod state_machine;
 mod token_expiry;
 mod topic_usage;
 mod topics;
@@ -65,381 +64,9 @@ pub use command::{
     PartitionSelection, PartitionState, Reassignment, Refusal, Registration, Reply,
 };
 pub(crate) use commit_sets::VoterSupport;
-pub(crate) use context::ControllerContext;
 pub use producer_ids::PRODUCER_ID_BLOCK;
 pub use replication_policy::static_config_features;
 pub(crate) use replication_policy::{registered_min_isr, selects_page_cache, static_min_isr};
+pub use state_machine::Controller;
+pub(crate) use state_machine::{ControllerContext, set_demoted};
 pub use topics::{TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name};
-
-use super::commit_set::default_rule_record;
-use super::healing::HealthReport;
-use super::{Image, MetadataRecord, NO_LEADER, SecurityChange};
-use crate::config::{BrokerSettings, CommitRule};
-use crate::event::{DisconnectReason, Level};
-use crate::flow::Tuning;
-use crate::health::Problem;
-use crate::types::{Millis, NodeId, Offset, TopicId, Uuid};
-use bootstrap::Bootstrap;
-use command::CommittedBatch;
-use elect::Elections;
-use heal::{Healer, HealingStatus};
-use observer::Observer;
-use producer_ids::LOST_PRODUCER_IDS;
-use std::sync::Arc;
-use token_expiry::TokenExpiry;
-
-/// The controller state machine.
-#[derive(Debug)]
-pub struct Controller {
-    cx: ControllerContext,
-    healer: Healer,
-    bootstrap: Bootstrap,
-    token_expiry: TokenExpiry,
-    is_active: bool,
-}
-
-impl Controller {
-    /// Creates an inactive controller with empty state. `seed` is used to generate topic ids.
-    pub fn new(node: NodeId, settings: Arc<BrokerSettings>, seed: [u64; 2]) -> Self {
-        Controller {
-            cx: ControllerContext::new(node, settings, seed),
-            healer: Healer::default(),
-            bootstrap: Bootstrap::default(),
-            token_expiry: TokenExpiry::default(),
-            is_active: false,
-        }
-    }
-
-    pub(crate) fn bootstrap_mut(&mut self) -> &mut Bootstrap {
-        &mut self.bootstrap
-    }
-
-    /// Updates the broker settings, which supply the topic defaults.
-    pub fn set_settings(&mut self, settings: Arc<BrokerSettings>) {
-        if settings.topic.unclean_leader_election_enable && !self.cx.settings.topic.unclean_leader_election_enable {
-            // Unclean election was just enabled, so run it immediately.
-            self.cx.elections.retry_unclean(0);
-        }
-        self.cx.settings = settings;
-        self.healer.wake(&self.cx, self.cx.now);
-    }
-
-    pub(crate) fn set_tuning(&mut self, tuning: Tuning) {
-        self.cx.tuning = tuning;
-    }
-
-    pub(crate) fn set_voter_support(&mut self, support: VoterSupport) {
-        self.cx.voter_support = support;
-    }
-
-    /// Makes this node the active controller, starting from the state committed below `end`. Every broker gets a full
-    /// session timeout to find the new controller.
-    pub fn activate(&mut self, now: Millis, state: Image, end: Offset) {
-        let cx = &mut self.cx;
-        cx.metadata.reset(state);
-        self.is_active = true;
-        cx.sessions.activate(cx.metadata.image(), now, end);
-        cx.observer = Observer::new(cx, now);
-        let ranks = elect::current_ranks(cx, &cx.observer);
-        cx.elections.activate(now, &cx.settings, ranks);
-        self.healer.reset(cx, now);
-        self.token_expiry.activate(cx, now);
-
-        self.bootstrap.apply_features(cx);
-        self.bootstrap.apply_users(cx);
-        self.bootstrap.create_decoy_key(cx);
-    }
-
-    /// Records whether this node was still starting when it became the controller.
-    pub(crate) fn set_elected_at_startup(&mut self, is_starting: bool) {
-        self.cx.sessions.set_elected_at_startup(is_starting);
-    }
-
-    /// Records the cluster id: the one that the operator has named, or else a random one.
-    pub(crate) fn record_cluster_id(&mut self, named: Option<Uuid>) {
-        let cx = &mut self.cx;
-        let id = named.unwrap_or_else(|| cx.seeds.new_id(cx.metadata.image()));
-        cx.apply(vec![MetadataRecord::cluster_id(id)]);
-    }
-
-    /// Gives a cluster that has never had a broker or a topic the commit rule of new clusters.
-    pub(crate) fn apply_initial_commit_rule(&mut self) {
-        let image = self.cx.image();
-        let is_new = image.last_broker_epoch() == 0 && image.topic_count() == 0;
-        if is_new && image.default_commit_rule() != CommitRule::AllButOne {
-            self.cx.apply(vec![default_rule_record(CommitRule::AllButOne)]);
-        }
-    }
-
-    /// Skips far ahead in the producer id space, because allocation records may have been lost.
-    pub fn skip_producer_ids(&mut self, node: NodeId) {
-        let next = self.cx.image().next_producer_id().saturating_add(LOST_PRODUCER_IDS);
-        self.cx.apply(vec![MetadataRecord::producer_ids(node, next)]);
-    }
-
-    /// Stops being the active controller. Returns the tokens of the commands that will get no reply.
-    pub fn deactivate(&mut self) -> Vec<u64> {
-        self.is_active = false;
-        self.cx.sessions.deactivate();
-        self.cx.elections = Elections::default();
-        self.cx.metadata.abandon()
-    }
-
-    /// Processes a command. Its reply is returned under `token` with the batch that commits its records.
-    pub fn submit(&mut self, now: Millis, token: u64, command: Command) {
-        self.cx.now = now;
-        let (records, reply) = decide(&mut self.cx, command);
-        self.cx.apply(records);
-        self.bootstrap.create_decoy_key(&mut self.cx);
-        self.cx.metadata.defer_reply(token, reply);
-    }
-
-    /// As [`Controller::submit`], for validated security changes. All of them are applied, or none.
-    pub fn submit_security(&mut self, now: Millis, token: u64, changes: Vec<SecurityChange>) {
-        self.cx.now = now;
-        let reply = match security::decide_security(self.cx.image(), changes) {
-            Ok(records) => {
-                self.cx.apply(records);
-                self.bootstrap.create_decoy_key(&mut self.cx);
-                Reply::Done
-            }
-            Err(refusal) => Reply::Refused(refusal),
-        };
-        self.cx.metadata.defer_reply(token, reply);
-    }
-
-    /// As [`Controller::submit`], for a decision that no [`Command`] describes.
-    pub(crate) fn submit_decision(
-        &mut self,
-        now: Millis,
-        token: u64,
-        decide: impl FnOnce(&mut ControllerContext) -> Result<(Vec<MetadataRecord>, Reply), Refusal>,
-    ) {
-        run_decision(&mut self.cx, now, token, decide);
-    }
-
-    /// As [`Controller::submit_decision`], for an operator's request to self-healing.
-    pub(crate) fn submit_healing(
-        &mut self,
-        now: Millis,
-        token: u64,
-        decide: impl FnOnce(&mut Healer, &ControllerContext) -> Result<(Vec<MetadataRecord>, Reply), Refusal>,
-    ) {
-        let healer = &mut self.healer;
-        run_decision(&mut self.cx, now, token, |cx| decide(healer, cx));
-    }
-
-    /// Records that the broker's connection was lost, or that connecting to it was refused.
-    pub fn broker_gone(&mut self, now: Millis, id: NodeId, reason: DisconnectReason) {
-        self.cx.sessions.on_disconnect(self.cx.metadata.image(), now, id, reason);
-    }
-
-    /// Writes the parts of a broker's report that belong in the metadata, before the heartbeat that carries the report.
-    /// The offers, commit sets and final log ends are taken out of `report`.
-    pub(crate) fn record_report(
-        &mut self,
-        now: Millis,
-        id: NodeId,
-        epoch: i64,
-        report: &mut HealthReport,
-        used_topics: &[TopicId],
-    ) {
-        let cx = &mut self.cx;
-        history::record_shortened_starts(cx, id, epoch, &report.shortened_starts);
-        let offers = std::mem::take(&mut report.offers);
-        let changes = std::mem::take(&mut report.commit_sets);
-        let ends = std::mem::take(&mut report.final_ends);
-        if self.is_active {
-            handover::on_offers(cx, id, epoch, offers);
-            commit_sets::on_commit_sets(cx, id, epoch, changes, ends);
-        }
-
-        cx.now = now;
-        topic_usage::record_usage(cx, used_topics);
-        dirs::record_dir_epochs(cx, id, epoch, &report.dirs);
-    }
-
-    /// Passes a broker's report to the observer, and reviews the brokers if that is due.
-    pub(crate) fn on_health_report(&mut self, now: Millis, id: NodeId, epoch: i64, report: HealthReport) {
-        let cx = &mut self.cx;
-        if !self.is_active || cx.check_broker_epoch(id, epoch).is_err() {
-            return;
-        }
-        cx.now = now;
-        if cx.observer.receive(now, id, epoch, report, &cx.tuning) {
-            health::review_brokers(cx);
-        }
-    }
-
-    /// Expires sessions, and runs self-healing and the periodic leader elections.
-    ///
-    /// These timers stop while a commit is overdue. A broker sends a heartbeat only after the reply to its previous one,
-    /// and replies wait for the commit, so that time says nothing about the brokers.
-    pub fn tick(&mut self, now: Millis) {
-        if !self.is_active {
-            return;
-        }
-        let cx = &mut self.cx;
-        cx.now = now;
-        if cx.metadata.is_commit_overdue(now) {
-            return;
-        }
-
-        brokers::fence_expired(cx);
-        self.bootstrap.create_decoy_key(cx);
-        if cx.elections.take_due_unclean(now) {
-            let records = elect::elect_where_unclean_is_allowed(cx);
-            cx.apply(records);
-        }
-        self.healer.tick(cx, now);
-        if cx.elections.take_due_preferred(now, &cx.settings) {
-            let records = elect::elect_preferred_everywhere(cx);
-            cx.apply(records);
-        }
-    }
-
-    /// When [`Controller::tick`] is due next.
-    pub fn deadline(&self) -> Option<Millis> {
-        let cx = &self.cx;
-        if !self.is_active || cx.metadata.is_commit_overdue(cx.now) {
-            return None;
-        }
-        [cx.sessions.deadline(cx), cx.elections.deadline(), self.healer.deadline()].into_iter().flatten().min()
-    }
-
-    /// Deletes delegation tokens that have expired by `wall_clock`.
-    pub(crate) fn remove_expired_tokens(&mut self, now: Millis, wall_clock: Millis) {
-        self.token_expiry.remove_expired(&mut self.cx, now, wall_clock);
-    }
-
-    /// When [`Controller::remove_expired_tokens`] is due next.
-    pub(crate) fn token_deadline(&self) -> Option<Millis> {
-        self.token_expiry.deadline().filter(|_| self.is_active)
-    }
-
-    /// Returns the next batch to propose, unless one is in flight. A batch may hold only replies, in which case
-    /// [`Controller::commit_batch`] can be called immediately.
-    pub(crate) fn next_batch(&mut self) -> Option<&[MetadataRecord]> {
-        self.cx.metadata.next_batch()
-    }
-
-    /// Records that the batch in flight has been proposed to the log.
-    pub(crate) fn begin_commit_wait(&mut self, now: Millis) {
-        self.cx.metadata.begin_commit_wait(now, &self.cx.settings);
-    }
-
-    /// Extends the sessions and the delay of self-healing by the time for which the commit was overdue. The time before
-    /// that counts, so that a busy or slow controller still fences a dead broker.
-    pub(crate) fn end_commit_wait(&mut self, now: Millis) {
-        if let Some(overdue_ms) = self.cx.metadata.end_commit_wait(now) {
-            self.cx.now = now;
-            self.cx.sessions.extend(now, overdue_ms);
-            self.healer.postpone(now, overdue_ms);
-        }
-    }
-
-    /// Marks the batch in flight as committed. A broker that has replayed the log up to `end` has seen it.
-    pub(crate) fn commit_batch(&mut self, end: Offset) -> Option<CommittedBatch> {
-        let (records, replies) = self.cx.metadata.commit()?;
-        for record in &records {
-            self.cx.sessions.on_record_committed(record, end);
-            self.healer.notify(&self.cx, record);
-        }
-        Some((records, replies))
-    }
-
-    /// Takes the log messages produced since the last call.
-    pub fn take_log_messages(&mut self) -> Vec<(Level, String)> {
-        self.cx.take_log_messages()
-    }
-
-    /// The current state, including uncommitted records. It must not be exposed before it is committed.
-    pub fn state(&self) -> &Image {
-        self.cx.image()
-    }
-
-    /// Number of unclean elections performed by this controller.
-    pub fn unclean_elections(&self) -> u64 {
-        self.cx.unclean_elections()
-    }
-
-    /// Whether the heartbeats of all other brokers have stopped, which suggests that this node is cut off.
-    pub(crate) fn is_isolated(&self, now: Millis) -> bool {
-        self.cx.sessions.is_isolated(&self.cx, now)
-    }
-
-    /// Whether another broker has made contact since this controller took over.
-    pub(crate) fn has_had_contact(&self) -> bool {
-        self.cx.sessions.has_contact_besides(self.cx.node)
-    }
-
-    pub(crate) fn healing_status(&self) -> HealingStatus {
-        self.healer.status(&self.cx)
-    }
-
-    /// The demoted brokers, the brokers that elections wait for, and the replicas that self-healing moves or waits to move.
-    pub(crate) fn problems(&self) -> Vec<Problem> {
-        let cx = &self.cx;
-        let mut problems = cx.observer.problems(cx);
-        if self.is_active {
-            // These are warnings, because the controller itself works. The partitions count as unavailable.
-            problems.extend(cx.image().election_waits().into_iter().map(|wait| Problem {
-                node: cx.node,
-                kind: "election_waits",
-                is_warning: true,
-                cause: wait.cause,
-                hint: wait.hint,
-            }));
-            problems.extend(self.healer.problems(cx));
-        }
-        problems
-    }
-
-    pub(crate) fn check_healing_invariants(&self) {
-        self.healer.check_invariants(&self.cx);
-    }
-}
-
-fn run_decision(
-    cx: &mut ControllerContext,
-    now: Millis,
-    token: u64,
-    decide: impl FnOnce(&mut ControllerContext) -> Result<(Vec<MetadataRecord>, Reply), Refusal>,
-) {
-    cx.now = now;
-    let (records, reply) = decide(cx).unwrap_or_else(|refusal| (Vec::new(), Reply::Refused(refusal)));
-    cx.apply(records);
-    cx.metadata.defer_reply(token, reply);
-}
-
-fn decide(cx: &mut ControllerContext, command: Command) -> (Vec<MetadataRecord>, Reply) {
-    match command {
-        Command::CreateTopics { topics, dry_run } => topics::decide_create(cx, topics, dry_run),
-        Command::DeleteTopics(ids) => topics::decide_delete(cx, ids),
-        Command::CreatePartitions { topics, dry_run } => topics::decide_partitions(cx, topics, dry_run),
-        Command::SetConfigs(changes) => configs::decide_client_configs(cx, changes),
-        Command::AllocateProducerIds { broker, epoch } => producer_ids::decide_allocate(cx, broker, epoch),
-        Command::BumpLeaderEpochs(partitions) => {
-            let led = partitions.into_iter().filter_map(|(id, index)| {
-                let leader = cx.image().partition(id, index)?.leader;
-                (leader != NO_LEADER).then(|| MetadataRecord::new_leader(id, index, leader))
-            });
-            (led.collect(), Reply::Done)
-        }
-        Command::RegisterBroker(registration) => brokers::decide_register(cx, registration),
-        Command::Heartbeat(heartbeat) => brokers::decide_heartbeat(cx, heartbeat),
-        Command::UnregisterBroker(id) => brokers::decide_unregister(cx, id),
-        Command::BrokerGone(id, reason) => {
-            cx.sessions.on_disconnect(cx.metadata.image(), cx.now, id, reason);
-            (Vec::new(), Reply::Done)
-        }
-        Command::AlterPartition { broker, epoch, parts } => alter::decide_alter(cx, broker, epoch, parts),
-        Command::AssignDirectories { broker, epoch, replicas } => dirs::decide_assign(cx, broker, epoch, replicas),
-        Command::ElectLeaders { election, partitions } => elect::decide_elect(cx, election, partitions),
-        Command::Reassign { partitions, factor_change } => reassignment::decide_reassign(cx, partitions, factor_change),
-        Command::UpdateFeatures { updates, dry_run } => features::decide_features(cx, updates, dry_run),
-        Command::ListReassignments(chosen) => {
-            (Vec::new(), Reply::Reassignments(reassignment::ongoing_reassignments(cx, chosen)))
-        }
-    }
-}

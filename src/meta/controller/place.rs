@@ -1,6 +1,6 @@
 //! Describes the brokers to the [placement policy](crate::placement), for new partitions.
 
-use super::context::ControllerContext;
+use super::ControllerContext;
 use super::cordon::is_fully_cordoned;
 use super::limits::ReplicaBudget;
 use crate::collections::CollectMap;
@@ -35,7 +35,7 @@ pub(super) fn choose_replicas(
     factor: usize,
     budget: &ReplicaBudget,
 ) -> Result<Vec<Vec<NodeId>>, String> {
-    let limit = cx.settings.healing.disk_limit;
+    let limit = cx.settings().healing.disk_limit;
     let usable = |broker: &BrokerImage| {
         let report = cx.report(broker.id).filter(|_| broker.is_active());
         let capacity = report.and_then(|report| capacity(broker, &report.dirs, limit));
@@ -50,8 +50,8 @@ pub(super) fn choose_replicas(
     }
     if total == 0 {
         // The local node is the only broker until it registers. See `is_active_broker`.
-        let load = budget.load(cx.image(), cx.node);
-        brokers.push(UsableBroker { id: cx.node, rack: None, active: true, capacity: None, load });
+        let load = budget.load(cx.image(), cx.node());
+        brokers.push(UsableBroker { id: cx.node(), rack: None, active: true, capacity: None, load });
     }
-    cx.seeds.place(brokers, partitions, factor)
+    cx.place_replicas(brokers, partitions, factor)
 }

@@ -1,8 +1,8 @@
 //! Allocates blocks of producer ids to brokers. If an id were reused, partitions would treat the new producer's batches
 //! as duplicates.
 
+use super::ControllerContext;
 use super::command::Reply;
-use super::context::ControllerContext;
 use crate::config::RemoteSettings;
 use crate::meta::MetadataRecord;
 use crate::types::{NodeId, ProducerId};
@@ -30,9 +30,9 @@ pub(super) fn decide_allocate(cx: &mut ControllerContext, broker: NodeId, epoch:
 /// that producer's batches as duplicates.
 fn first_free_producer_id(cx: &mut ControllerContext) -> ProducerId {
     let next = cx.image().next_producer_id();
-    if next >= PRODUCER_ID_RANGE || RemoteSettings::of(&cx.settings).is_none() {
+    if next >= PRODUCER_ID_RANGE || RemoteSettings::of(cx.settings()).is_none() {
         return next;
     }
-    let [high, middle, low, ..] = cx.seeds.new_id(cx.metadata.image()).0;
+    let [high, middle, low, ..] = cx.new_id().0;
     (1 + ProducerId::from(u32::from_be_bytes([0, high & 0x0f, middle, low]))) * PRODUCER_ID_RANGE
 }

@@ -1,10 +1,10 @@
 //! Reassignment (KIP-455): new replicas are added and catch up, and the old ones are removed once all new ones are in
 //! sync. Until then a reassignment can be cancelled, which restores the original replicas.
 
+use super::ControllerContext;
 use super::command::{
     FactorChange, OngoingReassignment, PartitionResult, PartitionSelection, Reassignment, Refusal, Reply,
 };
-use super::context::ControllerContext;
 use super::dirs::only_directory;
 use super::elect::{self, ElectionMode, PartitionChangeBuilder};
 use super::limits::ReplicaBudget;
@@ -90,7 +90,10 @@ fn reassign_one(
                 return Err(Refusal::new(ErrorCode::InvalidReplicationFactor, message));
             }
             if target.len() < original.len() {
-                cx.image().limits_for(&cx.settings, &name).check_replication_factor(target.len()).map_err(violation)?;
+                cx.image()
+                    .limits_for(cx.settings(), &name)
+                    .check_replication_factor(target.len())
+                    .map_err(violation)?;
             }
             target
         }

@@ -5,8 +5,8 @@
 //! registers two static settings as features: its `min.insync.replicas`, and whether it flushes records before
 //! acknowledging them.
 
+use super::ControllerContext;
 use super::command::{ConfigChange, Refusal, Registration};
-use super::context::ControllerContext;
 use super::elect::{BrokerLogs, LeaderRanks};
 use super::guard_rails::pin_retention;
 use crate::config::key::declared;
@@ -91,8 +91,8 @@ impl ReplicationPolicy {
             if by_file(&[MIN_ISR]) { cx.image().brokers().filter_map(in_sync).collect() } else { Vec::new() };
         ReplicationPolicy {
             settings,
-            logs: cx.elections.logs(cx),
-            ranks: cx.elections.ranks(),
+            logs: cx.elections().logs(cx),
+            ranks: cx.elections().ranks(),
             has_mirror: cx.image().mirror_state(topic).is_some(),
             static_min_isr,
             flush_is_static: by_file(&FLUSH),
@@ -142,15 +142,15 @@ pub(super) fn update_reloaded_defaults(
 fn topic_settings(cx: &ControllerContext, topic: &str) -> TopicSettings {
     let overrides = cx.image().overrides(ResourceType::Topic, topic);
     if overrides.is_empty() {
-        return cx.settings.topic.clone();
+        return cx.settings().topic.clone();
     }
-    TopicSettings::in_force(&cx.settings, overrides)
+    TopicSettings::in_force(cx.settings(), overrides)
 }
 
 /// Whether only the file of this controller, which is no broker, may allow unclean elections. Leaders cannot know of that.
 pub(super) fn has_own_unclean_elections(cx: &ControllerContext) -> bool {
     let is_overridden = cx.image().overrides(ResourceType::Broker, "").contains_key(UNCLEAN_ELECTIONS);
-    cx.settings.topic.unclean_leader_election_enable && !cx.settings.cluster.roles.broker && !is_overridden
+    cx.settings().topic.unclean_leader_election_enable && !cx.settings().cluster.roles.broker && !is_overridden
 }
 
 /// The topics whose flush setting these changes may replace with a value for which `is_wanted` holds. `None` stands for
@@ -179,7 +179,7 @@ fn topics_set_to_disk_mode<'a>(cx: &'a ControllerContext, changes: &[ConfigChang
     let by_file = || {
         let flushes_before_ack =
             |broker: &BrokerImage| feature_level(&broker.features, FLUSH_BEFORE_ACK_FEATURE) == Some(1);
-        cx.settings.topic.flush_messages == FLUSH_EVERY_MESSAGE || cx.image().brokers().any(flushes_before_ack)
+        cx.settings().topic.flush_messages == FLUSH_EVERY_MESSAGE || cx.image().brokers().any(flushes_before_ack)
     };
     topics_with_new_flush_setting(cx.image(), changes, |value| value.map_or_else(by_file, flushes_every_message))
 }

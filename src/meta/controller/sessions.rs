@@ -3,9 +3,9 @@
 //! Sessions exist only in memory, so a new controller gives every registered broker a full session timeout. A session
 //! expires after that time without a heartbeat, or sooner if the broker's connection is lost and does not return. Time in
 //! which the controller itself could not answer does not count. The decisions that follow from a session, such as fencing,
-//! are in [`brokers`](super::brokers).
+//! are in `state_machine/brokers.rs`.
 
-use super::context::ControllerContext;
+use super::ControllerContext;
 use super::handover::StopOffers;
 use crate::collections::SmallMap;
 use crate::config::BrokerSettings;
@@ -189,14 +189,14 @@ impl BrokerSessions {
 
     /// When the next session expires.
     pub fn deadline(&self, cx: &ControllerContext) -> Option<Millis> {
-        self.expirable(cx).map(|(_, session)| session.expires_at(&cx.settings)).min()
+        self.expirable(cx).map(|(_, session)| session.expires_at(cx.settings())).min()
     }
 
     /// The unfenced brokers whose sessions have expired.
     pub fn expired(&self, cx: &ControllerContext) -> Vec<ExpiredSession> {
-        let now = cx.now;
+        let now = cx.now();
         let mut expired = Vec::new();
-        for (id, session) in self.expirable(cx).filter(|(_, session)| session.expires_at(&cx.settings) <= now) {
+        for (id, session) in self.expirable(cx).filter(|(_, session)| session.expires_at(cx.settings()) <= now) {
             let reason = match session.reconnect_deadline {
                 Some(reconnect) if reconnect <= now => "it disconnected and did not reconnect".to_owned(),
                 _ => format!("no heartbeat for {} ms", now.saturating_sub(session.last_contact)),
@@ -210,8 +210,8 @@ impl BrokerSessions {
     /// Whether a session has just timed out, and no other broker sends heartbeats either. The fault is then more likely
     /// this node's.
     pub fn is_isolated(&self, cx: &ControllerContext, now: Millis) -> bool {
-        let timeout_ms = cx.settings.cluster.broker_session_timeout_ms;
-        let others = self.unfenced(cx.image()).filter(|(id, _)| *id != cx.node);
+        let timeout_ms = cx.settings().cluster.broker_session_timeout_ms;
+        let others = self.unfenced(cx.image()).filter(|(id, _)| *id != cx.node());
         let ages_ms: Vec<Millis> = others.map(|(_, session)| now.saturating_sub(session.last_contact)).collect();
         ages_ms.len() > 1
             && ages_ms.iter().all(|ms| (timeout_ms / 2..=timeout_ms + PAUSE_THRESHOLD_MS).contains(ms))
@@ -226,7 +226,7 @@ impl BrokerSessions {
     /// Whether the broker has recently sent a heartbeat to this controller.
     pub fn has_recent_heartbeat(&self, cx: &ControllerContext, id: NodeId) -> bool {
         self.sessions.get(&id).is_some_and(|session| {
-            session.confirmed && session.reconnect_deadline.is_none() && session.expires_at(&cx.settings) > cx.now
+            session.confirmed && session.reconnect_deadline.is_none() && session.expires_at(cx.settings()) > cx.now()
         })
     }
 
@@ -277,7 +277,8 @@ impl BrokerSessions {
     /// Sessions that can time out. The session of the controller's own broker does not, once that broker has made
     /// contact or if the node is standalone and no other node could take over.
     fn expirable<'a>(&'a self, cx: &'a ControllerContext) -> impl Iterator<Item = (NodeId, &'a Session)> {
-        let is_standalone = !cx.settings.cluster.is_cluster();
-        self.unfenced(cx.image()).filter(move |(id, session)| *id != cx.node || (!session.confirmed && !is_standalone))
+        let is_standalone = !cx.settings().cluster.is_cluster();
+        self.unfenced(cx.image())
+            .filter(move |(id, session)| *id != cx.node() || (!session.confirmed && !is_standalone))
     }
 }

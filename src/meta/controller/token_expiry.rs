@@ -1,7 +1,7 @@
 //! [`TokenExpiry`]: deletes expired delegation tokens periodically. That only frees their memory: logins check the expiry
 //! themselves.
 
-use super::context::ControllerContext;
+use super::ControllerContext;
 use crate::event::Level;
 use crate::log_message::LogMessage;
 use crate::meta::delegation_token::DelegationToken;
@@ -21,7 +21,7 @@ impl TokenExpiry {
     /// Schedules a check at once. A cluster that neither has nor issues tokens gets no timer.
     pub fn activate(&mut self, cx: &ControllerContext, now: Millis) {
         let has_tokens = cx.image().tables().delegation_tokens.count() > 0;
-        self.check_at = (has_tokens || cx.settings.tokens.is_some()).then_some(now);
+        self.check_at = (has_tokens || cx.settings().tokens.is_some()).then_some(now);
     }
 
     pub fn deadline(&self) -> Option<Millis> {
@@ -35,7 +35,7 @@ impl TokenExpiry {
         let removals: Vec<_> = expired.take(REMOVALS_MAX).map(|token| token.removal(image)).collect();
         let interval_ms = match removals.len() {
             REMOVALS_MAX => Some(BACKLOG_INTERVAL_MS),
-            _ => cx.settings.tokens.as_ref().map(|settings| settings.check_interval_ms),
+            _ => cx.settings().tokens.as_ref().map(|settings| settings.check_interval_ms),
         };
         self.check_at = interval_ms.map(|interval_ms| now.saturating_add(interval_ms));
         if !removals.is_empty() {

@@ -1,6 +1,6 @@
 //! Records the [use of topics](crate::meta::topic_usage) that brokers report, and the gaps that their failures leave.
 
-use super::context::ControllerContext;
+use super::ControllerContext;
 use crate::meta::rows::TableRow;
 use crate::meta::topic_usage::{TopicUsage, TopicUsageField, USAGE_FEATURE};
 use crate::meta::{Image, MetadataRecord, TopicImage};
@@ -8,7 +8,7 @@ use crate::types::{NodeId, TopicId};
 
 /// Records the use of the topics that a broker reports, and starts to track those that have no row yet.
 pub(super) fn record_usage(cx: &mut ControllerContext, used: &[TopicId]) {
-    let now = cx.now;
+    let now = cx.now();
     let image = cx.image();
     let mut records = Vec::new();
     if image.tables().topic_usage.count() < image.topic_count() && records_usage(image) {
@@ -25,7 +25,7 @@ pub(super) fn usage_records(cx: &ControllerContext, record: &MetadataRecord) -> 
     match record {
         // A creation, a restore or a failover.
         MetadataRecord::Partition(first) if first.partition_id == 0 && records_usage(cx.image()) => {
-            vec![TopicUsage::record(first.topic_id, TopicUsageField::Since(Some(cx.now)))]
+            vec![TopicUsage::record(first.topic_id, TopicUsageField::Since(Some(cx.now())))]
         }
         // A fenced broker that loses its replica may never report what it has served.
         MetadataRecord::PartitionChange(change) => {
@@ -47,7 +47,7 @@ pub(super) fn usage_gaps_of(cx: &ControllerContext, broker: NodeId) -> Vec<Metad
 }
 
 fn usage_gap(cx: &ControllerContext, topic: TopicId) -> Option<MetadataRecord> {
-    cx.image().topic_usage(topic).map(|_| TopicUsage::record(topic, TopicUsageField::GapAt(Some(cx.now))))
+    cx.image().topic_usage(topic).map(|_| TopicUsage::record(topic, TopicUsageField::GapAt(Some(cx.now()))))
 }
 
 fn records_usage(image: &Image) -> bool {

@@ -1,8 +1,8 @@
 //! Topic creation, partition creation and topic deletion.
 
+use super::ControllerContext;
 use super::backup::records_of_deletion;
 use super::command::{Created, DryRun, MorePartitions, NewTopic, Refusal, Reply};
-use super::context::ControllerContext;
 use super::cordon::is_fully_cordoned;
 use super::dirs::only_directory;
 use super::guard_rails::check_new_topic;
@@ -92,12 +92,12 @@ pub(super) fn decide_one_topic(
         check_length(value).map_err(|e| Refusal::new(ErrorCode::InvalidConfig, e.to_string()))?;
         overrides.insert(key.clone(), value.clone());
     }
-    TopicSettings::resolve(&cx.settings, &overrides)
+    TopicSettings::resolve(cx.settings(), &overrides)
         .and_then(|_| check_tiering(&topic.name, &Overrides::new(), &overrides))
         .map_err(|e| Refusal::new(ErrorCode::InvalidConfig, e.to_string()))?;
     budget.reserve(cx, &partitions)?;
 
-    let id = cx.seeds.new_id(cx.metadata.image());
+    let id = cx.new_id();
     records.push(MetadataRecord::topic(&topic.name, id));
     records.extend(
         overrides.into_iter().map(|(k, v)| MetadataRecord::config(ResourceType::Topic, &topic.name, k, Some(v))),
@@ -133,7 +133,7 @@ fn decide_assignment(
     if !topic.assignments.is_empty() {
         return manual_assignment(cx, topic);
     }
-    let partitions = if topic.partitions == -1 { cx.settings.num_partitions } else { topic.partitions };
+    let partitions = if topic.partitions == -1 { cx.settings().num_partitions } else { topic.partitions };
     if !(1..=TOPIC_PARTITIONS_MAX).contains(&partitions) {
         let message = if partitions > 0 {
             format!("Number of partitions must not be larger than {TOPIC_PARTITIONS_MAX}.")
@@ -143,7 +143,7 @@ fn decide_assignment(
         return Err(Refusal::new(ErrorCode::InvalidPartitions, message));
     }
     let factor = match topic.replication_factor {
-        -1 => cx.settings.default_replication_factor,
+        -1 => cx.settings().default_replication_factor,
         n => i32::from(n),
     };
     if factor < 1 {
@@ -202,7 +202,9 @@ fn new_partition(
     index: Partition,
     (replicas, mut isr): Placement,
 ) -> MetadataRecord {
-    isr.shared_sort_by_key(|broker| cx.elections.ranks().of(*broker, only_directory(cx.image(), *broker), (id, index)));
+    isr.shared_sort_by_key(|broker| {
+        cx.elections().ranks().of(*broker, only_directory(cx.image(), *broker), (id, index))
+    });
     let directories = replicas.iter().map(|id| only_directory(cx.image(), *id)).collect();
     MetadataRecord::new_partition(id, index, replicas, isr, directories)
 }
@@ -307,7 +309,7 @@ pub(super) fn decide_partitions(
                 let total = usize::try_from(more.total).unwrap_or(0);
                 let grows = cx.image().topic(&name).is_some_and(|topic| total > topic.partitions.len());
                 let allowed =
-                    cx.image().limits_for(&cx.settings, &name).check_partitions(if grows { total } else { 0 });
+                    cx.image().limits_for(cx.settings(), &name).check_partitions(if grows { total } else { 0 });
                 allowed.map_err(violation).and_then(|()| decide_more_partitions(cx, more, &mut budget, &mut records))
             }
             false => {

@@ -8,8 +8,8 @@ use super::change::{ElectionMode, PartitionChangeBuilder};
 use crate::collections::SmallMap;
 use crate::event::Level;
 use crate::log_message::LogMessage;
+use crate::meta::controller::ControllerContext;
 use crate::meta::controller::command::IsrChange;
-use crate::meta::controller::context::ControllerContext;
 use crate::meta::controller::observer::Observer;
 use crate::meta::controller::replication_policy::ReplicationPolicy;
 use crate::meta::healing::isr_size_without_slow;
@@ -205,8 +205,8 @@ impl Elections {
     /// fetching. It is then readmitted after a while, because each refusal writes a record.
     fn is_kept_out(&self, cx: &ControllerContext, id: NodeId, dir: Uuid) -> bool {
         let Some(broker) = self.ranks.0.get(&id) else { return false };
-        let ranked_ms = cx.now.saturating_sub(self.ranked_at);
-        let may_return = directory::is_known(dir) && ranked_ms > cx.settings.cluster.broker_session_timeout_ms;
+        let ranked_ms = cx.now().saturating_sub(self.ranked_at);
+        let may_return = directory::is_known(dir) && ranked_ms > cx.settings().cluster.broker_session_timeout_ms;
         broker.stalled_dirs.contains(&dir) || (broker.best == Rank::Stalled && !may_return)
     }
 }

@@ -7,8 +7,8 @@
 use super::Elections;
 use crate::collections::SmallMap;
 use crate::meta::commit_set::{FinalEnd, FinalEnds};
+use crate::meta::controller::ControllerContext;
 use crate::meta::controller::command::LogEnds;
-use crate::meta::controller::context::ControllerContext;
 use crate::meta::directory::is_online;
 use crate::types::{Epoch, Millis, NodeId, Offset, Partition, TopicId, Uuid};
 use std::sync::Arc;
@@ -97,10 +97,10 @@ impl Elections {
         let inactive = cx.image().brokers().filter(|broker| !broker.is_active()).map(|broker| InactiveBroker {
             id: broker.id,
             log_dirs: broker.log_dirs.clone(),
-            is_starting: !broker.shutting_down && cx.sessions.has_recent_heartbeat(cx, broker.id),
+            is_starting: !broker.shutting_down && cx.sessions().has_recent_heartbeat(cx, broker.id),
         });
-        let serving_ms = cx.sessions.serving_ms(cx.now);
-        let session_timeout_ms = cx.settings.cluster.broker_session_timeout_ms;
+        let serving_ms = cx.sessions().serving_ms(cx.now());
+        let session_timeout_ms = cx.settings().cluster.broker_session_timeout_ms;
         let ends = self.log_ends.clone();
         let final_ends = self.final_ends.clone();
         BrokerLogs { ends, final_ends, inactive: inactive.collect(), serving_ms, session_timeout_ms }

@@ -4,7 +4,7 @@ use super::Healer;
 use super::status::Obstacle;
 use crate::error::ErrorCode;
 use crate::meta::backup_state::ClusterKey;
-use crate::meta::controller::context::ControllerContext;
+use crate::meta::controller::ControllerContext;
 use crate::meta::healing::{HealingField, HealingState};
 use crate::meta::rows::TableRow;
 use crate::meta::{MetadataRecord, Refusal};
@@ -17,7 +17,7 @@ impl Healer {
         if stored_healing_state(cx).is_paused == is_paused {
             return Vec::new();
         }
-        self.wake(cx, cx.now);
+        self.wake(cx, cx.now());
         vec![HealingState::record(ClusterKey, HealingField::Paused(is_paused))]
     }
 
@@ -34,17 +34,17 @@ impl Healer {
         if self.due_at.is_none() {
             return Ok(Vec::new());
         }
-        let until = cx.now.saturating_add(duration_ms.clamp(0, MAINTENANCE_MS_MAX));
-        self.maintenance_since.insert(id, cx.now);
-        self.wake(cx, cx.now);
+        let until = cx.now().saturating_add(duration_ms.clamp(0, MAINTENANCE_MS_MAX));
+        self.maintenance_since.insert(id, cx.now());
+        self.wake(cx, cx.now());
         Ok(vec![maintenance_record(id, Some(until))])
     }
 
     /// Ends the maintenance periods that have expired, and those of brokers that are back.
     pub(super) fn expire_maintenance(&mut self, cx: &mut ControllerContext) {
-        let now = cx.now;
+        let now = cx.now();
         let state = cx.image();
-        let session_ms = cx.settings.cluster.broker_session_timeout_ms;
+        let session_ms = cx.settings().cluster.broker_session_timeout_ms;
         let is_down = |id: NodeId| state.broker(id).is_some_and(|broker| !broker.is_active());
         // Maintenance may begin before its broker is fenced.
         self.maintenance_since.retain(|id, at| !is_down(*id) && now - *at <= session_ms);
@@ -67,7 +67,7 @@ pub(super) fn maintenance(cx: &ControllerContext, id: NodeId) -> Option<Obstacle
         return Some(Obstacle::Demoted);
     }
     let until = *stored_healing_state(cx).maintenance.get(&id)?;
-    (until > cx.now).then_some(Obstacle::Maintenance(until))
+    (until > cx.now()).then_some(Obstacle::Maintenance(until))
 }
 
 fn maintenance_record(id: NodeId, until: Option<Millis>) -> MetadataRecord {

@@ -18,7 +18,7 @@ pub(crate) use status::HealingStatus;
 use crate::collections::SmallMap;
 use crate::config::HealingSettings;
 use crate::meta::MetadataRecord;
-use crate::meta::controller::context::ControllerContext;
+use crate::meta::controller::ControllerContext;
 use crate::meta::healing_move::{Cause, HealingMove};
 use crate::types::{Millis, NodeId, Uuid};
 use maintenance::stored_healing_state;
@@ -71,7 +71,7 @@ impl Healer {
 
     /// Asks for a pass. A cluster without self-healing gets no timer.
     pub fn wake(&mut self, cx: &ControllerContext, now: Millis) {
-        if self.due_at.is_some() || cx.settings.healing.is_enabled || has_rows_to_remove(cx) {
+        if self.due_at.is_some() || cx.settings().healing.is_enabled || has_rows_to_remove(cx) {
             self.is_outdated = true;
             self.due_at = Some(self.due_at.map_or(now, |at| at.min(now)));
         }
@@ -95,7 +95,7 @@ impl Healer {
             _ => false,
         };
         if is_relevant {
-            self.wake(cx, cx.now);
+            self.wake(cx, cx.now());
         }
     }
 
@@ -108,8 +108,8 @@ impl Healer {
     /// Runs one slice of a pass if it is due. Returns the amount of work.
     pub fn tick(&mut self, cx: &mut ControllerContext, now: Millis) -> usize {
         let Some(due_at) = self.due_at.filter(|at| *at <= now) else { return 0 };
-        let settings = cx.settings.healing;
-        let cluster = &cx.settings.cluster;
+        let settings = cx.settings().healing;
+        let cluster = &cx.settings().cluster;
         let session_ms = cluster.broker_session_timeout_ms;
         let interval_ms = (settings.delay_ms / 4).min(session_ms).max(cluster.broker_heartbeat_interval_ms).max(1);
         let late_ms = now.saturating_sub(due_at);
@@ -149,7 +149,7 @@ impl Healer {
     }
 
     fn fault_age_ms(&self, cx: &ControllerContext, fault: Fault) -> Option<Millis> {
-        self.faults.get(&fault).map(|since| cx.now.saturating_sub(*since))
+        self.faults.get(&fault).map(|since| cx.now().saturating_sub(*since))
     }
 }
 
@@ -159,5 +159,5 @@ fn has_rows_to_remove(cx: &ControllerContext) -> bool {
 
 /// The time after which every current report reflects a change on a disk.
 fn report_lag_ms(cx: &ControllerContext, settings: HealingSettings) -> Millis {
-    (3 * settings.probe_interval_ms()).saturating_add(cx.settings.cluster.broker_session_timeout_ms).saturating_mul(2)
+    (3 * settings.probe_interval_ms()).saturating_add(cx.settings().cluster.broker_session_timeout_ms).saturating_mul(2)
 }

@@ -8,7 +8,7 @@ use super::survey::{fault_of, reported_dir};
 use crate::config::HealingSettings;
 use crate::event::Level;
 use crate::log_message::LogMessage;
-use crate::meta::controller::context::ControllerContext;
+use crate::meta::controller::ControllerContext;
 use crate::meta::controller::reassignment::reassign_for_healing;
 use crate::meta::healing::{HealingMoveField, HealingMoves};
 use crate::meta::healing_move::{Cause, HealingMove};
@@ -20,7 +20,7 @@ impl Healer {
     /// Removes the rows of moves that have ended, and cancels moves that are needless or cannot finish. The pass that
     /// follows finds another target for the latter.
     pub(super) fn review_moves(&mut self, cx: &mut ControllerContext, settings: HealingSettings) {
-        let now = cx.now;
+        let now = cx.now();
         let lag_ms = report_lag_ms(cx, settings);
         self.ended.retain(|(at, _)| now.saturating_sub(*at) < lag_ms);
         let all: Vec<_> = cx.image().recorded_healing_moves().collect();

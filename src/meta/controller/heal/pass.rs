@@ -12,7 +12,7 @@ use super::survey::Survey;
 use super::survey::{fault_of, outage, reported_dir};
 use crate::collections::{CollectMap, SharedSort};
 use crate::config::HealingSettings;
-use crate::meta::controller::context::ControllerContext;
+use crate::meta::controller::ControllerContext;
 use crate::meta::controller::place::usage_of;
 use crate::meta::healing_move::{Cause, HealingMove};
 use crate::meta::{Image, NO_LEADER, PartitionImage};
@@ -97,7 +97,7 @@ impl Healer {
             if std::mem::replace(&mut self.had_outage, has_outage) || has_outage {
                 self.faults.clear();
             }
-            let with_start = |fault: &Fault| (*fault, self.faults.get(fault).copied().unwrap_or(cx.now));
+            let with_start = |fault: &Fault| (*fault, self.faults.get(fault).copied().unwrap_or(cx.now()));
             self.faults = pass.faults.iter().map(with_start).collect_map();
             self.find_overused(cx, settings);
             if self.faults.is_empty() && self.overused.is_empty() && !has_narrowed_partitions(cx) {
@@ -180,7 +180,7 @@ impl Healer {
         partition: &PartitionImage,
         fault: Fault,
     ) -> Need {
-        let due_at = self.faults.get(&fault).copied().unwrap_or(cx.now).saturating_add(survey.settings.delay_ms);
+        let due_at = self.faults.get(&fault).copied().unwrap_or(cx.now()).saturating_add(survey.settings.delay_ms);
 
         Need {
             from: fault.node,
@@ -188,7 +188,7 @@ impl Healer {
             // An unknown size does not hold up a replacement, which is cancelled if it fills its target.
             bytes: estimated_bytes(cx, key, partition).unwrap_or_default(),
             urgency: Urgency::Lost(partition.isr.len()),
-            obstacle: maintenance(cx, fault.node).or((cx.now < due_at).then_some(Obstacle::Delay(due_at))),
+            obstacle: maintenance(cx, fault.node).or((cx.now() < due_at).then_some(Obstacle::Delay(due_at))),
         }
     }
 
@@ -213,10 +213,10 @@ impl Healer {
         // Reports may predate the end of a previous controller's moves, or the retention after a start.
         let due_at = since.saturating_add(report_lag_ms(cx, survey.settings));
         let has_own_space = broker.emptiest.is_some_and(|other| other.bytes_above(limit) == 0);
-        let obstacle = if has_own_space && cx.now < due_at.saturating_add(survey.settings.delay_ms) {
+        let obstacle = if has_own_space && cx.now() < due_at.saturating_add(survey.settings.delay_ms) {
             Some(Obstacle::OwnDisks)
         } else {
-            (cx.now < due_at).then_some(Obstacle::Delay(due_at))
+            (cx.now() < due_at).then_some(Obstacle::Delay(due_at))
         };
         // A follower on a full disk is behind, so its replacement is as large as the leader's replica.
         let copied = cx.report(partition.leader).and_then(|report| report.sizes.get(&key).copied());

@@ -1,7 +1,7 @@
 //! Remembers the partitions that a replacement has left on fewer racks, so that they can be spread again. An operator's
 //! own assignment is left alone.
 
-use crate::meta::controller::context::ControllerContext;
+use crate::meta::controller::ControllerContext;
 use crate::meta::healing::{HealingMoveField, HealingMoves};
 use crate::meta::healing_move::HealingMove;
 use crate::meta::rows::TableRow;

@@ -4,7 +4,7 @@ use super::Healer;
 use super::maintenance::stored_healing_state;
 use crate::collections::SmallMap;
 use crate::health::Problem;
-use crate::meta::controller::context::ControllerContext;
+use crate::meta::controller::ControllerContext;
 use crate::meta::healing_move::{Cause, HealingMove};
 use crate::types::{Millis, NodeId, Partition};
 use std::collections::BTreeMap;
@@ -116,11 +116,11 @@ impl Healer {
             }
         }
         let waits = waits.into_iter().map(|((node, cause, obstacle), replicas)| {
-            let (reason, detail, hint) = obstacle.describe(node, cause, cx.now);
+            let (reason, detail, hint) = obstacle.describe(node, cause, cx.now());
             Wait { node, cause, replicas, reason, detail, hint }
         });
         HealingStatus {
-            is_enabled: cx.settings.healing.is_enabled,
+            is_enabled: cx.settings().healing.is_enabled,
             is_paused: stored_healing_state(cx).is_paused,
             moves,
             waits: waits.collect(),
@@ -137,7 +137,7 @@ impl Healer {
                 *leaving.entry(node).or_default() += replicas;
                 continue;
             }
-            let (_, detail, hint) = obstacle.describe(node, cause, cx.now);
+            let (_, detail, hint) = obstacle.describe(node, cause, cx.now());
             let cause = format!("self-healing waits to move {replicas} of its replicas ({}): {detail}", cause.name());
             problems.push(Problem { node, kind: "healing_waits", is_warning: true, cause, hint });
         }

@@ -6,7 +6,7 @@ use super::maintenance::{maintenance, stored_healing_state};
 use super::status::Obstacle;
 use crate::collections::SmallMap;
 use crate::config::HealingSettings;
-use crate::meta::controller::context::ControllerContext;
+use crate::meta::controller::ControllerContext;
 use crate::meta::controller::cordon::is_fully_cordoned;
 use crate::meta::controller::place::{usable_file_systems, usage_of};
 use crate::meta::healing::DirReport;
@@ -127,7 +127,7 @@ impl Healer {
         settings: HealingSettings,
         replicas: &BTreeMap<NodeId, usize>,
     ) -> Survey {
-        let per_dir = usize::try_from(cx.settings.max_partitions_per_log_dir).unwrap_or(usize::MAX);
+        let per_dir = usize::try_from(cx.settings().max_partitions_per_log_dir).unwrap_or(usize::MAX);
         let mut survey = Survey { settings, brokers: SmallMap::new(), halt: reason_to_halt(cx, replicas) };
         for broker in cx.image().brokers() {
             let dirs = cx.report(broker.id).map(|report| report.dirs.as_slice()).unwrap_or_default();
@@ -172,7 +172,7 @@ impl Healer {
                 let since = self.overused.get(&key).copied();
                 let limit = if since.is_some() { disk.relieved_percent() } else { disk.percent() };
                 if usage_of(dir).is_some_and(|usage| usage.bytes_above(limit) > 0) {
-                    overused.insert(key, since.unwrap_or(cx.now));
+                    overused.insert(key, since.unwrap_or(cx.now()));
                 }
             }
         }

@@ -44,8 +44,8 @@ impl Cluster {
         for _ in 0..ms {
             self.0.next_batch();
             self.0.commit_batch(0);
-            self.0.cx.now += 1;
-            let now = self.0.cx.now;
+            self.0.cx.advance_clock(1);
+            let now = self.0.cx.now();
             most = most.max(self.0.healer.tick(&mut self.0.cx, now));
         }
         most
@@ -61,7 +61,7 @@ impl Cluster {
         let partition_epoch = known.partition_epoch;
         let isr = isr.iter().map(|id| (*id, -1)).collect();
         let parts = vec![IsrChange { topic: TOPIC, partition, leader_epoch, partition_epoch, isr, recovering: false }];
-        self.0.submit(self.0.cx.now, 0, Command::AlterPartition { broker: 1, epoch: 1, parts });
+        self.0.submit(self.0.cx.now(), 0, Command::AlterPartition { broker: 1, epoch: 1, parts });
     }
 
     /// Each replica takes 5% of a disk.
@@ -71,7 +71,7 @@ impl Cluster {
             let dirs = vec![DirReport { space, ..DirReport::default() }];
             let sizes = (0..10).map(|index| ((TOPIC, index), 5)).collect();
             let report = HealthReport { dirs, sizes, other_bytes_max: Some(0), ..HealthReport::default() };
-            self.0.on_health_report(self.0.cx.now, id, 1, report);
+            self.0.on_health_report(self.0.cx.now(), id, 1, report);
         }
     }
 

@@ -5,8 +5,8 @@ use super::sync::{accepted, checked};
 use crate::collections::CollectMap;
 use crate::config::mirror::MirrorSettings;
 use crate::config::{excerpt, group_config};
+use crate::meta::controller::ControllerContext;
 use crate::meta::controller::configs::decide_configs;
-use crate::meta::controller::context::ControllerContext;
 use crate::meta::controller::security::decide_security;
 use crate::meta::mirror::entries::{Base, Entries, EntryKey, EntryKind, Listing, Versions};
 use crate::meta::mirror::{Mirror, MirroredAcls, State};
@@ -173,7 +173,7 @@ fn drop_invalid_groups(cx: &ControllerContext, updates: &mut Vec<Update>) -> Opt
     }
     let invalid: BTreeMap<String, _> = groups
         .into_iter()
-        .filter_map(|(group, settings)| Some((group, group_config::check(&cx.settings, &settings).err()?)))
+        .filter_map(|(group, settings)| Some((group, group_config::check(cx.settings(), &settings).err()?)))
         .collect_map();
     updates.retain(|update| !invalid.contains_key(&update.key.resource));
     let (group, why) = invalid.first_key_value()?;

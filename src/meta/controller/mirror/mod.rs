@@ -8,7 +8,7 @@ pub(crate) mod settings;
 pub(crate) mod switch;
 pub(crate) mod sync;
 
-use super::context::ControllerContext;
+use super::ControllerContext;
 use super::{Refusal, check_topic_name};
 use crate::config::mirror::{MirrorSettings, check_kept_credentials, check_token_url, source_security};
 use crate::config::{ConfigError, excerpt};
@@ -111,7 +111,7 @@ fn configure_mirror(
     let old = mirror.settings.clone();
     set_all(&mut mirror.settings, &change.settings)?;
     let settings = MirrorSettings::read(&mirror.settings).map_err(invalid)?;
-    if settings.copies_acls && cx.settings.security.authorizer.is_none() {
+    if settings.copies_acls && cx.settings().security.authorizer.is_none() {
         let message = "ACLs cannot be copied, because this cluster has no authorizer. Set authorizer.class.name.";
         return Err(Refusal::new(ErrorCode::InvalidConfig, message));
     }
@@ -126,7 +126,7 @@ fn configure_mirror(
     let mut source = Overrides::new();
     set_all(&mut source, values)?;
     let (client, _) = source_security(&source).map_err(invalid)?;
-    check_token_url(&client, &cx.settings).map_err(invalid)?;
+    check_token_url(&client, cx.settings()).map_err(invalid)?;
     Ok(cx.image().tables().mirror_sources.replace(change.name.as_str(), &MirrorSource { settings: source }))
 }
 

@@ -5,7 +5,7 @@ use super::settings::is_local_setting;
 use super::{Topics, configure_mirror, create_mirror, position, refuse};
 use crate::config::{self, TopicSettings, excerpt};
 use crate::error::ErrorCode;
-use crate::meta::controller::context::ControllerContext;
+use crate::meta::controller::ControllerContext;
 use crate::meta::mirror::{Mirror, MirrorAction, MirrorChange, MirroredTopic, State};
 use crate::meta::{Image, MetadataRecord, Refusal, ResourceType};
 use crate::types::{Millis, Offset, Partition, has_epoch_ranges_left};
@@ -129,7 +129,7 @@ pub(super) fn reverse(
         }
         // Compaction may have removed a key's record because of a later one that is truncated.
         let is_compacted =
-            TopicSettings::in_force(&cx.settings, cx.image().overrides(ResourceType::Topic, name)).compact;
+            TopicSettings::in_force(cx.settings(), cx.image().overrides(ResourceType::Topic, name)).compact;
         row.is_copied_afresh = change.topics.contains(name) || (is_compacted && offsets != row.ends);
         row.is_replacing = row.is_copied_afresh;
         row.replaced_at = (!row.is_copied_afresh && offsets != row.ends).then_some(at);

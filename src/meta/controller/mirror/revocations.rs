@@ -2,7 +2,7 @@
 
 use crate::config::security::Credentials;
 use crate::meta::SecurityChange;
-use crate::meta::controller::context::ControllerContext;
+use crate::meta::controller::ControllerContext;
 use crate::meta::mirror::entries::{Base, EntryKey, EntryKind, Listing};
 use crate::security::acl::{Acl, Operation, Permission, ResourceKind, WILDCARD_PRINCIPAL};
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,7 +62,7 @@ pub(super) fn revocation_exemptions(cx: &ControllerContext, mirror: &str, kind: 
     let mut principals: BTreeSet<String> = grants.map(|acl| acl.principal.clone()).collect();
     principals.remove(WILDCARD_PRINCIPAL);
     principals.extend(node_users(cx).map(|user| format!("User:{user}")));
-    if let Some(authorizer) = &cx.settings.security.authorizer {
+    if let Some(authorizer) = &cx.settings().security.authorizer {
         principals.extend(authorizer.super_users.iter().cloned());
     }
 
@@ -75,7 +75,7 @@ pub(super) fn revocation_exemptions(cx: &ControllerContext, mirror: &str, kind: 
 
 /// The users as which this cluster's nodes log in to each other.
 pub(super) fn node_users(cx: &ControllerContext) -> impl Iterator<Item = &str> {
-    let security = &cx.settings.security;
+    let security = &cx.settings().security;
     security.inter_broker.sasl.iter().chain(&security.controller.sasl).filter_map(|login| match login {
         Credentials::Password { username, .. } => Some(username.as_str()),
         _ => None,

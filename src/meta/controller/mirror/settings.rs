@@ -8,7 +8,7 @@ use crate::collections::CollectMap;
 use crate::config::describe_topic;
 use crate::config::guard_rails::{PROTECTION, check_retention, is_protected, keeps_fewer};
 use crate::config::key::declared;
-use crate::meta::controller::context::ControllerContext;
+use crate::meta::controller::ControllerContext;
 use crate::meta::image::{Image, Overrides, ResourceType};
 use crate::meta::mirror::{Mirror, MirroredTopic, State};
 use crate::meta::{ConfigChange, MetadataRecord};
@@ -134,7 +134,7 @@ pub(super) fn raised_min_isr(
     (stored, replicas): (&Overrides, usize),
 ) -> Option<(String, Option<String>)> {
     let of_source = source.min_isr?;
-    let here = cx.image().lowest_min_isr(&cx.settings, stored);
+    let here = cx.image().lowest_min_isr(cx.settings(), stored);
     // A standby's default must not stay with the primary.
     let is_default = source.skipped_settings.iter().all(|name| name != MIN_ISR);
     let keeps_own = row.own_settings.iter().any(|name| name == MIN_ISR)
@@ -270,7 +270,7 @@ fn is_reverse_mirror(image: &Image, mirror: &str) -> bool {
 
 /// The values of a topic with these overrides. The brokers' retention counts, whatever the controller's file says.
 fn effective_settings(cx: &ControllerContext, overrides: &Overrides) -> Overrides {
-    let described = describe_topic(&cx.settings, overrides).into_iter();
+    let described = describe_topic(cx.settings(), overrides).into_iter();
     let mut values: Overrides = described.filter_map(|one| Some((one.name.to_owned(), one.value?))).collect_map();
     values.extend(cx.image().longest_retention(overrides));
     values

@@ -8,7 +8,7 @@ use super::{cancel_promotion, decide_mirror_change, refuse};
 use crate::collections::CollectMap;
 use crate::config::excerpt;
 use crate::error::ErrorCode;
-use crate::meta::controller::context::ControllerContext;
+use crate::meta::controller::ControllerContext;
 use crate::meta::mirror::entries::EntryKey;
 use crate::meta::mirror::{Mirror, MirrorAction, MirrorChange, State};
 use crate::meta::{Image, MetadataRecord, Refusal};

@@ -3,8 +3,8 @@
 
 use super::cancel_promotion;
 use super::settings::{end_reversal, follow_settings, followed_settings, raised_min_isr, standby_defaults};
+use crate::meta::controller::ControllerContext;
 use crate::meta::controller::configs::decide_configs;
-use crate::meta::controller::context::ControllerContext;
 use crate::meta::controller::topics::{decide_more_partitions, decide_one_topic};
 use crate::meta::image::{Overrides, ResourceType, TopicImage};
 use crate::meta::kind::Kind;
@@ -97,7 +97,7 @@ fn create_copy(
     source: SourceTopic,
 ) -> Result<Vec<MetadataRecord>, Refusal> {
     let brokers = i16::try_from(cx.image().brokers().count().max(1)).unwrap_or(i16::MAX);
-    let default = i16::try_from(cx.settings.default_replication_factor).unwrap_or(i16::MAX);
+    let default = i16::try_from(cx.settings().default_replication_factor).unwrap_or(i16::MAX);
     let settings = followed_settings(cx, mirror, &source);
     let replication_factor = factor.unwrap_or(default.max(source.replication_factor.min(brokers)));
     let mut row = MirroredTopic {

@@ -1,7 +1,7 @@
 //! Starts and ends a broker's demotion, which is manual (by an operator) or automatic (because of a fault).
 
 use super::{FaultHistory, Observer, Overview, is_lasting};
-use crate::meta::controller::context::ControllerContext;
+use crate::meta::controller::ControllerContext;
 use crate::meta::{Image, MetadataRecord};
 
 use crate::event::Level;
@@ -91,11 +91,11 @@ impl Observer {
         fault: Option<String>,
     ) -> Option<DemotionChange> {
         let is_auto_demoted = cx.image().tables().demotions.get_or_default(&id).cause.is_some();
-        let period_ms = |doublings: u32| (2 * cx.tuning.memory_ms) << doublings;
+        let period_ms = |doublings: u32| (2 * cx.tuning().memory_ms) << doublings;
         let is_suspected = fault.is_some() || history.suspected_since.is_some() || history.slow_since.is_some();
         // Nothing waits for a broker that is out of the ISRs, but its disk may be as slow as before.
         let is_good = !is_suspected && cx.is_active_broker(id) && self.slow_probes(cx, id).is_none();
-        history.good_since = is_good.then_some(history.good_since.unwrap_or(cx.now));
+        history.good_since = is_good.then_some(history.good_since.unwrap_or(cx.now()));
         if let Some(cause) = fault {
             // A demotion is of no use without a healthy broker to take over.
             if !is_auto_demoted && self.peer_reports(cx, id).any(|(peer, _)| !self.is_suspected_unreachable(peer)) {
@@ -106,7 +106,7 @@ impl Observer {
             }
             return None;
         }
-        let good_ms = cx.now.saturating_sub(history.good_since?);
+        let good_ms = cx.now().saturating_sub(history.good_since?);
         if good_ms < period_ms(history.demotions.saturating_sub(1).min(DOUBLINGS_MAX)) {
             return None;
         }

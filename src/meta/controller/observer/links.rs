@@ -7,7 +7,7 @@
 
 use crate::collections::{CollectSet, SmallMap};
 use crate::health::Problem;
-use crate::meta::controller::context::ControllerContext;
+use crate::meta::controller::ControllerContext;
 use crate::meta::healing::HealthReport;
 use crate::types::NodeId;
 use std::collections::BTreeSet;

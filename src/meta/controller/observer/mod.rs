@@ -11,7 +11,7 @@ pub(super) use demotion::{manual_demotion_records, slow_flag_record};
 use crate::collections::SmallMap;
 use crate::config::{BrokerSettings, excerpt};
 use crate::flow::Tuning;
-use crate::meta::controller::context::ControllerContext;
+use crate::meta::controller::ControllerContext;
 use crate::meta::healing::HealthReport;
 use crate::types::{Millis, NodeId};
 use demotion::DemotionChange;
@@ -124,7 +124,7 @@ impl Observer {
         let broken_link = judge_links(cx, &overview.links, id, &mut history);
         let slow = self.judge_speed(cx, &overview.waits, id, &mut history);
         if self.is_still_waited_for(cx, &overview.waits, id) {
-            history.slow_since.get_or_insert(cx.now);
+            history.slow_since.get_or_insert(cx.now());
         }
         let stalled = self.report(cx, id).and_then(|report| report.stalled_dirs().next());
         let stalled = stalled.map(|dir| format!("writes to log directory {} stalled", excerpt(&dir.path)));
@@ -153,7 +153,7 @@ impl Observer {
 
     /// A broker's latest report; `None` if it is stale.
     pub fn report(&self, cx: &ControllerContext, id: NodeId) -> Option<&HealthReport> {
-        let cluster = &cx.settings.cluster;
+        let cluster = &cx.settings().cluster;
         // A standalone node sends no heartbeats, and reports whenever storage does.
         self.report_within(cx, id, if cluster.is_cluster() { cluster.broker_session_timeout_ms } else { Millis::MAX })
     }
@@ -161,7 +161,7 @@ impl Observer {
     pub fn report_within(&self, cx: &ControllerContext, id: NodeId, age_max_ms: Millis) -> Option<&HealthReport> {
         let received = self.reports.get(&id)?;
         let is_current = cx.image().broker(id)?.epoch == received.epoch;
-        (is_current && cx.now.saturating_sub(received.at) <= age_max_ms).then_some(&received.report)
+        (is_current && cx.now().saturating_sub(received.at) <= age_max_ms).then_some(&received.report)
     }
 
     pub fn is_suspected_unreachable(&self, id: NodeId) -> bool {
@@ -198,8 +198,8 @@ impl Observer {
             history.is_unreachable = false;
         }
 
-        history.suspected_since = failing.map(|_| history.suspected_since.unwrap_or(cx.now));
-        if cx.now.saturating_sub(history.suspected_since?) < window_ms {
+        history.suspected_since = failing.map(|_| history.suspected_since.unwrap_or(cx.now()));
+        if cx.now().saturating_sub(history.suspected_since?) < window_ms {
             return None;
         }
         history.is_unreachable = true;
@@ -210,7 +210,7 @@ impl Observer {
 
 /// Returns the cause if broken links require this broker to be demoted, or to stay demoted.
 fn judge_links(cx: &ControllerContext, links: &Links, id: NodeId, history: &mut FaultHistory) -> Option<String> {
-    history.common_since = links.is_common(id).then_some(history.common_since.unwrap_or(cx.now));
+    history.common_since = links.is_common(id).then_some(history.common_since.unwrap_or(cx.now()));
     let is_auto_demoted = cx.image().tables().demotions.get_or_default(&id).cause.is_some();
     let is_due = match is_auto_demoted {
         true => links.needs_demotion(cx, id),
@@ -222,9 +222,9 @@ fn judge_links(cx: &ControllerContext, links: &Links, id: NodeId, history: &mut 
 /// Whether more than a session timeout has passed. By then all broken links are reported, and a broker that has simply
 /// stopped is fenced.
 fn is_lasting(cx: &ControllerContext, since: Option<Millis>) -> bool {
-    since.is_some_and(|since| cx.now.saturating_sub(since) > cx.settings.cluster.broker_session_timeout_ms)
+    since.is_some_and(|since| cx.now().saturating_sub(since) > cx.settings().cluster.broker_session_timeout_ms)
 }
 
 fn report_interval_ms(cx: &ControllerContext) -> Millis {
-    cx.settings.cluster.broker_heartbeat_interval_ms.max(1)
+    cx.settings().cluster.broker_heartbeat_interval_ms.max(1)
 }

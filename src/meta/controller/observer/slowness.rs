@@ -11,7 +11,7 @@ use super::{FaultHistory, Observer};
 use crate::collections::SmallMap;
 use crate::config::excerpt;
 use crate::health::Problem;
-use crate::meta::controller::context::ControllerContext;
+use crate::meta::controller::ControllerContext;
 use crate::meta::healing::HealthReport;
 use crate::types::{Millis, NodeId};
 use std::collections::BTreeSet;
@@ -39,7 +39,7 @@ impl LongWaits {
             for (&follower, &ms) in report.follower_waits_ms.iter().filter(|(follower, _)| **follower != leader) {
                 let waits = all.0.get_or_insert_default(follower);
                 waits.leaders += 1;
-                if ms > cx.tuning.slow_ms {
+                if ms > cx.tuning().slow_ms {
                     waits.overdue += 1;
                     waits.singled_out +=
                         usize::from(shortest_ms.is_some_and(|shortest_ms| is_far_below(cx, shortest_ms, ms)));
@@ -55,7 +55,7 @@ fn probe_ms(report: &HealthReport) -> Millis {
 }
 
 fn is_far_below(cx: &ControllerContext, ms: Millis, slow_ms: Millis) -> bool {
-    ms.saturating_mul(cx.tuning.slow_factor) <= slow_ms
+    ms.saturating_mul(cx.tuning().slow_factor) <= slow_ms
 }
 
 /// A broker's disk latency by its own measurements. Commit and sync waits count half, because flow control lets even a
@@ -77,14 +77,14 @@ impl Observer {
         id: NodeId,
         history: &mut FaultHistory,
     ) -> Option<String> {
-        let since = history.slow_since.take().unwrap_or(cx.now);
+        let since = history.slow_since.take().unwrap_or(cx.now());
         let own = self.report(cx, id)?;
         let waits = waits.0.get(&id);
         let do_commits_wait =
-            own.own_wait_ms.is_some_and(|ms| ms > cx.tuning.slow_ms) || waits.is_some_and(|waits| waits.overdue > 0);
+            own.own_wait_ms.is_some_and(|ms| ms > cx.tuning().slow_ms) || waits.is_some_and(|waits| waits.overdue > 0);
         // Waits stay in the reports for a while after their load has ended.
-        let is_slow_now = probe_ms(own).max(own.sync_wait_ms) > cx.tuning.slow_ms;
-        if !do_commits_wait || disk_ms(own) <= cx.tuning.slow_ms || !is_slow_now {
+        let is_slow_now = probe_ms(own).max(own.sync_wait_ms) > cx.tuning().slow_ms;
+        if !do_commits_wait || disk_ms(own) <= cx.tuning().slow_ms || !is_slow_now {
             return None;
         }
         let is_fast_peer =
@@ -94,7 +94,7 @@ impl Observer {
         }
 
         history.slow_since = Some(since);
-        let is_lasting = cx.now.saturating_sub(since) >= cx.tuning.lasting_ms;
+        let is_lasting = cx.now().saturating_sub(since) >= cx.tuning().lasting_ms;
         (is_lasting && leaves_enough_peers(cx, id))
             .then(|| "its synced writes took much longer than a peer's".to_owned())
     }
@@ -121,7 +121,7 @@ impl Observer {
 
     /// Describes a disk that is much slower than another broker's, whether or not a client waits for it.
     pub(super) fn slow_probes(&self, cx: &ControllerContext, id: NodeId) -> Option<String> {
-        let dir = self.report(cx, id)?.slowest_dir().filter(|dir| dir.probe_ms > cx.tuning.slow_ms)?;
+        let dir = self.report(cx, id)?.slowest_dir().filter(|dir| dir.probe_ms > cx.tuning().slow_ms)?;
         let is_faster = |report: &HealthReport| is_far_below(cx, probe_ms(report), dir.probe_ms);
         self.peer_reports(cx, id).find(|(_, report)| is_faster(report))?;
         Some(format!("synced writes in log directory {} are much slower than on another broker", excerpt(&dir.path)))
@@ -140,7 +140,7 @@ impl Observer {
     /// than for another follower. A single leader's wait may be the fault of that leader's link.
     fn slow_member(&self, cx: &ControllerContext, waits: &LongWaits, id: NodeId, own: &HealthReport) -> Option<String> {
         let own_ms = own.own_wait_ms.unwrap_or(0);
-        if own_ms > cx.tuning.slow_ms && self.follower_delays(cx, own).any(|(_, ms)| is_far_below(cx, ms, own_ms)) {
+        if own_ms > cx.tuning().slow_ms && self.follower_delays(cx, own).any(|(_, ms)| is_far_below(cx, ms, own_ms)) {
             return Some("its synced writes took much longer than those of its followers".to_owned());
         }
         let is_singled_out = waits.0.get(&id).is_some_and(|waits| waits.singled_out * 2 > waits.leaders);
@@ -151,7 +151,7 @@ impl Observer {
     /// disks and links. That points to the leader's network. With only one follower, either end may be at fault.
     fn slow_leader(&self, cx: &ControllerContext, id: NodeId, own: &HealthReport) -> Option<String> {
         let followers = &own.follower_waits_ms;
-        let ms = *followers.values().min().filter(|ms| followers.len() > 1 && **ms > cx.tuning.slow_ms)?;
+        let ms = *followers.values().min().filter(|ms| followers.len() > 1 && **ms > cx.tuning().slow_ms)?;
         // A follower that waits as long for all of its own followers has a saturated link too.
         let has_idle_link = |report: &HealthReport| {
             let waits = report.follower_waits_ms.iter().filter(|(other, _)| **other != id);
@@ -165,8 +165,8 @@ impl Observer {
 
     /// Whether the disk throughput of broker `id` is comparable to that of `peer`, or too low to explain any delay.
     fn has_comparable_load(&self, cx: &ControllerContext, peer: NodeId, id: NodeId) -> bool {
-        let comparable_rate = self.throughput.rate(peer).saturating_mul(cx.tuning.comparable_load_percent) / 100;
-        self.throughput.rate(id) <= comparable_rate.max(cx.tuning.idle_rate)
+        let comparable_rate = self.throughput.rate(peer).saturating_mul(cx.tuning().comparable_load_percent) / 100;
+        self.throughput.rate(id) <= comparable_rate.max(cx.tuning().idle_rate)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::handovers::{BROKER_EPOCH, BROKERS, cluster};
 use crate::meta::Controller;
-use crate::meta::controller::health::set_demoted;
+use crate::meta::controller::set_demoted;
 use crate::meta::healing::{DirReport, HealthReport};
 use crate::types::{Millis, NodeId};
 
@@ -41,7 +41,7 @@ impl Load {
     /// Sends every broker's report once a second, and returns the brokers that are marked afterwards.
     fn run(&mut self, seconds: Millis, rate: u64, wait_ms: Millis) -> Vec<NodeId> {
         for _ in 0..seconds {
-            let now = self.controller.cx.now + 1_000;
+            let now = self.controller.cx.now() + 1_000;
             self.moved_bytes += rate;
             for id in BROKERS {
                 let report = self.report(id, wait_ms);

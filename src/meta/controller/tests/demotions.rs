@@ -1,7 +1,7 @@
 //! What the controller does about the health reports of three brokers, with default settings.
 
 use crate::config::BrokerSettings;
-use crate::meta::controller::health::set_demoted;
+use crate::meta::controller::set_demoted;
 use crate::meta::healing::{DirReport, HealthReport};
 use crate::meta::{Controller, Image, MetadataRecord, Registration};
 use crate::types::{Millis, NodeId, Uuid};
@@ -37,7 +37,7 @@ fn run(
     fault: fn(&mut HealthReport),
 ) -> (NodeId, i32, usize) {
     for _ in 0..seconds {
-        let now = controller.cx.now + 1_000;
+        let now = controller.cx.now() + 1_000;
         for id in 1..=3 {
             let mut report = HealthReport { dirs: vec![DirReport::default()], ..HealthReport::default() };
             if from.contains(&id) {
@@ -101,7 +101,7 @@ fn a_shared_fault_or_a_single_complaint_moves_nothing() {
 fn cut(controller: &mut Controller, seconds: Millis, failures: &[(NodeId, NodeId)]) -> Vec<NodeId> {
     let ids: Vec<NodeId> = controller.state().brokers().map(|broker| broker.id).collect();
     for _ in 0..seconds {
-        let now = controller.cx.now + 1_000;
+        let now = controller.cx.now() + 1_000;
         for &id in &ids {
             let peers = ids.iter().filter(|peer| **peer != id);
             let (unreachable, reachable) = peers.partition(|peer| failures.contains(&(id, **peer)));

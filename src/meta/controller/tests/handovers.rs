@@ -2,7 +2,7 @@
 
 use crate::config::BrokerSettings;
 use crate::meta::controller::handover::on_offers;
-use crate::meta::controller::health::set_demoted;
+use crate::meta::controller::set_demoted;
 use crate::meta::handover::{Offer, OfferKind};
 use crate::meta::healing::{DirReport, HealthReport};
 use crate::meta::image::PartitionImage;
@@ -172,15 +172,15 @@ fn a_cancellation_keeps_an_added_leader_until_its_offer() {
 #[test]
 fn a_repeated_request_writes_nothing() {
     let controller = &mut pending_election();
-    controller.cx.metadata.take_pending_records();
+    controller.cx.take_pending_records();
     elect_preferred(controller);
-    let records = controller.cx.metadata.take_pending_records();
+    let records = controller.cx.take_pending_records();
     assert!(records.is_empty(), "{records:?}");
 
     let controller = &mut pending_reassignment();
-    controller.cx.metadata.take_pending_records();
+    controller.cx.take_pending_records();
     reassign(controller, Some(vec![3, 2]));
-    let records = controller.cx.metadata.take_pending_records();
+    let records = controller.cx.take_pending_records();
     assert!(records.is_empty(), "{records:?}");
 }
 

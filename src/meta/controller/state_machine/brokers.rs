@@ -10,18 +10,18 @@
 //! After an unclean shutdown a broker may have lost unflushed data, so it is removed from the ISR and ELR (KIP-966). It
 //! stays eligible if records were flushed before acknowledgement and its log directories are all present.
 
-use super::command::{Heartbeat, Refusal, Registration, Reply};
 use super::context::ControllerContext;
-use super::dirs::directories_failed;
-use super::elect::{self, PartitionChangeBuilder};
-use super::features::check_feature_support;
-use super::guard_rails::pin_retention;
-use super::replication_policy::{ReplicationPolicy, update_reloaded_defaults};
-use super::sessions::ExpiredSession;
-use super::topic_usage::usage_gaps_of;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::log_message::LogMessage;
+use crate::meta::controller::command::{Heartbeat, Refusal, Registration, Reply};
+use crate::meta::controller::dirs::directories_failed;
+use crate::meta::controller::elect::{self, PartitionChangeBuilder};
+use crate::meta::controller::features::check_feature_support;
+use crate::meta::controller::guard_rails::pin_retention;
+use crate::meta::controller::replication_policy::{ReplicationPolicy, update_reloaded_defaults};
+use crate::meta::controller::sessions::ExpiredSession;
+use crate::meta::controller::topic_usage::usage_gaps_of;
 use crate::meta::image::{BrokerImage, Image, PartitionImage, TopicImage};
 use crate::meta::topic_usage::LOST_USAGE_FEATURE;
 use crate::meta::{MetadataRecord, NO_LEADER, directory};

@@ -1,12 +1,12 @@
 //! Demotes and promotes brokers, as the observer or an operator asks, and moves leaderships and ISR memberships to match.
 
-use super::command::Refusal;
 use super::context::ControllerContext;
-use super::elect::current_ranks;
-use super::observer::{manual_demotion_records, slow_flag_record};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::log_message::LogMessage;
+use crate::meta::controller::command::Refusal;
+use crate::meta::controller::elect::current_ranks;
+use crate::meta::controller::observer::{manual_demotion_records, slow_flag_record};
 use crate::types::NodeId;
 
 /// Demotes a broker for an operator, or ends both its manual and its automatic demotion. The records join the next batch.
