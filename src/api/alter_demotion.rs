@@ -24,7 +24,7 @@ message! {
     AlterDemotionRequest: key 16020, versions 0..=0, flexible 0;
     struct AlterDemotionRequest {
         broker_id: i32 [0..],
-        // False also removes an automatic mark.
+        // False also ends an automatic demotion.
         is_demoted: bool [0..],
     }
 }

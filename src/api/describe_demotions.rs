@@ -37,10 +37,10 @@ message! {
 }
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, _: DescribeDemotionsRequest, out: &mut Vec<Effect<'_>>) {
-    let brokers = broker.state.image.tables().demotions.iter().map(|(id, mark)| DemotedBroker {
+    let brokers = broker.state.image.tables().demotions.iter().map(|(id, demotion)| DemotedBroker {
         broker_id: *id,
-        is_manual: mark.is_manual,
-        cause: mark.cause.as_deref().map(Into::into),
+        is_manual: demotion.is_manual,
+        cause: demotion.cause.as_deref().map(Into::into),
     });
     cx.to.reply(&DescribeDemotionsResponse { error_code: 0, brokers: brokers.collect() }, out);
 }

@@ -131,9 +131,9 @@ fn describe(broker: &Broker, cx: Context<'_>, topic: &str, part: &PartitionData)
         // The log end offset is one past the last entry. A leader does not know it before the node's first message.
         log_end_offset: progress
             .end
-            .filter(|_| progress.heard.is_some() || Some(progress.node) == leader)
+            .filter(|_| progress.last_contact.is_some() || Some(progress.node) == leader)
             .map_or(-1, |end| i64::try_from(end).unwrap_or(i64::MAX).saturating_add(1)),
-        last_fetch_timestamp: progress.heard.unwrap_or(-1),
+        last_fetch_timestamp: progress.last_contact.unwrap_or(-1),
         last_caught_up_timestamp: progress.caught_up.unwrap_or(if Some(progress.node) == leader { cx.now } else { -1 }),
     };
     result.current_voters = status.voters.into_iter().map(state).collect();

@@ -30,7 +30,7 @@ message! {
     HealClusterRequest: key 16022, versions 0..=0, flexible 0;
     struct HealClusterRequest {
         action: i8 [0..],
-        // These two describe a maintenance mark.
+        // These two describe a maintenance period.
         broker_id: i32 [0..],
         duration_ms: i64 [0..],
     }

@@ -177,7 +177,7 @@ fn respond_after_creation(
             // temporary, such as too few brokers.
             let is_limited = !broker.state.settings.topic_limits.is_off();
             if refusal.code == ErrorCode::PolicyViolation && is_limited {
-                // The response has no room for the message.
+                // The response has no field for the message.
                 let change = Change::info("cannot auto-create a topic", &name, &refusal.message);
                 broker.state.log_change(change, |line| line.field("topic", &name));
                 refused.push((name, refusal.code));

@@ -13,10 +13,10 @@ message! {
     ObserveQuorumRequest<'a>: key 16001, versions 0..=0, flexible 0;
     struct ObserveQuorumRequest<'a> {
         observer: i64 [0..],
-        messages: Vec<Said<'a>> [0..],
+        messages: Vec<ObserverMessage<'a>> [0..],
     }
     /// A Raft message from the observer.
-    struct Said<'a> {
+    struct ObserverMessage<'a> {
         message: Bytes<'a> [0..],
     }
 }
@@ -24,10 +24,10 @@ message! {
 message! {
     ObserveQuorumResponse<'a>: key 16001, versions 0..=0, flexible 0;
     struct ObserveQuorumResponse<'a> {
-        messages: Vec<Told<'a>> [0..],
+        messages: Vec<VoterMessage<'a>> [0..],
     }
     /// A Raft message for the observer.
-    struct Told<'a> {
+    struct VoterMessage<'a> {
         message: Bytes<'a> [0..],
     }
 }
@@ -58,11 +58,11 @@ pub(super) fn handle_frame(
 /// Sends due responses to observers and this node's own observer requests. Called after every step.
 pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     while let Some((to, messages)) = broker.metadata.next_observer_response() {
-        let messages = messages.into_iter().map(|message| Told { message: message.into() }).collect();
+        let messages = messages.into_iter().map(|message| VoterMessage { message: message.into() }).collect();
         to.reply(&ObserveQuorumResponse { messages }, out);
     }
     while let Some((node, observer, messages)) = broker.metadata.next_observer_request(&broker.cluster.peers) {
-        let messages = messages.into_iter().map(|message| Said { message: message.into() }).collect();
+        let messages = messages.into_iter().map(|message| ObserverMessage { message: message.into() }).collect();
         let request = ObserveQuorumRequest { observer: observer as i64, messages };
         out.push(Effect::Send { node, channel: Channel::Observe, frame: frame(0, 0, &request) });
     }

@@ -2,14 +2,14 @@
 //!
 //! Most steps only move records: a Produce, a Fetch, a finished write or sync. They cannot change the coordinators, the quorum
 //! or the remote store, so polling those would only load their state into the CPU's cache. Every other input, event and
-//! completion marks them as due. The simulator checks that a skipped poll would have found nothing.
+//! completion schedules a poll. The simulator checks that a skipped poll would have found nothing.
 
 use crate::types::Millis;
 
 #[derive(Debug)]
 pub(crate) struct BackgroundPoll {
     /// A component may have changed since the last poll began.
-    is_marked: bool,
+    is_scheduled: bool,
     /// This step polls them.
     is_running: bool,
     /// Their next timer, as of the last poll.
@@ -18,25 +18,26 @@ pub(crate) struct BackgroundPoll {
 
 impl Default for BackgroundPoll {
     fn default() -> Self {
-        BackgroundPoll { is_marked: true, is_running: false, deadline: None }
+        BackgroundPoll { is_scheduled: true, is_running: false, deadline: None }
     }
 }
 
 impl BackgroundPoll {
-    /// A mark during a poll also holds for the next step, because a component may queue work for one that was polled earlier.
+    /// A call during a poll also holds for the next step, because a component may queue work for one that was polled
+    /// earlier.
     #[inline]
-    pub fn mark(&mut self) {
-        self.is_marked = true;
+    pub fn schedule(&mut self) {
+        self.is_scheduled = true;
     }
 
     #[inline]
     pub fn begin(&mut self, now: Millis) {
-        self.is_running |= std::mem::take(&mut self.is_marked) || self.deadline.is_some_and(|at| at <= now);
+        self.is_running |= std::mem::take(&mut self.is_scheduled) || self.deadline.is_some_and(|at| at <= now);
     }
 
     #[inline]
     pub fn is_due(&self) -> bool {
-        self.is_running || self.is_marked
+        self.is_running || self.is_scheduled
     }
 
     pub fn end(&mut self, deadline: Option<Millis>) {

@@ -19,7 +19,7 @@ impl Broker {
         loop {
             while let Some(event) = self.events.pop_front() {
                 if !event.is_on_record_path() {
-                    self.background.mark();
+                    self.background.schedule();
                 }
                 self.route_one(event, out);
             }
@@ -167,7 +167,7 @@ impl Broker {
     pub(super) fn serve_reader(&mut self, out: &mut Vec<Effect<'_>>) {
         match self.readers.pop() {
             None => {}
-            Some(ReaderTask::Log(log)) => self.fetch.consumers.mark_pending(log, &mut self.readers),
+            Some(ReaderTask::Log(log)) => self.fetch.consumers.notify_pending(log, &mut self.readers),
             Some(ReaderTask::Woken(token)) => {
                 if let Some(Waiting::Fetch { operation }) = self.purgatory.take(token) {
                     operation.complete(self, WakeReason::Grown, out);
@@ -175,7 +175,7 @@ impl Broker {
             }
             Some(ReaderTask::Expired(operation)) => operation.complete(self, WakeReason::Grown, out),
             Some(ReaderTask::SharePartition(id)) => {
-                self.background.mark();
+                self.background.schedule();
                 self.share_partitions.serve_committed(cx!(self, out), &mut self.replicas, id);
             }
         }
@@ -190,7 +190,7 @@ impl Broker {
         let is_internal =
             self.replicas.table().hosted(log).is_some_and(|hosted| is_coordinator_topic(&hosted.name.topic));
         if is_internal {
-            self.background.mark();
+            self.background.schedule();
             self.groups.on_committed(cx, &mut self.replicas, log);
             self.txns.on_committed(cx, &mut self.replicas, log);
             self.share_coordinator.on_committed(cx, &mut self.replicas, log);

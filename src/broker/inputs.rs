@@ -63,7 +63,7 @@ impl Broker {
             Input::Answer { token, answer } => {
                 if let Some(Waiting::Storage(operation)) = cx.purgatory.take(token) {
                     if !operation.is_on_record_path() {
-                        self.background.mark();
+                        self.background.schedule();
                     }
                     operation.complete(self, answer, out);
                 }
@@ -292,7 +292,7 @@ impl Broker {
     }
 
     fn expire(&mut self, waiting: Waiting, out: &mut Vec<Effect<'_>>) {
-        self.background.mark();
+        self.background.schedule();
         match waiting {
             Waiting::Partitions { parts, operation, .. } => operation.complete(self, parts, out),
             Waiting::Fetch { operation } => operation.complete(self, WakeReason::Late, out),

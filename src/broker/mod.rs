@@ -294,7 +294,7 @@ impl Broker {
     }
 
     pub(crate) fn collect_metrics(&mut self, cursor: &mut MetricsCursor, sink: &mut dyn Sink) -> Option<Millis> {
-        self.background.mark();
+        self.background.schedule();
         let is_controller = self.status().is_controller;
         let Broker { state, counters, replicas, metadata, groups, txns, end_offsets, .. } = self;
         let mut sources = Sources {
@@ -347,7 +347,7 @@ impl Broker {
     #[cold]
     fn on_topic_used(&mut self, topic: Uuid) {
         if self.usage.note(&self.state, topic) {
-            self.background.mark();
+            self.background.schedule();
             self.cluster.lifecycle.expedite_heartbeat(self.state.now);
         }
     }

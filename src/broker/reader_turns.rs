@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 #[derive(Debug)]
 pub(crate) enum ReaderTask {
-    /// A log that has changed, and has many fetches to mark.
+    /// A log that has changed, and has many fetches to notify.
     Log(LogId),
     /// A fetch in the purgatory, unless it has expired since.
     Woken(Token),

@@ -22,8 +22,8 @@ pub(crate) struct SetAside {
     strays: SmallMap<usize, Vec<Stray>>,
     /// When each directory was last discarded. One that cannot be removed is not tried again at once.
     discarded_at: BTreeMap<(usize, String), Millis>,
-    /// When a log directory last made room. Its free space is only known after the next probe.
-    made_room_at: SmallMap<usize, Millis>,
+    /// When space was last freed in a log directory. Its free space is only known after the next probe.
+    freed_space_at: SmallMap<usize, Millis>,
     reads: BTreeMap<u64, Callback<Result<StrayBatches, StorageError>>>,
     /// Each with the number of log directories that have not answered.
     erasures: BTreeMap<u64, (usize, Callback<Result<(), StorageError>>)>,
@@ -125,14 +125,14 @@ impl SetAside {
                 None => {}
             }
         }
-        self.make_room(cx, dir, expiring);
+        self.free_space(cx, dir, expiring);
         self.strays.insert(dir, strays);
     }
 
     /// Discards the oldest of `expiring`, until twice the directory's reserve is free.
-    fn make_room(&mut self, cx: &mut Cx<'_, '_>, dir: usize, mut expiring: Vec<&Stray>) {
+    fn free_space(&mut self, cx: &mut Cx<'_, '_>, dir: usize, mut expiring: Vec<&Stray>) {
         let Some(health) = cx.state.dir_health.get(&dir) else { return };
-        let is_measured = self.made_room_at.get(&dir).is_none_or(|at| health.synced_at > Some(*at));
+        let is_measured = self.freed_space_at.get(&dir).is_none_or(|at| health.synced_at > Some(*at));
         let Some(space) = health.space.filter(|_| is_measured) else { return };
         let mut missing =
             (2 * cx.state.settings.healing.reserve_of(space.total_bytes)).saturating_sub(space.usable_bytes);
@@ -141,7 +141,7 @@ impl SetAside {
             && let Some(removal) = Removal::of_full_disk(stray.cause, missing)
         {
             missing = missing.saturating_sub(stray.bytes);
-            self.made_room_at.insert(dir, cx.now + cx.state.settings.healing.probe_interval_ms() * 3 / 2);
+            self.freed_space_at.insert(dir, cx.now + cx.state.settings.healing.probe_interval_ms() * 3 / 2);
             self.discard(cx, (dir, stray.folder.clone()), removal);
         }
     }

@@ -202,15 +202,15 @@ impl Broker {
         if self.background.is_due() || known.is_some_and(|at| at <= self.state.now) {
             return;
         }
-        assert_eq!(self.deadline_of(Group::Background), known, "a timer has changed without a mark");
+        assert_eq!(self.deadline_of(Group::Background), known, "a timer has changed, but no poll is scheduled");
 
         let mut effects = Vec::new();
-        self.background.mark();
+        self.background.schedule();
         self.background.begin(self.state.now);
         self.poll(false, &mut effects);
         send_due(self, &mut effects);
         self.end_poll();
         let is_idle = effects.is_empty() && !self.background.is_due() && self.background.deadline() == known;
-        assert!(is_idle, "a component had work without a mark: {effects:?}");
+        assert!(is_idle, "a component had work, but no poll was scheduled: {effects:?}");
     }
 }

@@ -60,12 +60,12 @@ impl Engine {
 
     /// Processes one input and appends the resulting effects to `out`, in order.
     pub fn step<'a>(&mut self, now: Millis, input: Input<'a>, out: &mut Vec<Effect<'a>>) {
-        self.mark_unless_serving();
+        self.schedule_poll_unless_serving();
         let broker = &mut self.broker;
         broker.state.now = now;
         let earlier = out.len();
         if !is_on_record_path(&input) {
-            broker.background.mark();
+            broker.background.schedule();
         }
         match input {
             Input::Start => return broker.begin(out),
@@ -136,7 +136,7 @@ impl Engine {
 
             self.broker.state.now = now;
             let earlier = out.len();
-            self.mark_unless_serving();
+            self.schedule_poll_unless_serving();
             self.broker.on_input(input, out);
             while let Some(input) = inputs.next_if(is_storage_progress) {
                 self.broker.route(out);
@@ -196,9 +196,9 @@ impl Engine {
     }
 
     /// A start and a shutdown wait for the replicas, so each of their steps polls everything.
-    fn mark_unless_serving(&mut self) {
+    fn schedule_poll_unless_serving(&mut self) {
         if self.stop != ShutdownPhase::Running || self.broker.cluster.lifecycle.startup_state() != StartupState::Ready {
-            self.broker.background.mark();
+            self.broker.background.schedule();
         }
     }
 
@@ -208,14 +208,14 @@ impl Engine {
         self.broker.route(out);
         let broker = &mut self.broker;
         if self.startup_topics.is_due(now) && broker.status().is_ready() {
-            broker.background.mark();
+            broker.background.schedule();
             self.startup_topics.create(cx!(broker, out));
             broker.tick(out);
             broker.route(out);
         }
         let mut is_due = broker.mirror_inbox.is_due(now);
         while is_due {
-            broker.background.mark();
+            broker.background.schedule();
             self.mirrors.poll(&mut mirror_context(broker, out), self.stop == ShutdownPhase::Running);
             broker.health.stalled_mirrors = self.mirrors.stalled();
             broker.route(out);
@@ -240,7 +240,8 @@ impl Engine {
     }
 }
 
-/// Whether an input leaves alone the components that are not on the path of a record, unless its handler marks them.
+/// Whether an input leaves alone the components that are not on the path of a record, unless its handler
+/// schedules a poll.
 fn is_on_record_path(input: &Input<'_>) -> bool {
     match input {
         Input::Frame { bytes, .. } => has_key::<api::produce::Produce>(bytes) || has_key::<api::fetch::Fetch>(bytes),

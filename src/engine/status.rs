@@ -142,8 +142,8 @@ impl<'e> Status<'e> {
     pub fn automatic_actions(&self) -> impl Iterator<Item = AutomaticAction<'e>> {
         let state = &self.broker.state;
         let tables = state.image.tables();
-        let demotions = tables.demotions.iter().filter_map(|(broker, mark)| {
-            Some(AutomaticAction::Demotion { broker: *broker, cause: mark.cause.as_deref()? })
+        let demotions = tables.demotions.iter().filter_map(|(broker, demotion)| {
+            Some(AutomaticAction::Demotion { broker: *broker, cause: demotion.cause.as_deref()? })
         });
         let moves = tables.healing_moves.iter().flat_map(|(&topic, row)| {
             row.moves.iter().map(move |(&partition, it)| AutomaticAction::Move { topic, partition, to: it.to })

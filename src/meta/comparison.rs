@@ -122,7 +122,7 @@ pub fn compare(partition: Partition, replicas: &[Replica]) -> Outcome {
     }));
     let best = extension.map_or(member.id, |(replica, _)| replica.id);
 
-    // A later epoch is either a deposed leader's, or one that the member has lost. Only another member can settle that.
+    // A later epoch is either a deposed leader's, or one that the member has lost. Only another member can decide that.
     let present_members = present().filter(|(replica, _)| partition.is_member(replica)).count();
     let lacks_member = present_members < replicas.iter().filter(|replica| partition.is_member(replica)).count();
     let is_disputed = lacks_member && longer().any(|(_, end)| end.last_epoch != member_end.last_epoch);

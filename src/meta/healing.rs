@@ -1,4 +1,4 @@
-//! What the controller knows for self-healing: marks in the metadata, and the brokers' reports in its memory.
+//! The inputs of self-healing: demotions and maintenance periods in the metadata, and the brokers' health reports.
 
 use super::codec::fields::row;
 use crate::log::DiskSpace;
@@ -26,14 +26,14 @@ pub(crate) fn isr_size_without_slow(min_isr: usize) -> usize {
 
 impl super::Image {
     pub(crate) fn is_slow_broker(&self, id: NodeId) -> bool {
-        self.tables().demotions.get(&id).is_some_and(|mark| mark.is_slow && mark.cause.is_some())
+        self.tables().demotions.get(&id).is_some_and(|demotion| demotion.is_slow && demotion.cause.is_some())
     }
 }
 
 row! {
     struct HealingState, enum HealingField {
         is_paused: bool => Paused("paused"),
-        /// Brokers that are down on purpose, each with the time at which that mark expires.
+        /// Brokers that are down on purpose, each with the time at which its maintenance period ends.
         maintenance: BTreeMap<NodeId, Millis> => Maintenance("maintenance:"),
     }
 }

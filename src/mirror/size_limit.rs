@@ -7,7 +7,7 @@ use crate::types::{LogId, Offset};
 use std::ops::Range;
 
 const MIB: u64 = 1 << 20;
-/// Leaves room for the margin in an `i64`.
+/// Low enough that adding the margin does not overflow an `i64`.
 const BYTES_MAX: u64 = 1 << 62;
 
 /// The `retention.bytes` with which a partition that is led here keeps all that its source has, if it has less.

@@ -171,7 +171,7 @@ impl Entry {
     }
 
     /// Notes that these partitions have their marker, and completes the transaction once all have.
-    pub fn remove_marked(&mut self, partitions: &[TopicPartition]) -> Changed {
+    pub fn on_markers_written(&mut self, partitions: &[TopicPartition]) -> Changed {
         let producer = self.producer();
         let metadata = &mut self.metadata;
         for (topic, index) in partitions {

@@ -209,7 +209,7 @@ impl Shard {
         let Metadata { producer_id, epoch, state, .. } = entry.metadata;
         let decided = if written.commit { State::PrepareCommit } else { State::PrepareAbort };
         if (producer_id, epoch, state) != (written.producer_id, written.epoch, decided)
-            || entry.remove_marked(&written.partitions) == Changed::No
+            || entry.on_markers_written(&written.partitions) == Changed::No
         {
             return outcome;
         }

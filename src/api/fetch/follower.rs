@@ -427,8 +427,8 @@ fn start_to_send(
         return None;
     }
     let start = broker.replicas.table().hosted(log).and_then(|hosted| hosted.log_start()).unwrap_or_default();
-    let is_settled = data.log_start_offset <= position.start.min(start.agreed());
-    (!is_settled).then(|| PartitionStart::of(position.topic, position.partition, start))
+    let is_agreed = data.log_start_offset <= position.start.min(start.agreed());
+    (!is_agreed).then(|| PartitionStart::of(position.topic, position.partition, start))
 }
 
 fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec<Effect<'_>>) {

@@ -1,4 +1,4 @@
-//! Recognizes a consumer that is far behind, and makes it give way to replication.
+//! Recognizes a consumer that is far behind, and throttles it in favor of replication.
 
 use super::consumer::DelayedFetch;
 use crate::broker::Broker;

@@ -83,11 +83,11 @@ impl PartitionPlan {
     }
 }
 
-/// Checks the partitions that are due, in the order in which they are read, and lets their logs mark them again.
+/// Checks the partitions that are due, in the order in which they are read, and watches their logs again.
 pub(super) fn check_due(broker: &mut Broker, fetch: &DelayedFetch) -> Vec<PartitionPlan> {
     let view_version = broker.view_version();
     let (due, is_scan) = broker.fetch.consumers.begin_attempt(broker.state.now, fetch.set, view_version);
-    // A pending event may be a mark.
+    // A pending event may still make a partition due.
     if broker.state.checks_shortcuts && broker.events.is_empty() {
         assert_others_are_quiet(broker, fetch);
     }
@@ -136,7 +136,7 @@ fn assert_others_are_quiet(broker: &Broker, fetch: &DelayedFetch) {
         assert_eq!(
             plan.if_quiet(),
             Some((index, member.offsets)),
-            "{:?} has missed a mark: {:?}",
+            "{:?} has changed, but is not due: {:?}",
             member.key,
             plan.data
         );

@@ -64,7 +64,7 @@ pub(super) fn fill(
         is_first = false;
     }
     if !reads.is_empty() {
-        broker.background.mark();
+        broker.background.schedule();
         let indexes = reads.iter().map(|(index, _)| *index).collect();
         let operation: Callback<Vec<ReadResult>> = Box::new(ReadingFetch { fetch, indexes });
         for ((_, read), part) in reads.iter().zip(fan_out(reads.len(), operation)) {

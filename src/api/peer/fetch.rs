@@ -153,7 +153,7 @@ fn handle_response<'a>(
 ) -> Result<(), String> {
     let fetched = response::<Fetch>(sent.correlation_id, bytes)?;
     if fetched.error_code != 0 {
-        broker.background.mark();
+        broker.background.schedule();
         let code = ErrorCode::from_code(fetched.error_code);
         if matches!(code, ErrorCode::TopicAuthorizationFailed | ErrorCode::ClusterAuthorizationFailed) {
             broker.security.report_peer_denial(now, node, Channel::Fetch, out);

@@ -7,7 +7,7 @@ use crate::wire::{Chunk, Field, Message, Str, Writer, header};
 
 /// Covers most topic names, and keeps a waiting request small.
 const INLINE_NAME_BYTES_MAX: usize = 62;
-/// Room for everything in a response but the topic's name.
+/// Enough bytes for everything in a response but the topic's name.
 const RESPONSE_BYTES: usize = 72;
 
 /// A topic name that outlives its request's frame.

@@ -88,7 +88,7 @@ pub(super) fn verify<'a>(
     };
     broker.connections.acquire(OrderingClass::Produce, to.conn, to.slot, request_bytes(&request));
     let delayed = Box::new(DelayedVerification { sender, request: owned(request), checks, guards });
-    broker.background.mark();
+    broker.background.schedule();
     broker.txn_peers.verify(cx!(broker, out), &mut broker.txns, &mut broker.replicas, verification, delayed);
     None
 }

@@ -44,7 +44,7 @@ enum Phase {
     /// With the periods and the expired topics that apply if the time is recorded.
     RecordingTime(GracePeriods, Vec<TopicBackup>),
     /// The controller records that the topic cannot be restored.
-    Marking(TopicId, String),
+    RecordingPurge(TopicId, String),
     Deleting(TopicId, String),
     RemovingRow(String),
 }
@@ -112,7 +112,7 @@ impl Purger {
             }
             // The controller may have been replaced. Losing the unrecorded time only lengthens the grace periods.
             (Phase::RecordingTime(..), Outcome::Decided(Err(_))) => self.pause(cx.now, parts),
-            (Phase::Marking(id, name), Outcome::Decided(Ok(()))) => {
+            (Phase::RecordingPurge(id, name), Outcome::Decided(Ok(()))) => {
                 let (cluster_id, nonce) = parts.writer(cx);
                 let delete = move |store: Store| delete_objects(store, id, cluster_id, nonce);
                 cx.run_remote(Pool::Copy, "delete a topic", delete, resume(Outcome::Deleted));
@@ -125,7 +125,7 @@ impl Purger {
             (Phase::Deleting(_, name), Outcome::Deleted(result)) => {
                 self.end_purge(cx, parts, &name, result.err().map(refusal_of))
             }
-            (Phase::Marking(_, name) | Phase::RemovingRow(name), Outcome::Decided(result)) => {
+            (Phase::RecordingPurge(_, name) | Phase::RemovingRow(name), Outcome::Decided(result)) => {
                 self.end_purge(cx, parts, &name, result.err())
             }
             _ => unreachable!("a purge gets the result that it waits for"),
@@ -135,7 +135,7 @@ impl Purger {
     pub fn check_invariants(&self) {
         let is_checking = matches!(self.phase, Phase::CheckingCopy(_) | Phase::RecordingCopy(_));
         assert!(is_checking || self.copies.is_empty(), "all copies are checked before anything is deleted");
-        let is_purging = matches!(self.phase, Phase::Marking(..) | Phase::Deleting(..) | Phase::RemovingRow(_));
+        let is_purging = matches!(self.phase, Phase::RecordingPurge(..) | Phase::Deleting(..) | Phase::RemovingRow(_));
         assert!(is_purging || self.expired.is_empty(), "each pass decides again which topics have expired");
         assert!(self.expired.iter().all(|topic| !topic.is_lost), "a topic that a recovery has lost is never purged");
     }
@@ -207,7 +207,7 @@ impl Purger {
     fn purge_next(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>) -> Phase {
         let Some(topic) = self.expired.pop_front() else { return self.pause(cx.now, parts) };
         parts.decide(cx, |controller| decide_purge(controller.image(), &topic), resume(Outcome::Decided));
-        Phase::Marking(topic.id, topic.name)
+        Phase::RecordingPurge(topic.id, topic.name)
     }
 
     fn end_purge(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, name: &str, failure: Option<Refusal>) -> Phase {

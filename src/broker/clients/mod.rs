@@ -211,12 +211,12 @@ fn remember(client: &mut Client, total: &mut usize, now: Millis, role: Role, id:
         return;
     }
     *total -= topics.len();
-    let has_room = |count: usize| count < CONNECTION_TOPICS_MAX && *total + count < TOPICS_MAX;
+    let is_below_limits = |count: usize| count < CONNECTION_TOPICS_MAX && *total + count < TOPICS_MAX;
     let is_retry_due = client.truncated_at.is_none_or(|at| now - at >= NOTE_INTERVAL_MS);
-    if if has_room(topics.len()) { topics.len().is_power_of_two() } else { is_retry_due } {
+    if if is_below_limits(topics.len()) { topics.len().is_power_of_two() } else { is_retry_due } {
         topics.retain(|_, at| now - *at < ACTIVE_MS);
     }
-    if has_room(topics.len()) {
+    if is_below_limits(topics.len()) {
         topics.insert(id, now);
     } else if is_retry_due {
         client.truncated_at = Some(now);

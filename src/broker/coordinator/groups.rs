@@ -255,7 +255,7 @@ impl GroupCoordinator {
         let producer = if let Sender::Producer(producer) = sender { Some(producer) } else { None };
         let is_transactional = matches!(command, GroupCommand::CommitTransactional(..));
         assert_eq!(is_transactional, producer.is_some(), "exactly the transactional commits have a producer");
-        if let Err(code) = self.check_room(cx, replicas, (partition, group), &command) {
+        if let Err(code) = self.check_capacity(cx, replicas, (partition, group), &command) {
             return cx.complete(operation, Err(code));
         }
 
@@ -271,8 +271,8 @@ impl GroupCoordinator {
         });
     }
 
-    /// Refuses a group or offsets that have no room in memory, and a commit that would take the space for a compaction.
-    fn check_room(
+    /// Refuses a group or offsets that do not fit in memory, and a commit that would take the space for a compaction.
+    fn check_capacity(
         &self,
         cx: &Cx<'_, '_>,
         replicas: &mut ReplicaManager,

@@ -123,7 +123,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
                 cx.log(Level::Info, format!("loaded {summary} from {}-{partition}", S::TOPIC));
             }
             self.loaded.push(partition);
-        } else if !cx.state.memory.has_room_to_load(state.shard.memory_bytes()) {
+        } else if !cx.state.memory.may_continue_load(state.shard.memory_bytes()) {
             state.shard = S::default();
             load.lacks_memory = true;
             self.retry_at = Some(load.back_off(cx.now).min(self.retry_at.unwrap_or(Millis::MAX)));

@@ -1,5 +1,5 @@
 //! [`ConsumerFetches`]: the [partition sets](super::partition_set) of all consumers, their fetch sessions (KIP-227), and the
-//! sets that each log has to mark when it changes.
+//! sets that watch each log for changes.
 
 use super::partition_set::{Baseline, LogChange, PartitionSet, ReadOptions};
 use crate::broker::reader_turns::{ReaderTask, ReaderTurns};
@@ -15,7 +15,7 @@ const EVICTION_AGE_MS: Millis = 120_000;
 const PARTITION_BYTES: usize = 256;
 /// Shorter lists of watchers are not searched for obsolete entries.
 const PURGED_WATCHERS_MIN: usize = 16;
-/// A log with more watchers marks them in a reader's turn, so that a write does not wait for that.
+/// A log with more watchers notifies them in a reader's turn, so that a write does not wait for that.
 const PROMPT_WATCHERS_MAX: usize = 8;
 
 /// A fetch's hold on its set. The next fetch in the session, the session's end and a disconnect all revoke it.
@@ -66,7 +66,7 @@ struct Watchers {
     list: Vec<Watcher>,
     /// The length after the last search for obsolete entries.
     purged_len: usize,
-    /// The change for which the list waits to be marked.
+    /// The change of which the watchers have yet to be notified.
     pending: Option<LogChange>,
 }
 
@@ -315,12 +315,12 @@ impl ConsumerFetches {
     pub fn begin_attempt(&mut self, now: Millis, held: SetRef, view_version: u64) -> (Vec<usize>, bool) {
         let set = &mut self.entries[held.slot].as_mut().expect("the set is held").set;
         if self.pending_count > 0 {
-            set.mark_logs(|log| self.watchers[log.0 as usize].pending.is_some());
+            set.mark_logs_due(|log| self.watchers[log.0 as usize].pending.is_some());
         }
         set.begin_attempt(now, view_version)
     }
 
-    /// Lets `log` mark a partition that has just been checked.
+    /// Makes a partition that has just been checked due again when `log` changes.
     pub fn watch(&mut self, held: SetRef, index: usize, log: LogId, baseline: Baseline) {
         self.last_number += 1;
         let number = self.last_number;
@@ -344,13 +344,13 @@ impl ConsumerFetches {
         self.watchers.get(log.0 as usize).is_some_and(|watchers| !watchers.list.is_empty())
     }
 
-    /// Has a log's partition marked in every set, now or in a turn of its own.
+    /// Marks a log's partition as due in every set, now or in a turn of its own.
     pub fn on_change(&mut self, log: LogId, change: LogChange, turns: &mut ReaderTurns) {
         let Some(watchers) = self.watchers.get_mut(log.0 as usize) else { return };
         match watchers.pending {
             Some(LogChange::Other) => {}
             Some(LogChange::Commit { .. }) => watchers.pending = Some(change),
-            None if watchers.list.len() <= PROMPT_WATCHERS_MAX => self.mark_watchers(log, change, turns),
+            None if watchers.list.len() <= PROMPT_WATCHERS_MAX => self.notify_watchers(log, change, turns),
             None => {
                 watchers.pending = Some(change);
                 self.pending_count += 1;
@@ -359,15 +359,15 @@ impl ConsumerFetches {
         }
     }
 
-    /// Marks the sets for a log whose turn has come.
-    pub fn mark_pending(&mut self, log: LogId, turns: &mut ReaderTurns) {
+    /// Notifies the watchers of a log whose turn has come.
+    pub fn notify_pending(&mut self, log: LogId, turns: &mut ReaderTurns) {
         let change = self.watchers[log.0 as usize].pending.take().expect("a log in the queue has a change");
         self.pending_count -= 1;
-        self.mark_watchers(log, change, turns);
+        self.notify_watchers(log, change, turns);
     }
 
-    /// Also queues the fetches that may be complete. One mark is enough for a session without a fetch, which may be abandoned.
-    fn mark_watchers(&mut self, log: LogId, change: LogChange, turns: &mut ReaderTurns) {
+    /// Also queues the fetches that may be complete. A session without a fetch may be abandoned, so it is notified once.
+    fn notify_watchers(&mut self, log: LogId, change: LogChange, turns: &mut ReaderTurns) {
         let watchers = &mut self.watchers[log.0 as usize];
         watchers.list.retain(|watcher| {
             if !is_valid(&self.entries, watcher) {
@@ -429,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn the_memory_of_sessions_is_bounded_and_abandoned_ones_make_room() {
+    fn the_memory_of_sessions_is_bounded_and_abandoned_ones_are_evicted() {
         let mut fetches = ConsumerFetches::new(100, 7);
         fetches.set_bytes_max(2 * PARTITION_BYTES);
         assert_eq!([1, 2, 3].map(|conn| open(&mut fetches, 1, conn).is_some()), [true, true, false]);
@@ -448,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn many_watchers_are_marked_in_a_turn_but_an_earlier_attempt_misses_nothing() {
+    fn many_watchers_are_notified_in_a_turn_but_an_earlier_attempt_misses_nothing() {
         let mut fetches = ConsumerFetches::new(1, 7);
         let mut turns = ReaderTurns::default();
         let held: Vec<SetRef> = (0..100).map(|_| begin_quiet(&mut fetches)).collect();
@@ -457,12 +457,12 @@ mod tests {
         assert_eq!(fetches.begin_attempt(0, held[0], 1).0, [0]);
 
         fetches.on_change(LogId(0), commit(30), &mut turns);
-        fetches.mark_pending(LogId(0), &mut turns);
+        fetches.notify_pending(LogId(0), &mut turns);
         assert_eq!(fetches.set(held[1]).arrived_bytes(), 30);
     }
 
     #[test]
-    fn an_abandoned_session_is_marked_only_once() {
+    fn an_abandoned_session_is_notified_only_once() {
         let mut fetches = ConsumerFetches::new(1, 7);
         let mut turns = ReaderTurns::default();
         let held = begin_quiet(&mut fetches);

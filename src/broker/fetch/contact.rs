@@ -31,7 +31,7 @@ struct FailedCalls {
 pub(super) struct LeaderContact {
     /// A response has arrived since the last check.
     pub has_response: bool,
-    /// A response since the last check said that the node does not lead a partition.
+    /// A response since the last check reported that the node does not lead a partition.
     pub has_refusal: bool,
     /// Consecutive checks that found such a refusal.
     refused_checks: u32,

@@ -1,7 +1,7 @@
 //! [`PartitionSet`]: the partitions of a fetch session, or of one fetch without a session.
 //!
 //! A partition is *due* while it may have something to report: records, an error or new offsets. An attempt to answer the
-//! fetch visits only those. A partition that turns out to be quiet leaves the list, until its log marks it again. Whatever
+//! fetch visits only those. A partition that turns out to be quiet leaves the list, until its log changes. Whatever
 //! else can change an answer, such as a leader or an ACL, changes the broker's view version, which makes all of them due.
 
 use crate::broker::purgatory::Token;
@@ -89,7 +89,7 @@ pub(crate) struct Member {
     /// As of the last check.
     pub offsets: Offsets,
     due: Due,
-    /// The log that marks this partition, and the number of that registration.
+    /// The log that this partition watches, and the number of that registration.
     watch: Option<(LogId, u64)>,
     baseline: Baseline,
 }
@@ -276,8 +276,8 @@ impl PartitionSet {
         self.member_mut(index).watch = None;
     }
 
-    /// Marks the partitions of these logs as due, ahead of the logs' own marks.
-    pub(super) fn mark_logs(&mut self, has_changed: impl Fn(LogId) -> bool) {
+    /// Marks the partitions of these logs as due, before the logs notify their watchers.
+    pub(super) fn mark_logs_due(&mut self, has_changed: impl Fn(LogId) -> bool) {
         for index in 0..self.members.len() {
             if self.members[index].as_ref().and_then(|member| member.watch).is_some_and(|(log, _)| has_changed(log)) {
                 self.mark_due(index);

@@ -41,7 +41,7 @@ impl Request {
         self.running == 0 && self.waiting.is_empty()
     }
 
-    fn settle(&mut self, search: Search, result: LagResult) {
+    fn record_result(&mut self, search: Search, result: LagResult) {
         match (result, search.due_offset) {
             (Ok(LagTime { retention_ratio, .. }), Some(offset)) => {
                 let position = Position { offset, ..search.position };
@@ -143,7 +143,7 @@ impl LagSearches {
             && let Some(request) = self.requests.get_mut(&id)
         {
             let lag_time = |record| scale.lag_time(cx.state.wall_time(), record);
-            request.settle(
+            request.record_result(
                 search,
                 found.map(|found| found.map_or(without_record(scale.ratio_min), lag_time)).map_err(|error| error.code),
             );
@@ -176,8 +176,8 @@ impl LagSearches {
                         self.running.insert(self.last_id, (*id, search, scale));
                         request.running += 1;
                     }
-                    Ok(Begun::Known(lag_time)) => request.settle(search, Ok(lag_time)),
-                    Err(code) => request.settle(search, Err(code)),
+                    Ok(Begun::Known(lag_time)) => request.record_result(search, Ok(lag_time)),
+                    Err(code) => request.record_result(search, Err(code)),
                 }
             }
             complete.extend(request.is_complete().then_some(*id));

@@ -1,4 +1,4 @@
-//! [`MemoryAccount`]: how much memory the state of clients takes, and whether there is room for more.
+//! [`MemoryAccount`]: how much memory the state of clients takes, and whether more fits.
 //!
 //! State cannot be evicted, and a start loads all of it again. So it gets a third of the limit, by an estimate from its counts.
 //! As it grows, health warns, then idle producers expire early, and then new state is refused. The measured memory of the
@@ -60,7 +60,7 @@ impl MemoryAccount {
         self.state_bytes[kind as usize]
     }
 
-    /// With the room for a failover. Followers have the producers already.
+    /// With the reserve for a failover. Followers have the producers already.
     fn reserved_bytes_of(&self, kind: StateKind) -> usize {
         if self.has_peers && kind != StateKind::Producers { 2 * self.bytes(kind) } else { self.bytes(kind) }
     }
@@ -90,7 +90,7 @@ impl MemoryAccount {
         (is_large && self.reserved_bytes() >= self.bound() / 100 * percent) || self.is_exhausted_with(self.bytes(kind))
     }
 
-    /// Like `has_reached`, without the room for a failover, which may be in use by now.
+    /// Like `has_reached`, without the reserve for a failover, which may be in use by now.
     #[inline]
     fn exceeds_by(&self, kind: StateKind, excess_bytes: usize) -> bool {
         let bytes = self.bytes(kind);
@@ -132,7 +132,7 @@ impl MemoryAccount {
     }
 
     /// Whether the load of a coordinator's partition may go on. Small ones always fit into the margin.
-    pub fn has_room_to_load(&self, loaded_bytes: usize) -> bool {
+    pub fn may_continue_load(&self, loaded_bytes: usize) -> bool {
         !self.is_exhausted_with(loaded_bytes.saturating_mul(16))
     }
 
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_leave_room_for_a_failover_and_keep_out_no_producers() {
+    fn groups_leave_a_reserve_for_a_failover_and_keep_out_no_producers() {
         let refused = |it: MemoryAccount| StateKind::ALL.map(|kind| it.refuses(kind));
         assert_eq!(refused(account([1_000, 500_000, 0], false)), [false; 3]);
         assert_eq!(refused(account([1_000, 500_000, 0], true)), [false, true, false]);
@@ -183,6 +183,6 @@ mod tests {
     fn the_measurement_covers_what_the_estimate_misses() {
         let it = MemoryAccount { measured_bytes: 2_000_000, ..account([0, 20_000, 0], false) };
         assert_eq!(StateKind::ALL.map(|kind| it.refuses(kind)), [false, true, false]);
-        assert_eq!([100, 1_000].map(|bytes| it.has_room_to_load(bytes)), [true, false]);
+        assert_eq!([100, 1_000].map(|bytes| it.may_continue_load(bytes)), [true, false]);
     }
 }

@@ -62,7 +62,7 @@ pub struct MetadataLog {
     log: Option<MetaLog>,
     /// The offset of the next batch.
     end: Offset,
-    /// End offsets and marks of batches that are not flushed yet.
+    /// End offsets and write ids of batches that are not flushed yet.
     writing: VecDeque<(Offset, u64)>,
     /// Bytes since the last snapshot.
     bytes: i64,
@@ -88,7 +88,7 @@ pub struct MetadataLog {
     outbox: Vec<(NodeId, Vec<u8>)>,
     /// Quorum nodes that refused the last connection attempt.
     refused: BTreeSet<NodeId>,
-    /// What each quorum node has said in its last message.
+    /// Whether each quorum node supports commit sets, according to its last message.
     supports_commit_sets: SmallMap<NodeId, bool>,
     /// The controller that the log named last.
     logged_controller: Option<NodeId>,

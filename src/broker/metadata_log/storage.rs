@@ -144,20 +144,20 @@ impl MetadataLog {
             return self.copy_reopened(cx.now, result);
         }
         let read = result.map_err(|fault| fault.message).and_then(|opened| {
-            let marked = quorum::has_zookeeper_marker(&opened.content).map_err(|e| e.to_string())?;
+            let has_marker = quorum::has_zookeeper_marker(&opened.content).map_err(|e| e.to_string())?;
             let copy = LocalCopy::read(&opened.content).map_err(|e| e.to_string())?;
-            Ok((opened, marked, copy.position))
+            Ok((opened, has_marker, copy.position))
         });
-        let (opened, marked, position) = match read {
+        let (opened, has_marker, position) = match read {
             Ok(read) => read,
             Err(error) => {
                 return cx.out.push(Effect::Fatal { reason: format!("cannot use the metadata log: {error}") });
             }
         };
         // A directory without the marker is new, so any earlier data of this node is lost.
-        self.stopped_cleanly &= !opened.unclean && marked;
+        self.stopped_cleanly &= !opened.unclean && has_marker;
         self.end = opened.end;
-        if !marked {
+        if !has_marker {
             self.append_zookeeper_marker(cx);
         }
         let mut backend = self.open_zookeeper_log(cx);

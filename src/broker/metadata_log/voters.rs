@@ -109,7 +109,7 @@ impl MetadataLog {
 
     fn advertised_controllers(&self) -> BTreeMap<NodeId, (String, u16)> {
         let Some(MetaLog::Quorum(quorum)) = &self.log else { return BTreeMap::new() };
-        let voters = quorum.heard_of().iter().chain(quorum.voters()).chain(quorum.moved_voters());
+        let voters = quorum.reported_voters().iter().chain(quorum.voters()).chain(quorum.moved_voters());
         voters.filter_map(|voter| Some((voter.node(), voter.address.clone()?))).collect_map()
     }
 
@@ -150,7 +150,7 @@ impl MetadataLog {
             return;
         }
         let (announced, voters, moved) = match &self.log {
-            Some(MetaLog::Quorum(quorum)) => (quorum.heard_of(), quorum.voters(), quorum.moved_voters()),
+            Some(MetaLog::Quorum(quorum)) => (quorum.reported_voters(), quorum.voters(), quorum.moved_voters()),
             _ => (&[][..], &[][..], &[][..]),
         };
         let all = announced.iter().chain(voters).chain(moved);

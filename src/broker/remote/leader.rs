@@ -162,10 +162,8 @@ impl RemoteLogManager {
         let leader = hosted.leader().ok()?;
         let remote = hosted.remote.settings;
         // A diverged partition reports its own error, and must not hold back the others.
-        let is_settled =
-            tracked.leader.manifest.as_ref().is_some_and(|known| known.end >= end || known.diverged_at > 0);
-        if is_settled || leader.start() >= end || !remote.is_backed_up || (remote.is_tiered && remote.is_copy_disabled)
-        {
+        let is_done = tracked.leader.manifest.as_ref().is_some_and(|known| known.end >= end || known.diverged_at > 0);
+        if is_done || leader.start() >= end || !remote.is_backed_up || (remote.is_tiered && remote.is_copy_disabled) {
             return None;
         }
         if hosted.is_truncating() {

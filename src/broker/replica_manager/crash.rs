@@ -11,7 +11,7 @@ use crate::types::NodeId;
 impl HostedReplica {
     /// A log that has to be created during startup may have had records, for example on a disk that failed before the
     /// broker stopped cleanly. So it counts as crashed. Returns whether the metadata still relies on those records.
-    pub(super) fn mark_created_log(&mut self, cx: &Cx<'_, '_>) -> bool {
+    pub(super) fn on_log_created(&mut self, cx: &Cx<'_, '_>) -> bool {
         if cx.status.is_ready() || Flaw::RecreatedLogTrusted.is_planted() {
             return false;
         }

@@ -48,7 +48,7 @@ impl ReplicaManager {
                     hosted.stopped_in_epoch =
                         known.filter(|known| known.leader == cx.node).map(|known| known.leader_epoch);
                 }
-                if opened.unclean || (findings.is_new && hosted.mark_created_log(cx)) {
+                if opened.unclean || (findings.is_new && hosted.on_log_created(cx)) {
                     self.startup.unclean_log_found();
                 }
                 if std::mem::take(&mut hosted.reconfigured) {

@@ -137,9 +137,9 @@ impl Loads {
             for placement in placements.iter_mut() {
                 for (claim, member) in placement.claims.clone() {
                     let count = self.tasks[member].len();
-                    let has_room = count < quota || (count == quota && spare > 0);
+                    let has_capacity = count < quota || (count == quota && spare > 0);
                     let is_due = (claim == Claim::Owner) == is_owners_turn && placement.processes.len() < copies;
-                    if is_due && has_room && self.is_eligible(placement, member) {
+                    if is_due && has_capacity && self.is_eligible(placement, member) {
                         spare -= usize::from(count == quota);
                         self.add(placement, role, member);
                     }

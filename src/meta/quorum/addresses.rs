@@ -18,7 +18,7 @@ impl Quorum {
             return;
         }
         self.moved.retain(|voter| voter.peer != peer);
-        let known = self.voters.iter().chain(&self.heard_of).find(|voter| voter.peer == peer);
+        let known = self.voters.iter().chain(&self.reported_voters).find(|voter| voter.peer == peer);
         if let Some(known) = known.filter(|known| known.address != *address) {
             self.moved.push(Voter { address: address.clone(), ..known.clone() });
         }
@@ -26,7 +26,7 @@ impl Quorum {
 
     /// Forgets the moves that the log now has, and those of removed voters.
     pub(super) fn forget_recorded_moves(&mut self) {
-        let known = self.voters.iter().chain(&self.heard_of);
+        let known = self.voters.iter().chain(&self.reported_voters);
         self.moved
             .retain(|moved| known.clone().any(|voter| voter.peer == moved.peer && voter.address != moved.address));
     }

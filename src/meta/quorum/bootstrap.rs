@@ -74,7 +74,7 @@ impl Quorum {
             return self.messages.push((leader, hello));
         }
         let QuorumConfig { node, founders, servers, .. } = &self.config;
-        let voters = self.voters.iter().chain(&self.heard_of).map(Voter::node);
+        let voters = self.voters.iter().chain(&self.reported_voters).map(Voter::node);
         let mut all: Vec<NodeId> = founders.iter().chain(servers).copied().chain(voters).collect();
         all.sort_unstable();
         all.dedup();
@@ -121,9 +121,9 @@ impl Quorum {
                 self.voters = known.voters;
             } else if self.leader().is_none() {
                 for voter in known.voters {
-                    let mut others = self.voters.iter().chain(&self.heard_of);
-                    if others.all(|other| other.node() != voter.node()) && self.heard_of.len() < VOTERS_MAX {
-                        self.heard_of.push(voter);
+                    let mut others = self.voters.iter().chain(&self.reported_voters);
+                    if others.all(|other| other.node() != voter.node()) && self.reported_voters.len() < VOTERS_MAX {
+                        self.reported_voters.push(voter);
                     }
                 }
             }
@@ -150,11 +150,11 @@ impl Quorum {
     /// Remembers the address that a voter reports, which may not be in the log yet.
     fn record_voter_address(&mut self, known: &HelloResponse) {
         let is_voter = known.voters.iter().any(|voter| voter.peer == known.peer);
-        let mut all = self.voters.iter().chain(&self.heard_of);
+        let mut all = self.voters.iter().chain(&self.reported_voters);
         let is_known = all.any(|voter| node_of(known.peer) == Some(voter.node()) && voter.address.is_some());
-        if is_voter && !is_known && known.address.is_some() && self.heard_of.len() < VOTERS_MAX {
+        if is_voter && !is_known && known.address.is_some() && self.reported_voters.len() < VOTERS_MAX {
             let HelloResponse { peer, directory, address, .. } = known.clone();
-            self.heard_of.push(Voter { peer, directory, address, was: 0 });
+            self.reported_voters.push(Voter { peer, directory, address, was: 0 });
         }
     }
 
@@ -162,7 +162,7 @@ impl Quorum {
     /// until the log catches up.
     pub(super) fn clear_reported_voters(&mut self) {
         let leader = self.leader();
-        self.heard_of.retain(|voter| Some(voter.node()) == leader);
+        self.reported_voters.retain(|voter| Some(voter.node()) == leader);
         self.forget_recorded_moves();
     }
 

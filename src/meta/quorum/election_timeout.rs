@@ -68,7 +68,7 @@ impl Quorum {
         let wait = (most / 2 + splitmix(&mut state) % most) as usize;
         let mut elapsed = raft.randomized_election_timeout().saturating_sub(1 + wait);
         if raft.leader_id > 0 {
-            // A node that has heard from a leader within the election timeout does not grant votes.
+            // A node that has had contact with a leader within the election timeout does not grant votes.
             elapsed = elapsed.max(raft.election_timeout());
         }
         raft.election_elapsed = raft.election_elapsed.max(elapsed);

@@ -76,7 +76,7 @@ pub struct Quorum {
     /// The voters as of the last entry delivered. Empty while the node knows of no cluster.
     voters: Vec<Voter>,
     /// Voters reported by other nodes that are not in the local log yet. One of them may be the leader.
-    heard_of: Vec<Voter>,
+    reported_voters: Vec<Voter>,
     /// See [`Quorum::moved_voters`].
     moved: Vec<Voter>,
     vacancies: Vacancies,
@@ -158,8 +158,8 @@ impl Quorum {
     }
 
     /// Voters reported by other nodes that are not in the local log yet.
-    pub fn heard_of(&self) -> &[Voter] {
-        &self.heard_of
+    pub fn reported_voters(&self) -> &[Voter] {
+        &self.reported_voters
     }
 
     /// This node's peer id.

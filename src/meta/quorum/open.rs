@@ -103,7 +103,7 @@ impl Quorum {
             has_placeholder_id: false,
             peer,
             voters,
-            heard_of: Vec::new(),
+            reported_voters: Vec::new(),
             moved: Vec::new(),
             vacancies,
             node: raft_node(&config, peer, commit, store),

@@ -120,7 +120,7 @@ pub struct NodeProgress {
     /// Its last entry. `None` for other nodes unless this node is the leader.
     pub end: Option<Index>,
     /// The time of the last contact with the leader (`LastFetchTimestamp`), by the leader's clock.
-    pub heard: Option<Millis>,
+    pub last_contact: Option<Millis>,
     /// When it was last fully caught up, by the leader's clock.
     pub caught_up: Option<Millis>,
 }

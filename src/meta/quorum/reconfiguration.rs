@@ -278,7 +278,7 @@ impl Quorum {
         peer != self.peer && self.ms_since_contact(peer) >= self.config.election_ms
     }
 
-    /// Whether this leader heard from the peer recently, and not more recently from another Raft log of the same node.
+    /// Whether this leader had recent contact with the peer, and none since with another Raft log of the same node.
     pub(super) fn is_responsive(&self, peer: Peer) -> bool {
         let last_contact = self.contacts.get(&peer).and_then(|contact| contact.last_contact);
         let mut others = self.contacts.iter().filter(|(other, _)| **other != peer && node_of(**other) == node_of(peer));
@@ -313,7 +313,7 @@ impl Quorum {
             directory: voter.directory,
             address: voter.address.clone(),
             end,
-            heard: now.or_else(|| contact?.last_contact),
+            last_contact: now.or_else(|| contact?.last_contact),
             caught_up: now.or_else(|| contact?.caught_up),
         }
     }

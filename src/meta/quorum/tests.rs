@@ -472,7 +472,7 @@ fn voter_removal_survives_a_restart() {
     assert!(group.run(500, |group| group.leader() == Some(1)));
 }
 
-/// The leader is not among the voters that node 5 knows, and has never heard from node 5.
+/// The leader is not among the voters that node 5 knows, and has never had contact with node 5.
 #[test]
 fn a_lagging_observer_finds_a_newly_added_leader() {
     let mut group = three();

@@ -61,7 +61,7 @@ impl Copier {
                 _ => copy.delay.clone(),
             };
             let under_min_isr = || leader.is_under_min_isr().then(|| "the ISR is below min.insync.replicas".to_owned());
-            let lacks_room = || {
+            let lacks_capacity = || {
                 if !copy.is_active() {
                     None
                 } else if replicas.is_at_reserve(state, leader.log) {
@@ -84,7 +84,7 @@ impl Copier {
                 lag_ms: copy.lag_ms(state.clocks().1, leader.end()),
                 contact_age_ms: if copy.source_end < 0 { -1 } else { state.now - copy.contact_at },
                 failure: copy.failure.clone().map(Into::into),
-                delay: lacks_room().or_else(under_min_isr).or_else(waiting).or_else(stalled).map(Into::into),
+                delay: lacks_capacity().or_else(under_min_isr).or_else(waiting).or_else(stalled).map(Into::into),
             };
             let new = || TopicReport {
                 topic_id: topic.id,

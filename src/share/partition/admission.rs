@@ -114,7 +114,7 @@ impl SharePartition {
         while admission.scanned.front().is_some_and(|batch| batch.end <= from) {
             admission.scanned.pop_front();
         }
-        let room = self.room_with(Some(admission), settings);
+        let free_slots = self.free_slots_with(Some(admission), settings);
         let batch = admission.scanned.front_mut()?;
         if self.waits.delay_ms > 0 {
             let index = admission.log_ends.partition_point(|(end, _)| *end < batch.end);
@@ -124,8 +124,8 @@ impl SharePartition {
         let index = self.ranges.index()?;
         // Records that are in the window already pass whatever its size, so that retries go on.
         let has_enough = index.ready_count + index.locked_count >= settings.max_record_locks;
-        let room = if has_enough { 0 } else { room };
-        let mut upto = batch.end.min(self.ranges.end().saturating_add(room));
+        let free_slots = if has_enough { 0 } else { free_slots };
+        let mut upto = batch.end.min(self.ranges.end().saturating_add(free_slots));
         if admission.due_at.is_some() || upto <= from || self.ranges.start() < admission.barrier {
             return None;
         }

@@ -146,7 +146,7 @@ impl SharePartition {
     pub(crate) fn is_paused(&self, settings: &DeliverySettings) -> bool {
         // After a load, the blocked records are not known until the scan has passed them.
         self.admission.as_ref().is_none_or(|admission| admission.end >= self.ranges.end())
-            && self.room(settings) == 0
+            && self.free_slots(settings) == 0
             && self.ranges.index().is_some_and(|index| index.locked_count < self.unfinished())
     }
 
@@ -199,7 +199,7 @@ impl SharePartition {
                 admission.end.min(self.ranges.start().saturating_add(settings.max_record_locks))
             }
             Some(admission) => admission.end,
-            None => self.ranges.end().saturating_add(self.room(settings)),
+            None => self.ranges.end().saturating_add(self.free_slots(settings)),
         }
     }
 
@@ -209,11 +209,11 @@ impl SharePartition {
     }
 
     /// The number of records that may still enter the window.
-    fn room(&self, settings: &DeliverySettings) -> i64 {
-        self.room_with(self.admission.as_deref(), settings)
+    fn free_slots(&self, settings: &DeliverySettings) -> i64 {
+        self.free_slots_with(self.admission.as_deref(), settings)
     }
 
-    pub(super) fn room_with(&self, admission: Option<&Admission>, settings: &DeliverySettings) -> i64 {
+    pub(super) fn free_slots_with(&self, admission: Option<&Admission>, settings: &DeliverySettings) -> i64 {
         let size = self.window_size(settings);
         let in_backlog = admission.filter(|_| self.waits.orders_by_key).map_or(0, |admission| {
             // A quarter of the memory is kept for the runs that split later.
@@ -224,7 +224,7 @@ impl SharePartition {
         (size - self.unfinished()).max(in_backlog).max(0)
     }
 
-    /// Whether the state has room for more runs of finished records.
+    /// Whether the state can hold more runs of finished records.
     pub(super) fn may_fragment(&self) -> bool {
         self.may_wait() && self.state_batches_needed() < ADMISSION_BATCHES_MAX
     }

@@ -43,12 +43,12 @@ fn a_producer_whose_id_is_unknown_starts_again() {
 
 #[test]
 fn an_ongoing_transaction_is_aborted_and_the_new_producer_has_the_old_epoch_plus_two() {
-    for (level, marked_as) in [(0, V1), (1, V1), (2, V2)] {
+    for (level, marker_protocol) in [(0, V1), (1, V1), (2, V2)] {
         let mut f = Fixture::ongoing(4, V1);
         f.level = level;
         assert_eq!(f.submit(init(None)), Reply::Refused(ConcurrentTransactions));
         f.check_refused(init(None), ConcurrentTransactions);
-        assert_eq!(f.write_markers(), markers(5, false, marked_as));
+        assert_eq!(f.write_markers(), markers(5, false, marker_protocol));
         assert_eq!(f.submit(init(None)), producer(PID, 6));
         for protocol in PROTOCOLS {
             f.check_refused(add((PID, 4), &[0], protocol), ProducerFenced);

@@ -31,13 +31,13 @@ fn a_start_time_in_the_future_does_not_extend_the_timeout() {
 
 #[test]
 fn the_abort_raises_the_epoch_and_follows_the_level_whatever_the_client_uses() {
-    for (level, marked_as) in [(0, V1), (1, V1), (2, V2)] {
+    for (level, marker_protocol) in [(0, V1), (1, V1), (2, V2)] {
         for protocol in PROTOCOLS {
             let mut f = Fixture::ongoing(4, protocol);
             f.level = level;
             f.advance(TIMEOUT);
             f.check_refused(commit((PID, 4), protocol), ProducerFenced);
-            assert_eq!(f.write_markers(), markers(5, false, marked_as));
+            assert_eq!(f.write_markers(), markers(5, false, marker_protocol));
             f.check_refused(commit((PID, 4), protocol), ProducerFenced);
             f.check_refused(add((PID, 4), &[0], protocol), ProducerFenced);
             let recovered = if level == 2 { producer(PID, 5) } else { Reply::Refused(ProducerFenced) };

@@ -120,7 +120,7 @@ pub struct FetchPart {
     pub topic: TopicId,
     pub partition: Partition,
     pub position: Position,
-    /// The offset below which the leader has been told that the log meets its durability setting.
+    /// The log meets its durability setting below this offset, as last reported to the leader.
     pub synced: Offset,
     pub max_bytes: i32,
     generation: u32,
@@ -417,7 +417,7 @@ impl ReplicaFetcher {
         cx.log(Level::Warn, message);
     }
 
-    /// Schedules changed followers with their leaders. A log that is being opened is marked again when it gets its
+    /// Schedules changed followers with their leaders. A log that is being opened is scheduled again when it gets its
     /// role.
     pub fn schedule_changed_followers(&mut self, cx: &Cx<'_, '_>, replicas: &Replicas) {
         for log in std::mem::take(&mut self.changed) {

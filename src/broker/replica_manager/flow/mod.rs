@@ -355,7 +355,7 @@ impl Flow {
         lagging.filter_map(|(index, _)| log_dirs.id_if_online(index)).collect()
     }
 
-    /// Whether a follower's directory has room for more records that are not synced.
+    /// Whether a follower's directory may take more records that are not synced.
     pub(crate) fn may_fetch_ahead(&self, state: &NodeState, hosted: &HostedReplica) -> bool {
         self.backlog(hosted.flow.dir).is_none_or(|backlog| !backlog.is_full(&state.tuning))
     }

@@ -1,6 +1,6 @@
 //! [`SharePartitionManager`]: the share sessions of this broker, and the share-partitions of the partitions it leads.
 //!
-//! Every call marks the share-partitions that it has changed and the requests that can continue, and then runs both.
+//! Every call queues the share-partitions that it has changed and the requests that can continue, and then runs both.
 //! Requests run oldest first, so the members that wait for a partition are served in turn.
 
 mod batches;

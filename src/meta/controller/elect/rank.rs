@@ -216,7 +216,7 @@ pub(in crate::meta::controller) fn current_ranks(cx: &ControllerContext, observe
     for id in cx.image().brokers().map(|broker| broker.id) {
         let best = match cx.image().tables().demotions.get(&id) {
             _ if observer.is_unreachable(id) => Rank::Unreachable,
-            Some(mark) if mark.is_manual => Rank::InMaintenance,
+            Some(demotion) if demotion.is_manual => Rank::InMaintenance,
             Some(_) => Rank::Demoted,
             None => Rank::Healthy,
         };

@@ -135,7 +135,7 @@ fn a_small_cluster_and_a_large_outage_move_nothing() {
 }
 
 #[test]
-fn a_maintenance_mark_expires() {
+fn a_maintenance_period_expires() {
     let mut cluster = Cluster::new(4, 1);
     cluster.fence(3);
     let records = cluster.0.healer.decide_maintenance(&cluster.0.cx, 3, 3_000).unwrap();

@@ -1,4 +1,4 @@
-//! Long waits mark a broker as slow only if they are for its own disk, and a peer stores as much with ease.
+//! Long waits demote a broker only if they are for its own disk, and a peer stores as much without long waits.
 
 use super::handovers::{BROKER_EPOCH, BROKERS, cluster};
 use crate::meta::Controller;
@@ -38,7 +38,7 @@ impl Load {
         Load { controller: cluster(&[1, 2, 3]), device, moved_bytes: 0, others_percent: 0, others_wait_ms: 0 }
     }
 
-    /// Sends every broker's report once a second, and returns the brokers that are marked afterwards.
+    /// Sends every broker's report once a second, and returns the brokers that are demoted afterwards.
     fn run(&mut self, seconds: Millis, rate: u64, wait_ms: Millis) -> Vec<NodeId> {
         for _ in 0..seconds {
             let now = self.controller.cx.now() + 1_000;

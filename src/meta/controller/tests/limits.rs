@@ -107,10 +107,10 @@ fn transactions_and_brokers_without_them_exclude_each_other() {
 #[test]
 fn partitions_are_limited_per_log_directory() {
     check(
-        "room 2; register 1 dir=1,2; beat 1; register 2 dir=3; beat 2; create a 1 1 1; create b 1,2 2,1; create c 1; \
-         create d 2; move a-0 2; move a-0 1,2",
+        "partitions-per-dir 2; register 1 dir=1,2; beat 1; register 2 dir=3; beat 2; create a 1 1 1; \
+         create b 1,2 2,1; create c 1; create d 2; move a-0 2; move a-0 1,2",
         expect![[r#"
-            > room 2
+            > partitions-per-dir 2
             > register 1 dir=1,2
             broker 1 under epoch 1
             > beat 1

@@ -183,7 +183,7 @@ impl ScriptRunner {
                 let dry_run = if has("dry") { DryRun::Yes } else { DryRun::No };
                 self.run(Command::UpdateFeatures { updates: names.map(update).collect(), dry_run });
             }
-            "room" => {
+            "partitions-per-dir" => {
                 let settings =
                     BrokerSettings { max_partitions_per_log_dir: number(words[0]), ..BrokerSettings::default() };
                 self.controller.set_settings(Arc::new(settings));
