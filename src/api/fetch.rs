@@ -10,8 +10,6 @@
 mod aborted;
 mod consumer;
 mod follower;
-mod leader_hints;
-mod log_start;
 mod old_records;
 mod plan;
 mod read_replica;
@@ -21,14 +19,15 @@ mod response;
 mod session;
 
 pub use follower::completes_fetch;
-pub(super) use log_start::leader_start;
 
 use super::{Api, Context, required_fields};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
 use crate::message;
+use crate::planted::Flaw;
+use crate::removal::{LogStart, StartReason};
 use crate::step::Effect;
-use crate::types::Uuid;
+use crate::types::{Offset, Partition, TopicId, Uuid};
 use crate::wire::{Records, Str};
 
 /// The session epoch of a *sync report*: a request that only has `kq_synced`. It gets no response, ends no waiting fetch, and
@@ -173,6 +172,25 @@ message! {
         host: Str<'a> [16..],
         port: i32 [16..],
         rack: Option<Str<'a>> [16.., null 16..],
+    }
+}
+
+impl PartitionStart<'_> {
+    pub fn of(topic_id: TopicId, partition_index: Partition, start: LogStart) -> Self {
+        PartitionStart {
+            topic_id,
+            partition_index,
+            reason: start.reason().name().into(),
+            agreed_offset: start.agreed(),
+        }
+    }
+}
+
+/// A leader's log start offset, with the reason that its response has given.
+pub(super) fn leader_start(offset: Offset, given: Option<PartitionStart<'_>>) -> LogStart {
+    match given.filter(|_| !Flaw::LeaderStartObeyed.is_planted()) {
+        Some(given) => LogStart::from_parts(offset, &given.reason, given.agreed_offset),
+        None => LogStart::new(offset, StartReason::EarlierRelease),
     }
 }
 

@@ -1,12 +1,13 @@
 //! Builds the response to a consumer's fetch, and records it in the consumer's session.
 
 use super::consumer::{DelayedFetch, SessionMode};
-use super::leader_hints::add_leader_hints;
 use super::plan::{PartitionPlan, empty_partition, is_same_topic};
-use super::{Fetch, FetchResponse, FetchableTopicResponse, PartitionData, bytes_of, old_records, remote};
+use super::{Fetch, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData};
+use super::{bytes_of, old_records, remote};
 use crate::api::old_errors::adapt_error;
 use crate::broker::clients::Measure;
-use crate::broker::{Broker, PartitionKey, PartitionSet};
+use crate::broker::{Broker, LiveBroker, PartitionKey, PartitionSet};
+use crate::error::ErrorCode;
 use crate::step::Effect;
 use crate::wire::Records;
 
@@ -114,4 +115,23 @@ fn by_topic<'a>(
         topics.last_mut().expect("the topic was added").partitions.push(data);
     }
     topics
+}
+
+/// Adds the current leader and its endpoint for partitions that this node no longer leads (KIP-951).
+fn add_leader_hints(broker: &Broker, listener: usize, response: &mut FetchResponse<'_>) {
+    let moved = [ErrorCode::NotLeaderOrFollower, ErrorCode::FencedLeaderEpoch].map(ErrorCode::code);
+    let mut hints = broker.cache().leader_hints(listener);
+    for topic in &mut response.responses {
+        for part in topic.partitions.iter_mut().filter(|part| moved.contains(&part.error_code)) {
+            if let Some((leader_id, leader_epoch)) = hints.leader_of(topic.topic_id, part.partition_index) {
+                part.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
+            }
+        }
+    }
+    response.node_endpoints = hints.referenced().map(endpoint).collect();
+}
+
+fn endpoint(of: LiveBroker) -> NodeEndpoint<'static> {
+    let LiveBroker { id, endpoint, rack, .. } = of;
+    NodeEndpoint { node_id: id, host: endpoint.host.into(), port: i32::from(endpoint.port), rack: rack.map(Into::into) }
 }

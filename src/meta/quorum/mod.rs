@@ -17,7 +17,6 @@
 
 mod addresses;
 mod bootstrap;
-mod debug;
 mod election_timeout;
 mod formation;
 mod lost_entries;
@@ -574,6 +573,29 @@ impl Quorum {
         } else {
             self.responses.push((to, bytes));
         }
+    }
+
+    /// Whether a non-leader has entries that are not on disk yet. They must be persisted before it becomes the leader.
+    fn is_writing(&self) -> bool {
+        let log = &self.node.raft.raft_log;
+        !self.leads() && log.persisted < log.last_index()
+    }
+}
+
+/// One line, for the messages of failed tests.
+impl std::fmt::Debug for Quorum {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let raft = &self.node.raft;
+        let voters: Vec<Peer> = self.voters.iter().map(|voter| voter.peer).collect();
+        write!(
+            f,
+            "Quorum({} {:?} of {voters:?} in term {}, leader {:?}, ",
+            self.peer,
+            raft.state,
+            raft.term,
+            self.leader()
+        )?;
+        write!(f, "applied {})", self.applied())
     }
 }
 

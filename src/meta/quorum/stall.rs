@@ -37,10 +37,4 @@ impl Quorum {
         message.set_msg_type(MessageType::MsgTimeoutNow);
         self.released.push(message);
     }
-
-    /// Whether a non-leader has entries that are not on disk yet. They must be persisted before it becomes the leader.
-    pub(super) fn is_writing(&self) -> bool {
-        let log = &self.node.raft.raft_log;
-        !self.leads() && log.persisted < log.last_index()
-    }
 }
