@@ -37,6 +37,35 @@ fn rule_18_a_reassignment_adds_replicas_and_completes_when_they_are_in_sync() {
     );
 }
 
+/// A leader that leaves the ISR needs no handover, so its own proposal completes the reassignment.
+#[test]
+fn rule_18_a_proposal_that_completes_the_removal_of_the_leader_gets_new_leader_elected() {
+    check(
+        "brokers 1 2 3; create t 1,2; move t-0 2,3; propose t-0 1,2,3; propose t-0 2,3; show t-0; moving",
+        expect![[r#"
+            > create t 1,2
+            topic t
+            t-0: leader 1, replicas [1, 2], isr [1, 2]
+            > move t-0 2,3
+            t-0: replicas [2, 3, 1], adding [3], removing [1]
+            = t-0 ok
+            > propose t-0 1,2,3
+            t-0: isr [1, 2, 3]
+            Table(Handovers(HQsU5NsBT-2uc-Ny4jOKyg, Successor((0, Some(2)))))
+            = isr [1, 2, 3] in 0/2
+            > propose t-0 2,3
+            t-0: leader 2, isr [2, 3], replicas [2, 3], adding [], removing []
+            Table(TopicHistory(HQsU5NsBT-2uc-Ny4jOKyg, Moved(((0, 1), true))))
+            Table(Handovers(HQsU5NsBT-2uc-Ny4jOKyg, Successor((0, None))))
+            = NEW_LEADER_ELECTED
+            > show t-0
+              t-0 leader 2 in 1/3, replicas [2, 3], isr [2, 3]
+            > moving
+            = nothing
+        "#]],
+    );
+}
+
 #[test]
 fn rule_18_a_reassignment_can_be_cancelled() {
     check(
