@@ -39,10 +39,10 @@
 //!  2  health                                      the evidence that a node works
 //!  2  remote                                      the bucket's format, and the work on it
 //!  2  log  security  change_log                   storage over Disk; ACLs, SASL, quotas; summaries
+//!  2  placement                                   which broker gets a replica
 //!  1  wire  record  config                        formats
 //!  1  removal                                     why records may go, and whether they are set aside
 //!  1  flow                                        how much may be queued for a log directory, and for how long
-//!  1  placement                                   which broker gets a replica
 //!  0  memory                                      the bounds that follow from the memory limit
 //!  0  pacing                                      backoff and rate limits
 //!  0  types  error  planted  metrics  log_message  random  collections

@@ -1,9 +1,12 @@
 //! The settings of self-healing, and of the checks that find faults.
 
 use super::error::ConfigError;
-use super::key::read;
-use crate::placement::{DiskLimit, bytes_for_restores, reserve_bytes};
+use super::key::{declared, read};
+use super::table;
 use crate::types::Millis;
+
+/// Relief ends this many points below the limit, so that it does not start again at once.
+const RELIEF_POINTS: u64 = 10;
 
 /// The settings with which a cluster notices faults and repairs them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,8 +60,53 @@ impl HealingSettings {
             set_aside_grace_ms: read!(raw, Broker, "log.set.aside.grace.ms")?,
             copy_bytes_per_second: read!(raw, Broker, "self.healing.bytes.per.second")?,
             delay_ms: read!(raw, Broker, "self.healing.delay.ms")?,
-            disk_limit: DiskLimit::new(read!(raw, Broker, "self.healing.disk.percent")?),
+            disk_limit: DiskLimit::new(read!(raw, Broker, DiskLimit::SETTING)?),
             is_enabled: read!(raw, Broker, "self.healing.enable")?,
         })
     }
+}
+
+/// `self.healing.disk.percent`, and the thresholds that follow from it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DiskLimit(u64);
+
+impl Default for DiskLimit {
+    /// The setting's default, which also serves for brokers that lack the setting.
+    fn default() -> DiskLimit {
+        let default = table::find(DiskLimit::SETTING).and_then(|row| row.default?.parse::<u64>().ok());
+        DiskLimit::new(default.expect("the default is a number"))
+    }
+}
+
+impl DiskLimit {
+    pub const SETTING: &str = declared!(Broker, "self.healing.disk.percent");
+
+    pub fn new(percent: u64) -> DiskLimit {
+        DiskLimit(percent.min(100))
+    }
+
+    /// A disk above this is nearly full.
+    pub fn percent(self) -> u64 {
+        self.0
+    }
+
+    /// Relief ends here, and fills no other disk beyond it.
+    pub(crate) fn relieved_percent(self) -> u64 {
+        self.0.saturating_sub(RELIEF_POINTS)
+    }
+
+    /// A missing replica or rack is worse than a well-filled disk, so it may use half of the space above the limit.
+    pub fn overfilled_percent(self) -> u64 {
+        50 + self.0 / 2
+    }
+}
+
+/// The space that restores may fill. They leave twice the reserve, so that they stop before producers are refused.
+pub fn bytes_for_restores(reserve_setting: i64, total_bytes: u64, usable_bytes: u64) -> u64 {
+    usable_bytes.saturating_sub(2 * reserve_bytes(reserve_setting, total_bytes))
+}
+
+/// The reserve of a file system, for this value of `log.dir.reserve.bytes`.
+fn reserve_bytes(setting: i64, total_bytes: u64) -> u64 {
+    u64::try_from(setting).unwrap_or((total_bytes / 50).clamp(4 << 20, 2 << 30))
 }

@@ -10,8 +10,6 @@ use super::{client, client_metrics, mirror, table};
 use std::cmp::Ordering;
 use std::marker::PhantomData;
 
-pub(crate) const DISK_PERCENT: Key<u64> = Key::new("self.healing.disk.percent");
-
 /// The name of a setting, for maps, requests and messages: `declared!(Topic, "cleanup.policy")`.
 #[macro_export]
 macro_rules! declared {

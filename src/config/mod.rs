@@ -55,7 +55,7 @@ pub(crate) use describe::describe_commit_rule;
 pub use describe::{Described, Source, Synonym, describe_broker, describe_group, describe_topic};
 pub use error::{ConfigError, excerpt};
 pub use group::{ConsumerGroupSettings, GroupSettings, MigrationPolicy};
-pub use healing::HealingSettings;
+pub use healing::{DiskLimit, HealingSettings, bytes_for_restores};
 pub use http::RegistrySettings;
 pub use listener::{Listener, SecurityProtocol};
 pub use parse::{Entry, parse_properties, parse_toml};

@@ -11,8 +11,7 @@ pub mod redundancy;
 mod space;
 pub mod voters;
 
-pub(crate) use space::reserve_bytes;
-pub use space::{DiskLimit, Space, Usage, bytes_for_restores, capacities_differ};
+pub use space::{Space, Usage, capacities_differ};
 
 use crate::types::NodeId;
 use load::BrokerLoad;

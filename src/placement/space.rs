@@ -1,9 +1,9 @@
 //! When a disk counts as nearly full, and when disks count as different in size.
 
+use crate::config::DiskLimit;
+
 /// Capacities that differ by at most this part of the smallest count as equal.
 const TOLERANCE_PARTS: u64 = 10;
-/// Relief ends this many points below the limit, so that it does not start again at once.
-const RELIEF_POINTS: u64 = 10;
 /// A replica below this part of its file system is not worth a move, as when other data has filled the disk.
 const NEGLIGIBLE_PARTS: u64 = 100_000;
 
@@ -57,58 +57,16 @@ pub enum Space {
     Overfilled,
 }
 
-/// `self.healing.disk.percent`, and the thresholds that follow from it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DiskLimit(u64);
-
-impl Default for DiskLimit {
-    /// The setting's default, which also serves for brokers that lack the setting.
-    fn default() -> DiskLimit {
-        DiskLimit::new(crate::config::key::DISK_PERCENT.default_value())
-    }
-}
-
-impl DiskLimit {
-    pub const SETTING: &str = crate::config::key::DISK_PERCENT.name();
-
-    pub fn new(percent: u64) -> DiskLimit {
-        DiskLimit(percent.min(100))
-    }
-
-    /// A disk above this is nearly full.
-    pub fn percent(self) -> u64 {
-        self.0
-    }
-
-    /// Relief ends here, and fills no other disk beyond it.
-    pub(crate) fn relieved_percent(self) -> u64 {
-        self.0.saturating_sub(RELIEF_POINTS)
-    }
-
-    /// A missing replica or rack is worse than a well-filled disk, so it may use half of the space above the limit.
-    pub fn overfilled_percent(self) -> u64 {
-        50 + self.0 / 2
-    }
-
+impl Space {
     /// The state of a disk after it gets a replica of `bytes`.
-    pub fn space_with(self, usage: Option<Usage>, bytes: u64) -> Space {
+    pub fn with_replica(limit: DiskLimit, usage: Option<Usage>, bytes: u64) -> Space {
         match usage.map(|usage| usage.with(bytes)) {
             None => Space::Unknown,
-            Some(after) if bytes > 0 && after.bytes_above(self.overfilled_percent()) > 0 => Space::Overfilled,
-            Some(after) if after.bytes_above(self.0) > 0 => Space::NearlyFull,
+            Some(after) if bytes > 0 && after.bytes_above(limit.overfilled_percent()) > 0 => Space::Overfilled,
+            Some(after) if after.bytes_above(limit.percent()) > 0 => Space::NearlyFull,
             Some(_) => Space::Enough,
         }
     }
-}
-
-/// The reserve of a file system, for this value of `log.dir.reserve.bytes`.
-pub(crate) fn reserve_bytes(setting: i64, total_bytes: u64) -> u64 {
-    u64::try_from(setting).unwrap_or((total_bytes / 50).clamp(4 << 20, 2 << 30))
-}
-
-/// The space that restores may fill. They leave twice the reserve, so that they stop before producers are refused.
-pub fn bytes_for_restores(reserve_setting: i64, total_bytes: u64, usable_bytes: u64) -> u64 {
-    usable_bytes.saturating_sub(2 * reserve_bytes(reserve_setting, total_bytes))
 }
 
 /// Whether the brokers' shares follow their capacities instead of being equal.
@@ -123,8 +81,9 @@ mod tests {
 
     #[test]
     fn an_empty_replica_overfills_no_disk() {
-        let space =
-            |used_bytes, bytes| DiskLimit::default().space_with(Some(Usage { used_bytes, total_bytes: 100 }), bytes);
+        let space = |used_bytes, bytes| {
+            Space::with_replica(DiskLimit::default(), Some(Usage { used_bytes, total_bytes: 100 }), bytes)
+        };
         assert_eq!([space(70, 10), space(70, 11)], [Space::Enough, Space::NearlyFull]);
         assert_eq!([space(70, 20), space(70, 21)], [Space::NearlyFull, Space::Overfilled]);
         assert_eq!(space(99, 0), Space::NearlyFull);

@@ -4,9 +4,10 @@ use super::ControllerContext;
 use super::cordon::is_fully_cordoned;
 use super::limits::ReplicaBudget;
 use crate::collections::CollectMap;
+use crate::config::DiskLimit;
 use crate::meta::healing::DirReport;
 use crate::meta::{BrokerImage, directory};
-use crate::placement::{Capacity, DiskLimit, Space, UsableBroker, Usage};
+use crate::placement::{Capacity, Space, UsableBroker, Usage};
 use crate::types::NodeId;
 use std::collections::BTreeMap;
 
@@ -24,7 +25,7 @@ fn capacity(broker: &BrokerImage, dirs: &[DirReport], limit: DiskLimit) -> Optio
     let usable = usable_file_systems(broker, dirs);
     let bytes = usable.values().map(|usage| usage.total_bytes).reduce(u64::saturating_add)?;
     let is_full = dirs.iter().all(|dir| dir.is_full || dir.is_cordoned);
-    let space = usable.into_values().map(|usage| limit.space_with(Some(usage), 0)).min()?;
+    let space = usable.into_values().map(|usage| Space::with_replica(limit, Some(usage), 0)).min()?;
     Some(Capacity { bytes, space: if is_full { Space::NearlyFull } else { space } })
 }
 

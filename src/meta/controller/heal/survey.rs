@@ -12,7 +12,7 @@ use crate::meta::controller::place::{usable_file_systems, usage_of};
 use crate::meta::healing::DirReport;
 use crate::meta::healing_move::{Cause, HealingMove};
 use crate::meta::{NO_LEADER, PartitionImage, directory};
-use crate::placement::{Fit, Usage, shares};
+use crate::placement::{Fit, Space, Usage, shares};
 use crate::types::NodeId;
 use std::collections::BTreeMap;
 
@@ -110,7 +110,9 @@ impl Survey {
             !broker.is_full && after(broker).map_or(!is_optional, |usage| usage.bytes_above(limit) == 0)
         });
         // A better target is waited for if it is busy.
-        let fit = |broker: &BrokerLoad| Fit::new(in_rack(broker), broker.is_demoted, disk.space_with(after(broker), 0));
+        let fit = |broker: &BrokerLoad| {
+            Fit::new(in_rack(broker), broker.is_demoted, Space::with_replica(disk, after(broker), 0))
+        };
         let best = targets.iter().map(|(_, broker)| fit(broker)).min().ok_or(Obstacle::NoSpace(limit))?;
         let can_serve = self.brokers.get(&partition.leader).is_some_and(|leader| leader.serving < MOVES_PER_BROKER_MAX);
         targets.retain(|(_, broker)| can_serve && fit(broker) == best && broker.receiving < MOVES_PER_BROKER_MAX);

@@ -8,7 +8,8 @@ use super::layout::{Layout, Search, WEIGHT_UNIT};
 use super::{Assignments, CandidateBroker, Sizes, balance, bytes, drain, drained_replica, spread};
 use crate::client::connection::TopicPartition;
 use kq::collections::{CollectMap, SharedSort};
-use kq::placement::{DiskLimit, capacities_differ};
+use kq::config::DiskLimit;
+use kq::placement::capacities_differ;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A broker's file systems, in bytes.

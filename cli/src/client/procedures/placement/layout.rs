@@ -5,7 +5,8 @@
 use super::{Assignments, CandidateBroker, Disk, Sizes};
 use crate::client::connection::TopicPartition;
 use kq::collections::{CollectMap, CollectSet};
-use kq::placement::{DiskLimit, Fit, Usage};
+use kq::config::DiskLimit;
+use kq::placement::{Fit, Space, Usage};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -195,7 +196,7 @@ impl<'a> Layout<'a> {
             Fit::new(
                 self.replicas_in_rack(partition, from, to),
                 false,
-                self.limit.space_with(usage, bytes(self.size(partition))),
+                Space::with_replica(self.limit, usage, bytes(self.size(partition))),
             )
         };
         let free = (0..self.brokers).filter(|to| !self.cordoned[*to] && !self.replicas(partition).contains(to));

@@ -6,7 +6,7 @@ use crate::client::admin::configs::{Documented, Entity, describe_configs};
 use crate::client::admin::moves::Reassignments;
 use crate::client::connection::{Kafka, TopicPartition};
 use crate::client::procedures::reassignment::live_brokers;
-use kq::placement::DiskLimit;
+use kq::config::DiskLimit;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -9,7 +9,7 @@ use crate::client::procedures::placement::Storage;
 use crate::failure::Failure;
 use crate::units::format_size;
 use crate::wait::Wait;
-use kq::placement::bytes_for_restores;
+use kq::config::bytes_for_restores;
 use std::time::Duration;
 
 /// Brokers measure their disks every few seconds, so the space that a deletion has freed appears within this time.
