@@ -12,6 +12,7 @@ use super::guard_rails::TopicLimits;
 use super::healing::HealingSettings;
 use super::key::{declared, read};
 use super::listener::{Listener, SecurityProtocol, parse_listeners, parse_protocol_map, split_host_port};
+use super::remote::RemoteSettings;
 use super::roles::Roles;
 use super::security::{SecuritySettings, TokenSettings};
 use super::setting::list;
@@ -109,6 +110,8 @@ pub struct BrokerSettings {
     pub allows_fewer_replicas: bool,
     /// Whether `group.coordinator.rebalance.protocols` includes `streams`.
     pub streams_protocol: bool,
+    /// `group.streams.max.size`.
+    pub streams_max_size: usize,
     /// Whether `telemetry.otlp.endpoint` names a collector.
     pub exports_client_metrics: bool,
     /// `telemetry.max.bytes`.
@@ -141,6 +144,8 @@ pub struct BrokerSettings {
     pub transactions: TransactionSettings,
     /// TLS, SASL, the authorizer and quota windows.
     pub security: SecuritySettings,
+    /// Tiered storage and backups. `None` without a store.
+    pub remote: Option<RemoteSettings>,
     /// Defaults for topics without overrides (`message.max.bytes`, `compression.type`, `min.insync.replicas`, …).
     pub topic: TopicSettings,
     /// Values from the configuration file.
@@ -368,6 +373,7 @@ impl BrokerSettings {
             producer_id_expiration_ms: read!(raw, Broker, "producer.id.expiration.ms")?,
             allows_fewer_replicas: read!(raw, Broker, "internal.topics.allow.fewer.replicas")?,
             streams_protocol,
+            streams_max_size: read!(raw, Broker, "group.streams.max.size")?,
             exports_client_metrics: reader.text(declared!(Broker, "telemetry.otlp.endpoint")).is_some(),
             telemetry_max_bytes: read!(raw, Broker, "telemetry.max.bytes", i64)?.try_into().unwrap_or(i32::MAX),
             write_ahead_max_bytes: read!(raw, Broker, "log.write.ahead.max.bytes")?,
@@ -387,6 +393,7 @@ impl BrokerSettings {
             share: ShareSettings::read(raw)?,
             transactions: TransactionSettings::read(raw)?,
             security,
+            remote: None,
             topic: placeholder_topic_settings(),
             static_values,
             cluster_values,
@@ -401,6 +408,8 @@ impl BrokerSettings {
             ));
         }
         topic.retention_ms = topic.retention_ms.max(-1);
+        // Only a file can describe an invalid store, and `BrokerSettings::check` reports that after the other errors.
+        settings.remote = RemoteSettings::read(&settings).unwrap_or_default();
         settings.topic = topic.with_storage(&settings, &BTreeMap::new());
         settings.check_http()?;
         settings.serves_registry = settings.schema_registry().is_some();

@@ -3,9 +3,8 @@
 //! A setting is declared once, by its row in a [`Table`]. Each macro here looks a name up during the build, which fails
 //! if the name is unknown or the row's type does not suit the type that is read.
 
-use super::broker::BrokerSettings;
 use super::error::ConfigError;
-use super::setting::{Kind, Rule, Setting, parse_bool};
+use super::setting::{Kind, Setting, parse_bool};
 use super::{client, client_metrics, mirror, table};
 use std::cmp::Ordering;
 use std::marker::PhantomData;
@@ -21,14 +20,6 @@ macro_rules! declared {
 }
 pub(crate) use declared;
 
-/// The [`Key`] of a broker setting.
-macro_rules! key {
-    ($name:expr) => {
-        const { $crate::config::key::Key::new($name) }
-    };
-}
-pub(crate) use key;
-
 /// Parses the text that the function `raw` gives for a setting: `read!(raw, Topic, "segment.ms")?`. The type is the one
 /// that the context expects, unless it follows the name.
 macro_rules! read {
@@ -36,7 +27,7 @@ macro_rules! read {
         const { $crate::config::key::Key$(::<$type>)?::of($crate::config::key::Table::$table, $name) }.read(&$raw)
     };
 }
-pub(crate) use read;
+pub(super) use read;
 
 /// Where a setting is declared.
 #[derive(Clone, Copy, Debug)]
@@ -84,42 +75,8 @@ impl Table {
     }
 }
 
-/// What a row must declare for its values to fit a type.
-pub(crate) enum Shape {
-    Text,
-    Flag,
-    /// An integer with a default, and with at least this minimum.
-    Integer(i64),
-    OptionalInteger,
-}
-
-pub(crate) trait Value<'a>: Sized {
-    const SHAPE: Shape;
-
-    /// `text` is empty for a setting without a value.
-    fn parse(text: &'a str) -> Option<Self>;
-}
-
-macro_rules! value {
-    ($type:ty, $shape:expr, $parse:expr) => {
-        impl<'a> Value<'a> for $type {
-            const SHAPE: Shape = $shape;
-
-            fn parse(text: &'a str) -> Option<Self> {
-                $parse(text)
-            }
-        }
-    };
-}
-
-value!(&'a str, Shape::Text, Some);
-value!(bool, Shape::Flag, parse_bool);
-value!(i64, Shape::Integer(i64::MIN), |text: &str| text.parse().ok());
-value!(u64, Shape::Integer(0), |text: &str| text.parse().ok());
-value!(Option<i64>, Shape::OptionalInteger, |text: &str| Some(text.parse().ok()));
-
-/// A type for `read!`. Unlike a [`Value`], it may be too narrow for a valid value, which is then an error.
-pub(crate) trait Parse: Sized {
+/// A type for `read!`. It may be too narrow for a valid value, which is then an error.
+pub(super) trait Parse: Sized {
     /// [`Kind::Long`] stands for integers of any width.
     const KIND: Kind;
 
@@ -149,41 +106,11 @@ macro_rules! numbers {
 numbers!(Long: i8, i16, i32, i64, u8, u32, u64, usize);
 numbers!(Double: f64);
 
+/// A setting's row, with the type as which its values are read.
 #[derive(Clone, Copy)]
-pub(crate) struct Key<T> {
+pub(super) struct Key<T> {
     row: &'static Setting,
     value: PhantomData<T>,
-}
-
-impl<T> Key<T> {
-    pub const fn name(&self) -> &'static str {
-        self.row.name
-    }
-}
-
-impl<'a, T: Value<'a>> Key<T> {
-    pub const fn new(name: &str) -> Key<T> {
-        let row = Table::Broker.row(name);
-        let is_integer = matches!(row.kind, Kind::Short | Kind::Int | Kind::Long);
-        let lowest = if let Rule::AtLeast(min) | Rule::Between(min, _) = row.rule { min } else { i64::MIN };
-        let suits = match T::SHAPE {
-            Shape::Text => matches!(row.kind, Kind::String | Kind::List | Kind::Class | Kind::Password),
-            Shape::Flag => matches!(row.kind, Kind::Boolean) && row.default.is_some(),
-            Shape::Integer(min) => is_integer && row.default.is_some() && lowest >= min,
-            Shape::OptionalInteger => is_integer,
-        };
-        assert!(suits, "the setting is declared with another type");
-        Key { row, value: PhantomData }
-    }
-
-    pub fn get(&self, broker: &'a BrokerSettings) -> T {
-        let configured = broker.layers().into_iter().find_map(|layer| layer.get(self.row.name));
-        configured.and_then(|text| T::parse(text.trim())).unwrap_or_else(|| self.default_value())
-    }
-
-    pub fn default_value(&self) -> T {
-        T::parse(self.row.default.unwrap_or_default()).expect("a default obeys its row")
-    }
 }
 
 impl<T: Parse> Key<T> {
@@ -197,6 +124,10 @@ impl<T: Parse> Key<T> {
         );
         assert!(suits, "the setting is declared with another type");
         Key { row, value: PhantomData }
+    }
+
+    pub const fn name(&self) -> &'static str {
+        self.row.name
     }
 
     pub fn read<S: AsRef<str>>(&self, raw: &dyn Fn(&'static str) -> S) -> Result<T, ConfigError> {
@@ -278,12 +209,6 @@ mod tests {
     #[test]
     #[should_panic(expected = "no setting in this table has this name")]
     fn a_mistyped_name_is_refused() {
-        Key::<i64>::new("self.healing.delay");
-    }
-
-    #[test]
-    #[should_panic(expected = "declared with another type")]
-    fn a_setting_that_may_be_negative_is_not_unsigned() {
-        Key::<u64>::new("log.dir.reserve.bytes");
+        Key::<i64>::of(Table::Broker, "self.healing.delay");
     }
 }

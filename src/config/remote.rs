@@ -3,8 +3,9 @@
 
 use super::broker::BrokerSettings;
 use super::error::ConfigError;
-use super::key::{Key, declared, key};
+use super::key::{declared, read};
 use super::setting::parse_bool;
+use super::table;
 use super::table::remote::{AIVEN, OPTION_PREFIX};
 use super::topic::{self, TopicSettings};
 use crate::collections::CollectMap;
@@ -175,40 +176,42 @@ impl fmt::Debug for StoreSettings {
 
 impl RemoteSettings {
     /// The settings of a broker, or `None` if it has no store.
-    pub fn of(broker: &BrokerSettings) -> Option<RemoteSettings> {
-        // Loading the configuration has reported any error.
-        let store = read_store(broker).ok()??;
-        let count = |key| usize::try_from(number(broker, key)).unwrap_or(usize::MAX);
-        Some(RemoteSettings {
+    pub(super) fn read(broker: &BrokerSettings) -> Result<Option<RemoteSettings>, ConfigError> {
+        let Some(store) = read_store(broker)? else { return Ok(None) };
+        let raw = |name: &'static str| configured_or_default(broker, name);
+        Ok(Some(RemoteSettings {
             store,
-            task_interval_ms: number(broker, key!("remote.log.manager.task.interval.ms")),
-            retry_backoff_ms: number(broker, key!("remote.log.manager.task.retry.backoff.ms")),
-            retry_backoff_max_ms: number(broker, key!("remote.log.manager.task.retry.backoff.max.ms")),
-            fetch_max_wait_ms: number(broker, key!("remote.fetch.max.wait.ms")),
-            list_offsets_timeout_ms: number(broker, key!("remote.list.offsets.request.timeout.ms")),
-            copiers: count(key!("remote.log.manager.copier.thread.pool.size")),
-            readers: count(key!("remote.log.reader.threads")),
-            pending_reads_max: count(key!("remote.log.reader.max.pending.tasks")),
-            index_cache_bytes: number(broker, key!("remote.log.index.file.cache.total.size.bytes")).unsigned_abs(),
-            copy_bytes_per_second: number(broker, key!("remote.log.manager.copy.max.bytes.per.second")),
-            fetch_bytes_per_second: number(broker, key!("remote.log.manager.fetch.max.bytes.per.second")),
-            starts_at_last_tiered_offset: flag(broker, declared!(Broker, "follower.fetch.last.tiered.offset.enable"))
-                == Some(true),
-            backup_max_age_ms: number(broker, key!("remote.log.backup.max.age.ms")),
-            delete_grace_ms: number(broker, key!("remote.log.delete.grace.ms")),
-            page_segments: count(key!("remote.log.manifest.page.segments")),
-            orphan_check_interval_ms: number(broker, key!("remote.log.orphan.check.interval.ms")),
-        })
+            task_interval_ms: read!(raw, Broker, "remote.log.manager.task.interval.ms")?,
+            retry_backoff_ms: read!(raw, Broker, "remote.log.manager.task.retry.backoff.ms")?,
+            retry_backoff_max_ms: read!(raw, Broker, "remote.log.manager.task.retry.backoff.max.ms")?,
+            fetch_max_wait_ms: read!(raw, Broker, "remote.fetch.max.wait.ms")?,
+            list_offsets_timeout_ms: read!(raw, Broker, "remote.list.offsets.request.timeout.ms")?,
+            copiers: read!(raw, Broker, "remote.log.manager.copier.thread.pool.size")?,
+            readers: read!(raw, Broker, "remote.log.reader.threads")?,
+            pending_reads_max: read!(raw, Broker, "remote.log.reader.max.pending.tasks")?,
+            index_cache_bytes: read!(raw, Broker, "remote.log.index.file.cache.total.size.bytes")?,
+            copy_bytes_per_second: read!(raw, Broker, "remote.log.manager.copy.max.bytes.per.second")?,
+            fetch_bytes_per_second: read!(raw, Broker, "remote.log.manager.fetch.max.bytes.per.second")?,
+            starts_at_last_tiered_offset: read!(raw, Broker, "follower.fetch.last.tiered.offset.enable")?,
+            backup_max_age_ms: read!(raw, Broker, "remote.log.backup.max.age.ms")?,
+            delete_grace_ms: read!(raw, Broker, "remote.log.delete.grace.ms")?,
+            page_segments: read!(raw, Broker, "remote.log.manifest.page.segments")?,
+            orphan_check_interval_ms: read!(raw, Broker, "remote.log.orphan.check.interval.ms")?,
+        }))
     }
 }
 
 impl TopicRemoteSettings {
     /// The effective settings of a topic with these overrides, from which `topic` was read too.
-    pub fn in_force(broker: &BrokerSettings, overrides: &BTreeMap<String, String>, topic: &TopicSettings) -> Self {
+    pub(super) fn in_force(
+        broker: &BrokerSettings,
+        overrides: &BTreeMap<String, String>,
+        topic: &TopicSettings,
+    ) -> Self {
         let is_set = |name| parse_bool(&topic::value(broker, overrides, name)) == Some(true);
         let is_tiered = overrides.contains_key(declared!(Topic, "remote.storage.enable"))
             && is_set(declared!(Topic, "remote.storage.enable"));
-        if !is_tiered && !matches!(read_store(broker), Ok(Some(_))) {
+        if !is_tiered && broker.remote.is_none() {
             return TopicRemoteSettings::default();
         }
         let or_else = |name, inherit: i64, inherited: i64| match topic::value(broker, overrides, name).parse::<i64>() {
@@ -234,7 +237,7 @@ impl TopicRemoteSettings {
         if !self.is_tiered {
             return Ok(());
         }
-        if !matches!(read_store(broker), Ok(Some(_))) {
+        if broker.remote.is_none() {
             return Err(ConfigError::new(
                 "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log \
                  storage.",
@@ -298,7 +301,7 @@ pub(crate) fn check_disabling(
 /// Checks a file's settings for the store. Returns warnings about those that have no effect.
 pub(super) fn check_store(broker: &BrokerSettings) -> Result<Vec<ConfigError>, ConfigError> {
     let mut warnings = Vec::new();
-    let Some(store) = read_store(broker)? else {
+    let Some(RemoteSettings { store, .. }) = RemoteSettings::read(broker)? else {
         if flag(broker, ENABLE) == Some(true) {
             let message = format!("{ENABLE} is true, but tiered storage is off: kq cannot load Java classes");
             warnings.push(ConfigError::new(message).hint(format!("set {URL}, for example to s3://bucket/prefix")));
@@ -332,8 +335,8 @@ fn configured<'a>(broker: &'a BrokerSettings, name: &str) -> Option<&'a str> {
     set(name).or_else(|| synonyms.find_map(|(aiven, _)| set(aiven))).map(str::trim).filter(|value| !value.is_empty())
 }
 
-fn number(broker: &BrokerSettings, key: Key<i64>) -> i64 {
-    configured(broker, key.name()).and_then(|text| text.parse().ok()).unwrap_or_else(|| key.get(broker))
+fn configured_or_default<'a>(broker: &'a BrokerSettings, name: &str) -> &'a str {
+    configured(broker, name).or_else(|| table::find(name)?.default).unwrap_or_default()
 }
 
 fn flag(broker: &BrokerSettings, name: &str) -> Option<bool> {
@@ -374,7 +377,7 @@ fn read_store(broker: &BrokerSettings) -> Result<Option<StoreSettings>, ConfigEr
         return Err(ConfigError::new(message).hint("set both, or neither to use the machine's credentials"));
     }
     let data_dir = broker.log_dirs.first().map_or("kq-data", |dir| dir.trim_end_matches('/'));
-    let size = |key| number(broker, key).unsigned_abs();
+    let raw = |name: &'static str| configured_or_default(broker, name);
     let mut store = StoreSettings {
         kind,
         bucket,
@@ -386,12 +389,12 @@ fn read_store(broker: &BrokerSettings) -> Result<Option<StoreSettings>, ConfigEr
         secret_access_key,
         options,
         part_bytes: part_bytes(broker, kind)?,
-        request_timeout_ms: number(broker, key!("remote.log.storage.request.timeout.ms")),
+        request_timeout_ms: read!(raw, Broker, "remote.log.storage.request.timeout.ms")?,
         cache_dir: text(declared!(Broker, "remote.log.cache.dir"))
             .unwrap_or_else(|| format!("{data_dir}/{REMOTE_CACHE_DIR}")),
-        cache_bytes: u64::try_from(number(broker, key!("remote.log.cache.bytes"))).unwrap_or(u64::MAX),
-        chunk_bytes: size(key!("remote.log.cache.chunk.bytes")),
-        read_ahead_bytes: size(key!("remote.log.cache.read.ahead.bytes")),
+        cache_bytes: u64::try_from(read!(raw, Broker, "remote.log.cache.bytes", i64)?).unwrap_or(u64::MAX),
+        chunk_bytes: read!(raw, Broker, "remote.log.cache.chunk.bytes")?,
+        read_ahead_bytes: read!(raw, Broker, "remote.log.cache.read.ahead.bytes", i64)?.unsigned_abs(),
     };
     if let Some(connection) = store.options.remove("connection_string").filter(|_| kind == StoreKind::Azure) {
         store.apply_connection_string(&connection)?;
@@ -421,7 +424,8 @@ fn check_storage_class(class: &str) -> Result<(), ConfigError> {
 
 /// The plugin's sizes for Azure and GCS are not plain synonyms, because they may be below kq's minimum.
 fn part_bytes(broker: &BrokerSettings, kind: StoreKind) -> Result<u64, ConfigError> {
-    let own = number(broker, key!(PART_BYTES)).unsigned_abs();
+    let raw = |name: &'static str| configured_or_default(broker, name);
+    let own: u64 = read!(raw, Broker, PART_BYTES)?;
     let name = match kind {
         StoreKind::Azure => declared!(StorePlugin, "rsm.config.storage.azure.upload.block.size"),
         StoreKind::Gcs => declared!(StorePlugin, "rsm.config.storage.gcs.resumable.upload.chunk.size"),

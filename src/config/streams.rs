@@ -2,7 +2,7 @@
 
 use super::broker::BrokerSettings;
 use super::group_config::{bounded, value};
-use super::key::{declared, key};
+use super::key::declared;
 use super::setting::list;
 use crate::types::Millis;
 use std::collections::BTreeMap;
@@ -35,10 +35,9 @@ impl StreamsSettings {
     pub fn in_force(broker: &BrokerSettings, overrides: &BTreeMap<String, String>) -> StreamsSettings {
         let long = |name: &str| bounded(broker, overrides, name);
         let int = |name: &str| i32::try_from(long(name)).unwrap_or(i32::MAX);
-        let max_size: u64 = key!("group.streams.max.size").get(broker);
         let tags = value(broker, overrides, declared!(Group, "streams.rack.aware.assignment.tags"));
         StreamsSettings {
-            max_size: usize::try_from(max_size).unwrap_or(usize::MAX),
+            max_size: broker.streams_max_size,
             session_timeout_ms: long(declared!(Group, "streams.session.timeout.ms")),
             heartbeat_interval_ms: int(declared!(Group, "streams.heartbeat.interval.ms")),
             assignment_interval_ms: long(declared!(Group, "streams.assignment.interval.ms")),

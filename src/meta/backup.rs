@@ -10,7 +10,7 @@ use super::rows::TableRow;
 use super::security::SecurityChange;
 use crate::collections::CollectMap;
 use crate::config::key::declared;
-use crate::config::remote::{TopicRemoteSettings, check_disabling};
+use crate::config::remote::check_disabling;
 use crate::config::{BrokerSettings, ConfigError, TopicSettings};
 use crate::record::transactions::Cut;
 use crate::types::{Millis, Offset, Partition, TopicId};
@@ -84,7 +84,7 @@ impl TopicBackup {
             name: topic.name.clone(),
             partitions: topic.partitions.len() as i32,
             replication_factor: topic.partitions.first().map_or(1, |first| first.replication_factor() as i16),
-            is_tiered: TopicRemoteSettings::in_force(broker, &configs, &settings).is_tiered,
+            is_tiered: settings.remote.is_tiered,
             configs,
             defaults,
             ..TopicBackup::default()

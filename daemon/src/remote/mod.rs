@@ -18,7 +18,7 @@ use check::CheckError;
 use client::Client;
 use cloud::CloudStore;
 use directory::DirectoryStore;
-use kq::config::{BrokerSettings, RemoteSettings, StoreKind, StoreSettings};
+use kq::config::{BrokerSettings, StoreKind, StoreSettings};
 use kq::engine::{RemoteJob, RemoteResult};
 use kq::remote::Store;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -43,13 +43,13 @@ type JobOutcome = Result<Box<RemoteResult>, String>;
 /// # Errors
 /// Returns a one-line message without credentials.
 pub fn check_store(settings: &BrokerSettings) -> Result<(), String> {
-    let remote = RemoteSettings::of(settings).ok_or("no store is configured (hint: set remote.log.storage.url)")?;
+    let remote = settings.remote.as_ref().ok_or("no store is configured (hint: set remote.log.storage.url)")?;
     Backend::open(&remote.store)?.check(CHECK_WAIT).map_err(|error| error.describe(&remote.store.url()))
 }
 
 /// Checks the store's options and credential files, without a request.
 pub(crate) fn check_settings(settings: &BrokerSettings) -> Result<(), String> {
-    RemoteSettings::of(settings).map_or(Ok(()), |remote| Backend::open(&remote.store).map(drop))
+    settings.remote.as_ref().map_or(Ok(()), |remote| Backend::open(&remote.store).map(drop))
 }
 
 /// Runs each remote job on the runtime's blocking pool, because a job reads local files and computes checksums.
@@ -65,7 +65,7 @@ impl RemoteWorkers {
     /// # Errors
     /// The store's settings are wrong, or it cannot fence a deposed leader.
     pub fn start(settings: &BrokerSettings, mailbox: Sender<JobOutcome>) -> Result<Option<RemoteWorkers>, String> {
-        let Some(remote) = RemoteSettings::of(settings) else { return Ok(None) };
+        let Some(remote) = &settings.remote else { return Ok(None) };
         let backend = Backend::open(&remote.store)?;
         let url = remote.store.url();
         match backend.check(START_WAIT) {

@@ -7,7 +7,7 @@ use super::cloud::CloudStore;
 use super::credentials::{CredentialsFile, RELOAD_INTERVAL, select_provider, with_azure_variable};
 use super::directory::DirectoryStore;
 use super::{Backend, check_settings, check_store};
-use kq::config::{BrokerSettings, RemoteSettings, StoreSettings, parse_properties};
+use kq::config::{BrokerSettings, StoreSettings, parse_properties};
 use kq::metrics::Sink;
 use kq::remote::{ObjectStore, PutMode, StoreErrorKind, StoreResult};
 use object_store::ObjectStoreExt;
@@ -30,7 +30,7 @@ fn broker(properties: &str) -> BrokerSettings {
 }
 
 fn settings(properties: &str) -> StoreSettings {
-    RemoteSettings::of(&broker(properties)).unwrap().store
+    broker(properties).remote.unwrap().store
 }
 
 fn block_on<T>(future: impl Future<Output = T>) -> T {

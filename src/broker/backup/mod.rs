@@ -145,7 +145,7 @@ impl Backups {
         let parts = &mut Parts { replicas, remote, metadata, groups, share_coordinator, txns, writers: &mut writers };
         if !self.is_started && cx.status.logs_loaded() {
             self.is_started = true;
-            if RemoteSettings::of(cx.settings).is_some() {
+            if cx.settings.remote.is_some() {
                 self.start(cx, parts);
             }
         }
@@ -226,7 +226,7 @@ impl Backups {
 
     /// Continues the restore of a partition that this broker has begun to lead.
     pub fn on_leader_ready(&mut self, cx: &Cx<'_, '_>, replicas: &Replicas, log: LogId) {
-        if copy::source_of(cx.image, replicas, log).is_some() && RemoteSettings::of(cx.settings).is_some() {
+        if copy::source_of(cx.image, replicas, log).is_some() && cx.settings.remote.is_some() {
             self.copies.add(log);
         }
     }
@@ -299,7 +299,7 @@ impl Backups {
     }
 
     fn admit(&self, cx: &Cx<'_, '_>) -> Result<(), Refusal> {
-        if RemoteSettings::of(cx.settings).is_none() {
+        if cx.settings.remote.is_none() {
             let message = format!(
                 "Node {} has no remote store. Set remote.log.storage.url on every broker and controller.",
                 cx.node

@@ -118,7 +118,7 @@ impl Role {
 impl RemoteLogManager {
     pub fn new(source: Arc<BrokerSettings>, seed: u64) -> Self {
         RemoteLogManager {
-            settings: RemoteSettings::of(&source).map(Arc::new),
+            settings: source.remote.clone().map(Arc::new),
             source,
             is_started: false,
             is_paused: true,
@@ -224,7 +224,7 @@ impl RemoteLogManager {
     fn reconfigure(&mut self, cx: &Cx<'_, '_>) {
         self.source = Arc::clone(cx.settings);
         // Dynamic settings come from stored records. If they describe no valid store, the last valid ones stay.
-        let Some(settings) = RemoteSettings::of(cx.settings) else { return };
+        let Some(settings) = cx.settings.remote.clone() else { return };
         let rates = |of: &RemoteSettings| (of.copy_bytes_per_second, of.fetch_bytes_per_second);
         if self.settings().map(rates) != Some(rates(&settings)) {
             // Earlier bytes are not charged against a new rate.

@@ -11,7 +11,7 @@ fn check(text: &str) -> Report {
 }
 
 fn remote(text: &str) -> Option<RemoteSettings> {
-    RemoteSettings::of(&check(text).settings.unwrap())
+    check(text).settings.unwrap().remote
 }
 
 fn configs(text: &str) -> BTreeMap<String, String> {
@@ -26,7 +26,7 @@ fn the_url_turns_the_store_on_unless_the_system_is_disabled() {
     assert_eq!(remote("remote.log.storage.url=file:///my bucket/").unwrap().store.url(), "file:///my bucket");
     assert_eq!((remote(""), remote(&format!("{STORE}\n{ENABLE}=false"))), (None, None));
     let plugin = check(&format!("{ENABLE}=true\n{PLUGIN}=com.example.Plugin"));
-    assert_eq!((plugin.warnings.len(), RemoteSettings::of(&plugin.settings.unwrap())), (1, None));
+    assert_eq!((plugin.warnings.len(), plugin.settings.unwrap().remote), (1, None));
 }
 
 #[test]
@@ -41,7 +41,7 @@ fn a_file_for_aivens_plugin_works_and_shows_no_secret() {
     let report = check(&text);
     assert_eq!((report.notes.len(), report.warnings.len()), (2, 0), "{:?}", report.notes);
     let settings = report.settings.unwrap();
-    let store = RemoteSettings::of(&settings).unwrap().store;
+    let store = settings.remote.clone().unwrap().store;
     assert_eq!((store.url().as_str(), store.chunk_bytes, store.path_style), ("s3://logs/kafka", 1 << 20, true));
     assert_eq!((store.secret_access_key.as_deref(), &store.options), (Some("hunter2"), &configs("token=hunter2")));
     assert!(!format!("{store:?} {settings:?} {:?}", describe_broker(&settings)).contains("hunter2"));
@@ -69,7 +69,7 @@ fn a_bad_store_is_refused_without_showing_credentials() {
 fn every_effective_setting_has_an_effect() {
     let effects = |text: &str| {
         let broker = check(&format!("{STORE}\n{text}")).settings.unwrap();
-        (RemoteSettings::of(&broker), TopicRemoteSettings::in_force(&broker, &BTreeMap::new(), &broker.topic))
+        (broker.remote, broker.topic.remote)
     };
     let is_remote = |name: &str| ["remote.", "log.local.", ".tiered."].iter().any(|part| name.contains(part));
     for row in table::all().filter(|row| row.usage == Use::Effective && is_remote(row.name)) {
@@ -110,10 +110,9 @@ fn a_tiered_topics_configs_are_checked_as_in_kafka() {
 
 #[test]
 fn dynamic_values_tune_the_broker_and_do_not_change_the_store() {
-    let mut broker = check(STORE).settings.unwrap();
+    let broker = check(STORE).settings.unwrap();
     let dynamic = "rsm.config.encryption.enabled=true,rsm.config.storage.s3.region=x,remote.fetch.max.wait.ms=7";
-    broker.cluster_values = configs(dynamic).into();
-    let found = RemoteSettings::of(&broker).unwrap();
+    let found = broker.with_dynamic(&configs(dynamic), &BTreeMap::new()).unwrap().remote.unwrap();
     assert_eq!((found.store, found.fetch_max_wait_ms), (remote(STORE).unwrap().store, 7));
 }
 

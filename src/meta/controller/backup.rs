@@ -9,7 +9,6 @@ use super::producer_ids::PRODUCER_ID_RANGE;
 use super::security::decide_security;
 use super::topics::decide_one_topic;
 use crate::collections::CollectMap;
-use crate::config::RemoteSettings;
 use crate::error::ErrorCode;
 use crate::meta::MetadataRecord;
 use crate::meta::backup::{RestoredTopic, RestoredTopicField, RestoredTopicRow, TopicBackup};
@@ -64,7 +63,7 @@ pub(crate) fn decide_backup_write(cx: &mut ControllerContext) -> Decision {
 /// The table records that accompany a topic's deletion. Its row stays until its objects are deleted.
 pub(super) fn records_of_deletion(cx: &ControllerContext, topic: &TopicImage) -> Vec<MetadataRecord> {
     let mut records = cx.image().tables().restored_topics.delete(topic.id);
-    let may_have_objects = cx.image().backup_id().is_some() || RemoteSettings::of(cx.settings()).is_some();
+    let may_have_objects = cx.image().backup_id().is_some() || cx.settings().remote.is_some();
     if may_have_objects && let Some(backup) = TopicBackup::of(cx.image(), cx.settings(), topic) {
         let row = TopicBackup { deleted_at: Some(cx.now()), ..backup };
         records.extend(row.into_records(cx.image()));

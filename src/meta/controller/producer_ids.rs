@@ -3,7 +3,6 @@
 
 use super::ControllerContext;
 use super::command::Reply;
-use crate::config::RemoteSettings;
 use crate::meta::MetadataRecord;
 use crate::types::{NodeId, ProducerId};
 
@@ -30,7 +29,7 @@ pub(super) fn decide_allocate(cx: &mut ControllerContext, broker: NodeId, epoch:
 /// that producer's batches as duplicates.
 fn first_free_producer_id(cx: &mut ControllerContext) -> ProducerId {
     let next = cx.image().next_producer_id();
-    if next >= PRODUCER_ID_RANGE || RemoteSettings::of(cx.settings()).is_none() {
+    if next >= PRODUCER_ID_RANGE || cx.settings().remote.is_none() {
         return next;
     }
     let [high, middle, low, ..] = cx.new_id().0;

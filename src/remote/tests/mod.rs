@@ -6,8 +6,7 @@ mod store;
 mod truncation;
 
 use super::*;
-use crate::config::remote::TopicRemoteSettings;
-use crate::config::{BrokerSettings, RemoteSettings, TopicSettings, parse_properties};
+use crate::config::{BrokerSettings, TopicSettings, parse_properties};
 use crate::event::LogName;
 use crate::log::memory::MemoryDisk;
 use crate::log::{AppendBatch, Log, LogConfig};
@@ -106,12 +105,12 @@ impl Replica {
         let text = "remote.log.storage.url=file:///bucket\nremote.log.manifest.page.segments=3";
         let broker = BrokerSettings::load(&parse_properties(text).unwrap()).unwrap().0;
         let topic = TopicSettings::resolve(&broker, &self.configs).unwrap();
-        let remote = TopicRemoteSettings::in_force(&broker, &self.configs, &topic);
+        let remote = topic.remote;
         let stable = self.producers.last_stable_offset(self.log.end());
         LeaderTask {
             safeguards: super::Safeguards::default(),
             mode: Mode::of(&remote).unwrap(),
-            settings: Arc::new(RemoteSettings::of(&broker).unwrap()),
+            settings: Arc::new(broker.remote.clone().unwrap()),
             topic: Arc::new(topic),
             remote,
             info: TopicInfo::default(),

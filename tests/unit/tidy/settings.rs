@@ -13,7 +13,7 @@ const EXEMPT: [&str; 4] =
     ["src/config/table/", "src/config/mirror.rs", "src/log/checkpoint.rs", "cli/src/fleet/agent/inspect/disk.rs"];
 
 /// The calls that check or declare a name.
-const CHECKED: [&str; 6] = ["declared!", "key!", "read!", "with_bounds!", "Key::new", "Setting::new"];
+const CHECKED: [&str; 4] = ["declared!", "read!", "with_bounds!", "Setting::new"];
 
 /// The getters of broker settings, which must not be given any literal name.
 const GETTERS: [&str; 3] = [".value(", ".is_set(", "_values.get("];

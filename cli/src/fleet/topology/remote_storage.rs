@@ -1,7 +1,7 @@
 //! The `[remote_storage]` section of a topology: the bucket for tiered storage and backups.
 
 use super::{Node, Topology};
-use kq::config::{ConfigError, Entry, RemoteSettings, StoreSettings};
+use kq::config::{ConfigError, Entry, StoreSettings};
 use serde::Deserialize;
 use toml::Spanned;
 
@@ -59,6 +59,6 @@ pub(super) fn setting_name(key: &str) -> String {
 impl Topology {
     /// The node's remote store, whether the section or plain settings name it.
     pub fn remote_store(&self, node: &Node) -> Option<StoreSettings> {
-        RemoteSettings::of(&self.settings(node).load().ok()?).map(|settings| settings.store)
+        self.settings(node).load().ok()?.remote.map(|remote| remote.store)
     }
 }
