@@ -36,7 +36,7 @@ impl Ports {
             let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
             Ok(Port { sockets: bound.sockets, address: format!("{host}:{}", bound.port) })
         };
-        let registry = settings.schema_registry().map(|registry| bind(&registry.address)).transpose();
+        let registry = settings.schema_registry.as_ref().map(|registry| bind(&registry.address)).transpose();
         let registry = registry.map_err(|why| format!("schema.registry.listener: {why}"))?;
         let admin = match settings.http_listener.as_ref().map(bind).transpose() {
             Ok(port) => port,
@@ -50,8 +50,8 @@ impl Ports {
             Err(why) => return Err(format!("http.listener: {why}")),
         };
         for (name, listener) in [
-            ("schema.registry", settings.schema_registry().and_then(|registry| registry.security_listener)),
-            ("http", settings.http_security_listener().filter(|_| admin.is_some())),
+            ("schema.registry", settings.schema_registry.as_ref().and_then(|registry| registry.security_listener)),
+            ("http", settings.http_security_listener.filter(|_| admin.is_some())),
         ] {
             let sasl = listener.and_then(|index| settings.security.listeners.get(index)?.sasl.as_ref());
             if sasl.is_some_and(|sasl| !has_http_login(&sasl.mechanisms, sasl.plain_users.len())) {
@@ -71,7 +71,7 @@ impl Ports {
 
     /// The URL of the schema registry. A wildcard address is replaced by the advertised host.
     pub fn registry_url(&self, settings: &BrokerSettings, endpoints: &[Endpoint]) -> Option<String> {
-        let listener = settings.schema_registry()?.security_listener;
+        let listener = settings.schema_registry.as_ref()?.security_listener;
         let has_tls = listener.is_some_and(|index| settings.security.listeners[index].tls.is_some());
         let (host, port) = self.registry.as_ref()?.address.rsplit_once(':')?;
         let advertised = &listener.and_then(|index| endpoints.get(index)).or(endpoints.first())?.host;
@@ -97,15 +97,15 @@ impl Ports {
         let tls = |listener: Option<usize>| listener.map(|index| (Arc::clone(tls), index));
         let mut servers = Vec::new();
         if let Some(port) = self.admin {
-            let listener = settings.http_security_listener();
+            let listener = settings.http_security_listener;
             let router = admin::http::router(event_loop.clone(), listener.map(|index| logins("http", Some(index))));
             servers.push(Server::start(port.sockets, router, admin::http::LIMITS, tls(listener))?);
         }
-        if let (Some(port), Some(registry)) = (self.registry, settings.schema_registry()) {
+        if let (Some(port), Some(registry)) = (self.registry, &settings.schema_registry) {
             let own = endpoints.get(settings.cluster.inter_broker_listener).ok_or(io::ErrorKind::AddrNotAvailable)?;
             let own_address = (own.host.clone(), own.port);
             let listener = registry.security_listener;
-            let topic = TopicSettings { name: registry.topic, broker: Arc::clone(settings), own_address };
+            let topic = TopicSettings { name: registry.topic.clone(), broker: Arc::clone(settings), own_address };
             let router = registry::start(topic, logins("schema.registry", listener), event_loop.clone())?;
             servers.push(Server::start(port.sockets, router, registry::LIMITS, tls(listener))?);
         }

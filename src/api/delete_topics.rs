@@ -187,7 +187,7 @@ fn check_registry(broker: &Broker, id: Uuid) -> Result<(), Refusal> {
     let policy = image.overrides(ResourceType::Topic, name).get(declared!(Topic, "cleanup.policy"));
     // A dedicated controller does not know whether the brokers serve the registry.
     let is_in_use = image.topic(name).is_some_and(|topic| topic.id == id)
-        && (broker.state.settings.serves_registry || !settings.cluster.roles.broker)
+        && (settings.schema_registry.is_some() || !settings.cluster.roles.broker)
         && policy.is_some_and(|policy| policy.trim() == "compact")
         && !image.is_mirrored(name);
     if !is_in_use {

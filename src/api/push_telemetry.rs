@@ -42,7 +42,7 @@ message! {
 
 /// Whether ApiVersions omits a key. Without a collector it omits the telemetry APIs, which still answer, as in Kafka.
 pub(super) fn is_hidden(key: i16, settings: &BrokerSettings) -> bool {
-    matches!(key, GetTelemetrySubscriptions::KEY | PushTelemetry::KEY) && !settings.exports_client_metrics
+    matches!(key, GetTelemetrySubscriptions::KEY | PushTelemetry::KEY) && settings.otlp_endpoint.is_none()
 }
 
 pub(super) fn handle(

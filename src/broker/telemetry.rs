@@ -81,14 +81,14 @@ impl ClientMetricsManager {
     }
 
     pub fn set_port(&mut self, state: &NodeState, conn: ConnId, port: u16) {
-        if state.settings.exports_client_metrics {
+        if state.settings.otlp_endpoint.is_some() {
             self.connections.entry(conn).or_default().port = port;
         }
     }
 
     /// Records the software that a client has named in ApiVersions. Versions before 3 name none.
     pub fn set_software(&mut self, state: &NodeState, conn: ConnId, name: &str, version: &str) {
-        if !name.is_empty() && state.settings.exports_client_metrics {
+        if !name.is_empty() && state.settings.otlp_endpoint.is_some() {
             let connection = self.connections.entry(conn).or_default();
             connection.software_name = name.chars().take(SOFTWARE_CHARS_MAX).collect();
             connection.software_version = version.chars().take(SOFTWARE_CHARS_MAX).collect();
@@ -134,7 +134,7 @@ impl ClientMetricsManager {
         if request.metrics.len() > state.settings.telemetry_max_bytes as usize {
             return Err(ErrorCode::TelemetryTooLarge);
         }
-        if !request.metrics.is_empty() && state.settings.exports_client_metrics {
+        if !request.metrics.is_empty() && state.settings.otlp_endpoint.is_some() {
             let others = [
                 ("principal", request.principal.to_owned()),
                 ("broker_id", state.node.to_string()),

@@ -10,11 +10,12 @@ use super::error::ConfigError;
 use super::group::GroupSettings;
 use super::guard_rails::TopicLimits;
 use super::healing::HealingSettings;
+use super::http::RegistrySettings;
 use super::key::{declared, read};
 use super::listener::{Listener, SecurityProtocol, parse_listeners, parse_protocol_map, split_host_port};
 use super::remote::RemoteSettings;
 use super::roles::Roles;
-use super::security::{SecuritySettings, TokenSettings};
+use super::security::{Secret, SecuritySettings, TokenSettings};
 use super::setting::list;
 use super::share::ShareSettings;
 use super::table;
@@ -38,6 +39,8 @@ pub struct BrokerSettings {
     pub advertised_listeners: Vec<Listener>,
     /// `http.listener`: host and port for health checks and metrics, or `None` if disabled.
     pub http_listener: Option<(String, u16)>,
+    /// `http.security.listener`: the index of the listener whose TLS and logins `http.listener` uses.
+    pub http_security_listener: Option<usize>,
     /// `log.dirs`. Never empty.
     pub log_dirs: Vec<String>,
     /// `server.log.dir`: the directory of `server.log`. See [`BrokerSettings::server_log_dir`] for the default.
@@ -112,8 +115,10 @@ pub struct BrokerSettings {
     pub streams_protocol: bool,
     /// `group.streams.max.size`.
     pub streams_max_size: usize,
-    /// Whether `telemetry.otlp.endpoint` names a collector.
-    pub exports_client_metrics: bool,
+    /// `telemetry.otlp.endpoint`: the collector of client metrics, if there is one.
+    pub otlp_endpoint: Option<String>,
+    /// `telemetry.otlp.authorization`.
+    pub otlp_authorization: Option<Secret>,
     /// `telemetry.max.bytes`.
     pub telemetry_max_bytes: i32,
     /// `log.write.ahead.max.bytes`.
@@ -126,9 +131,9 @@ pub struct BrokerSettings {
     pub metadata_segment_bytes: Option<u32>,
     /// Whether the listeners in `controller.listener.names` differ in their security protocol.
     pub has_mixed_controller_protocols: bool,
-    /// Whether this node serves the schema registry.
-    pub serves_registry: bool,
-    /// `schema.registry.topic`.
+    /// Set if this node serves the schema registry. A node that is only a controller does not.
+    pub schema_registry: Option<RegistrySettings>,
+    /// `schema.registry.topic`, which nodes that do not serve the registry need too.
     pub registry_topic: String,
     /// `None` if delegation tokens are disabled.
     pub(crate) tokens: Option<TokenSettings>,
@@ -257,7 +262,7 @@ impl BrokerSettings {
 
     /// Whether this node serves the registry from this topic.
     pub fn is_registry_topic(&self, name: &str) -> bool {
-        self.serves_registry && self.registry_topic == name
+        self.schema_registry.is_some() && self.registry_topic == name
     }
 
     /// Whether records are flushed before they are acknowledged by default (`log.flush.interval.messages = 1`).
@@ -337,6 +342,7 @@ impl BrokerSettings {
             listeners: addresses.listeners,
             advertised_listeners: addresses.advertised,
             http_listener: reader.http_listener()?,
+            http_security_listener: None,
             log_dirs: reader.log_dirs()?,
             server_log_dir: reader.text(declared!(Broker, "server.log.dir")),
             server_log_max_bytes: read!(raw, Broker, "server.log.max.bytes")?,
@@ -374,7 +380,8 @@ impl BrokerSettings {
             allows_fewer_replicas: read!(raw, Broker, "internal.topics.allow.fewer.replicas")?,
             streams_protocol,
             streams_max_size: read!(raw, Broker, "group.streams.max.size")?,
-            exports_client_metrics: reader.text(declared!(Broker, "telemetry.otlp.endpoint")).is_some(),
+            otlp_endpoint: reader.text(declared!(Broker, "telemetry.otlp.endpoint")),
+            otlp_authorization: reader.text(declared!(Broker, "telemetry.otlp.authorization")).map(Secret::new),
             telemetry_max_bytes: read!(raw, Broker, "telemetry.max.bytes", i64)?.try_into().unwrap_or(i32::MAX),
             write_ahead_max_bytes: read!(raw, Broker, "log.write.ahead.max.bytes")?,
             checkpoint_delay_ms: read!(raw, Broker, "log.flush.offset.checkpoint.interval.ms")?,
@@ -383,7 +390,7 @@ impl BrokerSettings {
                 .ok()
                 .filter(|bytes| *bytes > 0),
             has_mixed_controller_protocols: reader.has_mixed_controller_protocols(),
-            serves_registry: false,
+            schema_registry: None,
             registry_topic: raw(declared!(Broker, "schema.registry.topic")).to_owned(),
             tokens: TokenSettings::of(&static_values),
             healing: HealingSettings::read(raw)?,
@@ -411,8 +418,7 @@ impl BrokerSettings {
         // Only a file can describe an invalid store, and `BrokerSettings::check` reports that after the other errors.
         settings.remote = RemoteSettings::read(&settings).unwrap_or_default();
         settings.topic = topic.with_storage(&settings, &BTreeMap::new());
-        settings.check_http()?;
-        settings.serves_registry = settings.schema_registry().is_some();
+        settings.read_http()?;
         Ok(settings)
     }
 

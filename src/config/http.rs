@@ -27,31 +27,12 @@ pub struct RegistrySettings {
 }
 
 impl BrokerSettings {
-    /// The registry's settings, if this node serves it. A node that is only a controller does not.
-    pub fn schema_registry(&self) -> Option<RegistrySettings> {
-        // An invalid value was refused when the settings were loaded.
-        self.read_registry().ok().flatten()
-    }
-
-    /// The index of the listener whose TLS and logins `http.listener` uses.
-    pub fn http_security_listener(&self) -> Option<usize> {
-        self.security_listener(HTTP_SECURITY, None).ok().flatten()
-    }
-
-    /// `telemetry.otlp.endpoint`: the collector of client metrics, if there is one.
-    pub fn otlp_endpoint(&self) -> Option<&str> {
-        Some(self.trimmed(OTLP_ENDPOINT)).filter(|url| !url.is_empty())
-    }
-
-    /// `telemetry.otlp.authorization`, which is a secret.
-    pub fn otlp_authorization(&self) -> Option<&str> {
-        Some(self.trimmed(OTLP_AUTHORIZATION)).filter(|value| !value.is_empty())
-    }
-
-    pub(super) fn check_http(&self) -> Result<(), ConfigError> {
-        self.otlp_endpoint().map_or(Ok(()), check_otlp_endpoint)?;
-        self.security_listener(HTTP_SECURITY, None)?;
-        self.read_registry().map(drop)
+    /// Checks the collector's URL, and fills the fields that refer to the node's listeners.
+    pub(super) fn read_http(&mut self) -> Result<(), ConfigError> {
+        self.otlp_endpoint.as_deref().map_or(Ok(()), check_otlp_endpoint)?;
+        self.http_security_listener = self.security_listener(HTTP_SECURITY, None)?;
+        self.schema_registry = self.read_registry()?;
+        Ok(())
     }
 
     fn trimmed(&self, name: &str) -> &str {
@@ -123,8 +104,8 @@ mod tests {
 
     #[test]
     fn the_registry_is_secured_like_the_broker_unless_told_otherwise() {
-        assert_eq!(load("").unwrap().schema_registry(), None);
-        let registry = |more: &str| load(&format!("{SECURED}{more}")).unwrap().schema_registry().unwrap();
+        assert_eq!(load("").unwrap().schema_registry, None);
+        let registry = |more: &str| load(&format!("{SECURED}{more}")).unwrap().schema_registry.unwrap();
         let default = registry("");
         assert_eq!(default.address, (String::new(), 8081));
         assert_eq!((default.security_listener, default.topic.as_str()), (Some(1), "_schemas"));
@@ -135,9 +116,9 @@ mod tests {
 
     #[test]
     fn the_http_port_is_secured_only_on_request() {
-        assert_eq!(load(SECURED).unwrap().http_security_listener(), None);
+        assert_eq!(load(SECURED).unwrap().http_security_listener, None);
         let secured = load(&format!("{SECURED}http.security.listener=SASL_PLAINTEXT")).unwrap();
-        assert_eq!(secured.http_security_listener(), Some(1));
+        assert_eq!(secured.http_security_listener, Some(1));
     }
 
     #[test]
@@ -156,7 +137,8 @@ mod tests {
     #[test]
     fn the_collector_is_an_http_url_without_credentials() {
         let settings = load("telemetry.otlp.endpoint=https://c/x\ntelemetry.otlp.authorization=Bearer t").unwrap();
-        assert_eq!((settings.otlp_endpoint(), settings.otlp_authorization()), (Some("https://c/x"), Some("Bearer t")));
+        assert_eq!(settings.otlp_endpoint.as_deref(), Some("https://c/x"));
+        assert_eq!(settings.otlp_authorization.unwrap().expose(), "Bearer t");
         for url in ["c:4318", "grpc://c:4317", "http://", "http://:4318", "http://user:hunter2@c"] {
             let error = load(&format!("telemetry.otlp.endpoint={url}")).unwrap_err();
             assert!(error.contains("telemetry.otlp.endpoint") && !error.contains("hunter2"), "{error}");

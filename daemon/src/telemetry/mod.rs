@@ -59,7 +59,7 @@ struct Collector {
 impl Exporter {
     /// Returns `None` if no collector is configured. It does not connect, so a broker starts without its collector.
     pub fn start(settings: &BrokerSettings) -> Result<Option<Exporter>, String> {
-        let Some(endpoint) = settings.otlp_endpoint() else { return Ok(None) };
+        let Some(endpoint) = &settings.otlp_endpoint else { return Ok(None) };
         let mut url =
             Url::parse(endpoint).map_err(|error| format!("telemetry.otlp.endpoint is not a valid URL: {error}"))?;
         if url.path() == "/" {
@@ -67,8 +67,8 @@ impl Exporter {
         }
         let mut headers = HeaderMap::new();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-protobuf"));
-        if let Some(text) = settings.otlp_authorization() {
-            let mut value = HeaderValue::from_str(text)
+        if let Some(secret) = &settings.otlp_authorization {
+            let mut value = HeaderValue::from_str(secret.expose())
                 .map_err(|_| "telemetry.otlp.authorization contains a control character".to_owned())?;
             value.set_sensitive(true);
             headers.insert(AUTHORIZATION, value);

@@ -38,8 +38,8 @@ impl Step for Check {
         let (settings, _) = BrokerSettings::load(&site.cluster.entries(site.node))
             .map_err(|error| Failure::usage(error.to_string()))?;
         let brokers = settings.listeners.iter().chain(&settings.cluster.controller_listeners).map(|l| l.port);
-        let registry = settings.schema_registry().map(|registry| registry.address);
-        let http = settings.http_listener.iter().chain(&registry).map(|(_, port)| *port);
+        let registry = settings.schema_registry.as_ref().map(|registry| &registry.address);
+        let http = settings.http_listener.iter().chain(registry).map(|(_, port)| *port);
         let ports: Vec<u16> = brokers.chain(http).filter(|port| *port != 0).collect();
         let port_list = ports.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
         site.agent.call(&Ports { place: site.deployment.clone(), ports })?;

@@ -102,7 +102,7 @@ impl Topology {
     pub(super) fn registry_urls(&self) -> String {
         let url = |node: &Node| {
             let settings = self.settings(node).load().ok()?;
-            let registry = settings.schema_registry()?;
+            let registry = settings.schema_registry.as_ref()?;
             let has_tls = registry.security_listener.is_some_and(|at| settings.security.listeners[at].tls.is_some());
             let scheme = if has_tls { "https" } else { "http" };
             let address = node.client_address();

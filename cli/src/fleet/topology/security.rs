@@ -389,7 +389,7 @@ mod tests {
         let logins = |section: &str| -> Vec<bool> {
             let topology = read(&format!("{RAFT}[global]\nmetrics_port = 9644\n{section}")).unwrap();
             let has_login = |node: &BrokerSettings| {
-                node.http_security_listener().is_some_and(|index| node.security.listeners[index].sasl.is_some())
+                node.http_security_listener.is_some_and(|index| node.security.listeners[index].sasl.is_some())
             };
             load(&topology).iter().map(has_login).collect()
         };
