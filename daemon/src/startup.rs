@@ -200,7 +200,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
 /// Returns a one-line message for the first store that cannot be used.
 pub fn load_stores(settings: &BrokerSettings) -> Result<Contexts, String> {
     if settings.cluster.zookeeper.is_some() {
-        kerberos::set_zookeeper_login(settings.zookeeper_kerberos());
+        kerberos::set_zookeeper_login(settings.security.zookeeper.kerberos.clone());
         zookeeper::zookeeper_connector(&settings.security.zookeeper)?;
     }
     Acceptor::load(settings)?;

@@ -332,8 +332,7 @@ impl BrokerSettings {
         let raw = |name: &str| reader.raw(name).unwrap_or_default();
         let node_id = read!(raw, Broker, "node.id")?;
         let cluster = ClusterSettings::read(raw, node_id, &addresses)?;
-        let connection_rate = read!(raw, Broker, table::CONNECTION_RATE)?;
-        let security = SecuritySettings::read(&static_values, &addresses.listeners, &cluster, connection_rate)?;
+        let security = SecuritySettings::read(&static_values, raw, &addresses.listeners, &cluster)?;
         let protocols = raw(declared!(Broker, "group.coordinator.rebalance.protocols"));
         let streams_protocol = list(protocols).any(|name| name == "streams");
         let mut settings = BrokerSettings {

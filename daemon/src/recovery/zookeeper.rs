@@ -46,7 +46,7 @@ pub(super) fn recover(
         return Err(format!("{} does not belong to node {id} of cluster {cluster_id}", dir.display()));
     }
 
-    crate::kerberos::set_zookeeper_login(settings.zookeeper_kerberos());
+    crate::kerberos::set_zookeeper_login(settings.security.zookeeper.kerberos.clone());
     let session = BlockingSession::open(ensemble, &settings.security.zookeeper)?;
     let now = jiff::Timestamp::now();
     let outcome = source.recover(id, survivors, now.as_millisecond(), |request| session.call(request));

@@ -261,7 +261,8 @@ impl Quotas {
         let broker_rate = settings.security.max_connection_creation_rate;
         let broker_limit =
             (broker_rate < i32::MAX && !settings.is_for_nodes(listener)).then_some(f64::from(broker_rate));
-        let listener_limit = settings.listener_connection_creation_rate(listener).map(f64::from);
+        let listener_rate = settings.security.listeners.get(listener).and_then(|own| own.max_connection_creation_rate);
+        let listener_limit = listener_rate.map(f64::from);
         let mut limits = [
             state.image.quotas().connection_rate(ip).map(|limit| (self.connections_by_ip.get(ip), limit)),
             listener_limit.map(|limit| (self.connections_by_listener.entry(listener).or_default(), limit)),

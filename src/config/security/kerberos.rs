@@ -41,7 +41,7 @@ pub struct KerberosLogin {
 }
 
 /// The Kerberos settings of a listener.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KerberosListener {
     /// The service principal, or `None` for all those in the keytab (`principal="*"`).
@@ -196,8 +196,9 @@ mod tests {
              sasl.jaas.sections=KafkaServer {{ {MODULE} {KEYTAB}; }}; Client {{ {MODULE} {KEYTAB}; }};"
         );
         let (settings, _) = BrokerSettings::load(&parse_properties(&text).unwrap()).unwrap();
-        assert_eq!(settings.kerberos_listener(0).unwrap().krb5_conf, file(Some("/c")));
-        assert_eq!(settings.zookeeper_kerberos().unwrap().service_name, "zookeeper");
+        let sasl = settings.security.listeners[0].sasl.clone().unwrap();
+        assert_eq!(sasl.kerberos.unwrap().krb5_conf, file(Some("/c")));
+        assert_eq!(settings.security.zookeeper.kerberos.unwrap().service_name, "zookeeper");
         assert!(matches!(settings.security.inter_broker.sasl, Some(Credentials::Kerberos(_))));
     }
 }

@@ -9,7 +9,11 @@ const MALFORMED: &str = "is neither DEFAULT nor RULE:[n:format](pattern)s/from/t
 
 /// The rules of one listener.
 #[derive(Clone, Debug)]
-pub struct KerberosRules(Vec<MappingRule>);
+pub struct KerberosRules {
+    /// The setting's value, by which rules are compared.
+    text: String,
+    rules: Vec<MappingRule>,
+}
 
 #[derive(Clone, Debug)]
 enum MappingRule {
@@ -31,12 +35,20 @@ struct Substitution {
     is_global: bool,
 }
 
+impl PartialEq for KerberosRules {
+    fn eq(&self, other: &KerberosRules) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Eq for KerberosRules {}
+
 impl KerberosRules {
     /// Parses a comma-separated list of rules.
     pub(super) fn parse(text: &str) -> Result<KerberosRules, String> {
         let rules = list(text).filter(|rule| !rule.is_empty()).enumerate();
         let rules = rules.map(|(at, rule)| parse_rule(rule).map_err(|why| format!("Rule {} {why}", at + 1)));
-        rules.collect::<Result<_, _>>().map(KerberosRules)
+        Ok(KerberosRules { text: text.to_owned(), rules: rules.collect::<Result<_, _>>()? })
     }
 
     /// The user name from the first rule that matches. `None` if none does, or if that name is empty or has `/` or `@`.
@@ -46,7 +58,7 @@ impl KerberosRules {
         if !(1..=2).contains(&components.len()) || !components.iter().all(is_simple) {
             return None;
         }
-        self.0.iter().find_map(|rule| rule.apply(components, realm, default_realm)).filter(is_simple)
+        self.rules.iter().find_map(|rule| rule.apply(components, realm, default_realm)).filter(is_simple)
     }
 }
 

@@ -277,6 +277,8 @@ impl ClientSecurity {
 pub struct OAuthSettings {
     /// `sasl.oauthbearer.jwks.endpoint.url`: an `http:`, `https:` or `file:` URL.
     pub jwks_url: String,
+    /// How that URL is called.
+    pub jwks_options: EndpointOptions,
     /// `sasl.oauthbearer.jwks.endpoint.refresh.ms`.
     pub refresh_ms: Millis,
     /// `sasl.oauthbearer.expected.issuer`. `None` only with `sasl.oauthbearer.allow.unverified.issuer`.
@@ -298,6 +300,8 @@ pub struct SaslSettings {
     pub plain_users: BTreeMap<String, Secret>,
     /// Set if OAUTHBEARER is enabled.
     pub oauth: Option<OAuthSettings>,
+    /// Set if GSSAPI is enabled.
+    pub kerberos: Option<KerberosListener>,
     /// `connections.max.reauth.ms`, for the mechanisms for which it is positive (KIP-368).
     pub reauth_ms: BTreeMap<Mechanism, Millis>,
     /// `sasl.server.max.receive.size`: the size limit of a frame before authentication.
@@ -313,6 +317,8 @@ pub struct ListenerSecurity {
     pub principal_rules: PrincipalRules,
     /// Set for SASL_PLAINTEXT and SASL_SSL.
     pub sasl: Option<SaslSettings>,
+    /// `listener.name.<listener>.max.connection.creation.rate`, per second. It applies in addition to the broker's limit.
+    pub max_connection_creation_rate: Option<i32>,
 }
 
 /// The settings of the ACL authorizer.
@@ -346,6 +352,8 @@ pub struct ZooKeeperSecurity {
     pub digest: Option<(String, Secret)>,
     /// `zookeeper.digest.login`: `USER:PASSWORD` for the `digest` scheme.
     pub digest_login: Option<Secret>,
+    /// The Kerberos login, if the JAAS file has one.
+    pub kerberos: Option<KerberosLogin>,
     /// `zookeeper.set.acl`: whether new znodes are restricted to the node's identity.
     pub set_acl: bool,
 }
@@ -359,6 +367,9 @@ pub struct SecuritySettings {
     pub inter_broker: ClientSecurity,
     /// For connections to controllers. It equals `inter_broker` in ZooKeeper mode.
     pub controller: ClientSecurity,
+    /// The OAuth clients of `inter_broker` and then `controller`, each with the options for its token endpoint. If both
+    /// have the same client, the first entry applies.
+    pub token_options: Vec<(OAuthClient, EndpointOptions)>,
     /// Set if `authorizer.class.name` is.
     pub authorizer: Option<AuthorizerSettings>,
     /// `sasl.scram.initial.users`.

@@ -5,16 +5,15 @@
 
 use super::lookup::{Lookup, Source};
 use super::{
-    AuthorizerSettings, ClientSecurity, Credentials, EndpointOptions, KerberosListener, KerberosLogin,
-    ListenerSecurity, Mechanism, OAuthClient, PrincipalRules, SecuritySettings, ZooKeeperSecurity, classes, endpoint,
-    initial_users, kerberos, sasl, tls, zookeeper,
+    AuthorizerSettings, ClientSecurity, Credentials, ListenerSecurity, PrincipalRules, SecuritySettings,
+    ZooKeeperSecurity, classes, endpoint, initial_users, sasl, tls, zookeeper,
 };
 use crate::config::broker::BrokerSettings;
 use crate::config::change::Layer;
 use crate::config::cluster::ClusterSettings;
 use crate::config::error::{ConfigError, excerpt};
 use crate::config::jaas;
-use crate::config::key::declared;
+use crate::config::key::{declared, read};
 use crate::config::listener::{Listener, SecurityProtocol, parse_protocol_map};
 use crate::config::setting::{Use, list};
 use crate::config::table::{self, CONNECTION_RATE, LISTENER_PREFIX};
@@ -41,16 +40,24 @@ const STORE_SETTINGS: [&str; 4] = [
 ];
 
 impl SecuritySettings {
-    /// Reads the settings from the values of the configuration file. `listeners` are the client listeners.
-    pub(in crate::config) fn read(
+    /// Reads the settings from the values of the configuration file. `listeners` are the client listeners. The connection
+    /// creation rates may be dynamic, so they come from `raw`, which returns the text of a setting.
+    pub(in crate::config) fn read<'v>(
         values: &Values,
+        raw: impl Fn(&str) -> &'v str,
         listeners: &[Listener],
         cluster: &ClusterSettings,
-        max_connection_creation_rate: i32,
     ) -> Result<SecuritySettings, ConfigError> {
+        let broker_rate: i32 = read!(raw, Broker, CONNECTION_RATE)?;
         let source = Source::new(values);
-        let settings = read_node(&source.lookup(), listeners, cluster)?;
-        Ok(SecuritySettings { max_connection_creation_rate, ..settings })
+        let mut settings = read_node(&source.lookup(), listeners, cluster)?;
+
+        settings.max_connection_creation_rate = broker_rate;
+        for (listener, security) in listeners.iter().chain(&cluster.controller_listeners).zip(&mut settings.listeners) {
+            let key = format!("{LISTENER_PREFIX}{}.{CONNECTION_RATE}", listener.name.to_ascii_lowercase());
+            security.max_connection_creation_rate = raw(&key).parse().ok();
+        }
+        Ok(settings)
     }
 }
 
@@ -62,10 +69,17 @@ fn read_node(
     let all: Vec<&Listener> = listeners.iter().chain(&cluster.controller_listeners).collect();
     let secured: Vec<ListenerSecurity> =
         all.iter().map(|listener| listener_security(lookup, listener)).collect::<Result<_, _>>()?;
-    let connect = |name: &str, protocol: SecurityProtocol, mechanism_setting: &str| {
-        let own = all.iter().position(|listener| listener.name == name).map(|index| &secured[index]);
-        connection(&lookup.for_listener(name), protocol, mechanism_setting, own)
-    };
+    let mut token_options = Vec::new();
+    let mut connect =
+        |name: &str, protocol: SecurityProtocol, mechanism_setting: &str| -> Result<ClientSecurity, ConfigError> {
+            let own = all.iter().position(|listener| listener.name == name).map(|index| &secured[index]);
+            let lookup = lookup.for_listener(name);
+            let security = connection(&lookup, protocol, mechanism_setting, own)?;
+            if let Some(Credentials::OAuth(client)) = &security.sasl {
+                token_options.push((client.clone(), endpoint::token_options(&lookup)?));
+            }
+            Ok(security)
+        };
     let inter_broker = listeners.get(cluster.inter_broker_listener).map(|listener| {
         let security = connect(&listener.name, listener.protocol, INTER_BROKER_MECHANISM);
         // A standalone node connects to no other node, so it needs no credentials.
@@ -84,6 +98,7 @@ fn read_node(
         listeners: secured,
         inter_broker: inter_broker.unwrap_or_else(|| controller.clone()),
         controller,
+        token_options,
         authorizer: authorizer(lookup)?,
         initial_users: initial_users::parse(lookup.text(users)).map_err(|why| lookup.invalid(users, why))?,
         failed_authentication_delay_ms: lookup
@@ -111,6 +126,7 @@ fn listener_security(lookup: &Lookup<'_>, listener: &Listener) -> Result<Listene
             _ => PrincipalRules::default(),
         },
         sasl: listener.protocol.has_sasl().then(|| sasl::server(&lookup, &listener.name)).transpose()?,
+        max_connection_creation_rate: None,
     })
 }
 
@@ -194,51 +210,6 @@ fn authorizer(lookup: &Lookup<'_>) -> Result<Option<AuthorizerSettings>, ConfigE
 }
 
 impl BrokerSettings {
-    /// `listener.name.<listener>.max.connection.creation.rate` for a listener index, in connections per second. It
-    /// applies in addition to the broker's own limit.
-    pub fn listener_connection_creation_rate(&self, listener: usize) -> Option<i32> {
-        let name = &self.listeners.iter().chain(&self.cluster.controller_listeners).nth(listener)?.name;
-        self.value(&format!("{LISTENER_PREFIX}{}.{CONNECTION_RATE}", name.to_ascii_lowercase()))?.trim().parse().ok()
-    }
-
-    /// The options for the JWKS endpoint of the OAUTHBEARER listener with this index.
-    pub fn jwks_options(&self, listener: usize) -> EndpointOptions {
-        let source = Source::new(&self.static_values);
-        let listener = self.listeners.iter().chain(&self.cluster.controller_listeners).nth(listener);
-        // An invalid value was refused when the settings were loaded.
-        listener
-            .and_then(|listener| endpoint::jwks_options(&source.lookup().for_listener(&listener.name)).ok())
-            .unwrap_or_default()
-    }
-
-    /// The Kerberos settings of the listener with this index, if it enables GSSAPI.
-    pub fn kerberos_listener(&self, listener: usize) -> Option<KerberosListener> {
-        if !self.security.listeners.get(listener)?.sasl.as_ref()?.mechanisms.contains(&Mechanism::Gssapi) {
-            return None;
-        }
-        let name = &self.listeners.iter().chain(&self.cluster.controller_listeners).nth(listener)?.name;
-        let source = Source::new(&self.static_values);
-        kerberos::listener(&source.lookup().for_listener(name), name).ok()
-    }
-
-    /// The Kerberos login to ZooKeeper, if the JAAS file has one.
-    pub fn zookeeper_kerberos(&self) -> Option<KerberosLogin> {
-        let source = Source::new(&self.static_values);
-        zookeeper::kerberos_login(&source.lookup()).ok()?
-    }
-
-    /// The options for the token endpoint of `client`, with which this node logs in to brokers or to controllers.
-    pub fn token_options(&self, client: &OAuthClient) -> EndpointOptions {
-        let source = Source::new(&self.static_values);
-        let lookup = source.lookup();
-        let is_for_brokers = matches!(&self.security.inter_broker.sasl, Some(Credentials::OAuth(own)) if own == client);
-        let listener = match self.listeners.get(self.cluster.inter_broker_listener).filter(|_| is_for_brokers) {
-            Some(listener) => listener.name.as_str(),
-            None => list(lookup.text(CONTROLLER_NAMES)).find(|name| !name.is_empty()).unwrap_or_default(),
-        };
-        endpoint::token_options(&lookup.for_listener(listener)).unwrap_or_default()
-    }
-
     /// The keys of security settings that differ from their default and that no listener or connection needs.
     pub(in crate::config) fn unused_security_keys(&self) -> Vec<&str> {
         let source = Source::new(&self.static_values);

@@ -25,6 +25,7 @@ pub(super) fn server(lookup: &Lookup<'_>, listener: &str) -> Result<SaslSettings
         mechanisms: Vec::new(),
         plain_users: BTreeMap::new(),
         oauth: None,
+        kerberos: None,
         reauth_ms: BTreeMap::new(),
         max_receive_bytes: lookup.number(declared!(Broker, "sasl.server.max.receive.size"))?,
     };
@@ -41,7 +42,7 @@ pub(super) fn server(lookup: &Lookup<'_>, listener: &str) -> Result<SaslSettings
             Mechanism::Plain => settings.plain_users = plain_users(&lookup, listener)?,
             Mechanism::ScramSha256 | Mechanism::ScramSha512 => {}
             Mechanism::OAuthBearer => settings.oauth = Some(oauth_server(&lookup, listener)?),
-            Mechanism::Gssapi => drop(kerberos::listener(&lookup, listener)?),
+            Mechanism::Gssapi => settings.kerberos = Some(kerberos::listener(&lookup, listener)?),
         }
         let reauth_ms: Millis = lookup.number(declared!(Broker, "connections.max.reauth.ms"))?;
         if reauth_ms > 0 {
@@ -179,7 +180,7 @@ fn oauth_server(lookup: &Lookup<'_>, listener: &str) -> Result<OAuthSettings, Co
     let missing = |name: &str| lookup.missing(format!("Listener {listener} enables OAUTHBEARER and {name} is not set"));
     let jwks_url =
         url(lookup, JWKS_URL)?.ok_or_else(|| missing(JWKS_URL).hint("kq does not accept unsigned tokens"))?;
-    endpoint::jwks_options(lookup)?;
+    let jwks_options = endpoint::jwks_options(lookup)?;
     let expected = |claim: &str, name: &str, opt_out: &str| -> Result<Vec<String>, ConfigError> {
         // An issuer is one value, even if it contains a comma.
         let values = lookup.text(name).split(|c: char| c == ',' && claim == "audience").map(str::trim);
@@ -192,6 +193,7 @@ fn oauth_server(lookup: &Lookup<'_>, listener: &str) -> Result<OAuthSettings, Co
     let sub_claim = declared!(Broker, "sasl.oauthbearer.sub.claim.name");
     Ok(OAuthSettings {
         jwks_url,
+        jwks_options,
         refresh_ms: lookup.number(declared!(Broker, "sasl.oauthbearer.jwks.endpoint.refresh.ms"))?,
         issuer: expected(
             "issuer",

@@ -91,8 +91,8 @@ fn prefixed_settings_win_and_plain_client_auth_is_for_ssl_listeners() {
     );
     let settings = try_load(&text).unwrap().0;
     assert_eq!(settings.cluster.inter_broker_listener, 1);
-    assert_eq!([0, 1].map(|listener| settings.listener_connection_creation_rate(listener)), [Some(7), None]);
     let listeners = settings.security.listeners;
+    assert_eq!([0, 1].map(|index: usize| listeners[index].max_connection_creation_rate), [Some(7), None]);
     let [ssl, sasl_ssl] = [0, 1].map(|index: usize| listeners[index].tls.clone().unwrap());
     assert_eq!((ssl.client_auth, sasl_ssl.client_auth), (ClientAuth::Required, ClientAuth::None));
     assert_eq!(ssl.protocols, ["TLSv1.2"]);
@@ -138,7 +138,10 @@ fn a_jaas_file_has_sections_for_listeners_and_zookeeper() {
     let truststore = Some(TrustStore::File { path: "/z".into(), password: None });
     let tls = Some(TlsSettings { truststore, ..TlsSettings::default() });
     let digest = Some(("admin".to_owned(), Secret::new("hunter2")));
-    assert_eq!(security.zookeeper, ZooKeeperSecurity { tls, digest, digest_login: None, set_acl: true });
+    assert_eq!(
+        security.zookeeper,
+        ZooKeeperSecurity { tls, digest, digest_login: None, kerberos: None, set_acl: true }
+    );
 }
 
 #[test]
@@ -317,10 +320,11 @@ fn oauth_endpoints_take_settings_and_the_stores_in_jaas_options() {
         tls: Some(TlsSettings { truststore, ..TlsSettings::default() }),
         ..EndpointOptions::default()
     };
-    assert_eq!(settings.jwks_options(0), EndpointOptions { retry_backoff_ms: 7, ..private_ca.clone() });
+    let oauth = settings.security.listeners[0].sasl.clone().unwrap().oauth.unwrap();
+    assert_eq!(oauth.jwks_options, EndpointOptions { retry_backoff_ms: 7, ..private_ca.clone() });
     let Some(Credentials::OAuth(own)) = &settings.security.inter_broker.sasl else { panic!("no OAuth client") };
     let expected = EndpointOptions { read_timeout_ms: Some(5), urlencode_header: true, ..private_ca };
-    assert_eq!(settings.token_options(own), expected);
+    assert_eq!(settings.security.token_options, [(own.clone(), expected)]);
     let error = try_load(&format!("{text} ssl.truststore.type=PKCS11;")).unwrap_err();
     assert!(error.contains("In the JAAS options of OAuthBearerLoginModule: Invalid value PKCS11"), "{error}");
 }

@@ -26,15 +26,15 @@ pub(super) fn read(lookup: &Lookup<'_>) -> Result<ZooKeeperSecurity, ConfigError
     }
     let set_acl = lookup.boolean(SET_ACL)?;
     let has_certificate = tls.as_ref().is_some_and(|tls| tls.keystore.is_some());
-    let has_kerberos = kerberos_login(lookup)?.is_some();
-    if set_acl && digest.is_none() && digest_login.is_none() && !has_kerberos && !has_certificate {
+    let kerberos = kerberos_login(lookup)?;
+    if set_acl && digest.is_none() && digest_login.is_none() && kerberos.is_none() && !has_certificate {
         let error = lookup.invalid(SET_ACL, "ACLs need an identity, and this node does not authenticate to ZooKeeper");
         return Err(error.hint(format!(
             "set {DIGEST_LOGIN}, set {} to a JAAS file with a Client section, or use TLS with zookeeper.ssl.keystore.location",
             jaas::FILE
         )));
     }
-    Ok(ZooKeeperSecurity { tls, digest, digest_login, set_acl })
+    Ok(ZooKeeperSecurity { tls, digest, digest_login, kerberos, set_acl })
 }
 
 fn tls_settings(lookup: &Lookup<'_>) -> Result<Option<TlsSettings>, ConfigError> {

@@ -1,6 +1,7 @@
 //! Uploads, retention and reads.
 
 use super::*;
+use crate::config::remote::TopicRemoteSettings;
 
 #[test]
 fn only_closed_segments_below_the_last_stable_offset_are_uploaded() {

@@ -44,7 +44,7 @@ impl AgentRequest for ReadOwner {
 /// The node's security settings for ZooKeeper. Its Kerberos login becomes that of this process.
 fn load_security(node: NodeSettings) -> Result<ZooKeeperSecurity, Failure> {
     let settings = node.load()?;
-    kq_connect::kerberos::set_zookeeper_login(settings.zookeeper_kerberos());
+    kq_connect::kerberos::set_zookeeper_login(settings.security.zookeeper.kerberos.clone());
     Ok(settings.security.zookeeper)
 }
 

@@ -6,7 +6,7 @@ use super::{Stream, log_in, negotiate, new_login, tls_session};
 use crate::{kerberos, oauth, tls};
 use kq::client::Connection;
 use kq::config::BrokerSettings;
-use kq::config::security::{ClientSecurity, Credentials, EndpointOptions, Secret};
+use kq::config::security::{ClientSecurity, Credentials, EndpointOptions, OAuthClient, Secret};
 use rustls::ClientConfig;
 use std::io::{self, Write};
 use std::net::TcpStream;
@@ -26,9 +26,10 @@ pub struct Connector {
 impl Connector {
     /// Like [`Connector::new`], for a connection to brokers or controllers, whose OAuth options are in `settings`.
     pub fn for_node(settings: &BrokerSettings, security: &ClientSecurity) -> Result<Connector, String> {
-        match &security.sasl {
-            Some(Credentials::OAuth(client)) => Connector::new(security, &settings.token_options(client)),
-            _ => Connector::new(security, &EndpointOptions::default()),
+        let is_own = |client: &OAuthClient| matches!(&security.sasl, Some(Credentials::OAuth(own)) if own == client);
+        match settings.security.token_options.iter().find(|(client, _)| is_own(client)) {
+            Some((_, options)) => Connector::new(security, options),
+            None => Connector::new(security, &EndpointOptions::default()),
         }
     }
 

@@ -69,7 +69,8 @@ impl Acceptor {
     pub fn load(settings: &BrokerSettings) -> Result<Acceptor, String> {
         let mut listeners = BTreeMap::new();
         for (index, listener) in settings.listeners.iter().chain(&settings.cluster.controller_listeners).enumerate() {
-            let Some(settings) = settings.kerberos_listener(index) else { continue };
+            let sasl = settings.security.listeners.get(index).and_then(|security| security.sasl.as_ref());
+            let Some(settings) = sasl.and_then(|sasl| sasl.kerberos.clone()) else { continue };
             let failed = |why: String| format!("cannot set up Kerberos for listener {}: {why}", listener.name);
             listeners.insert(index, Listener::load(settings).map_err(failed)?);
         }

@@ -4,7 +4,7 @@ use super::endpoint::{Endpoint, ReadError, backoff, parse_json};
 use crate::clock::wall_us;
 use crate::tasks;
 use kq::config::BrokerSettings;
-use kq::config::security::{Credentials, EndpointOptions, OAuthClient, Secret};
+use kq::config::security::{EndpointOptions, OAuthClient, Secret};
 use kq::config::text::{decode_secret, suspicious_value};
 use kq::types::Millis;
 use reqwest::Url;
@@ -127,12 +127,7 @@ pub struct Tokens {
 
 impl Tokens {
     pub fn new(settings: &BrokerSettings) -> Tokens {
-        let logins = [&settings.security.inter_broker.sasl, &settings.security.controller.sasl];
-        let options = logins.into_iter().filter_map(|login| match login {
-            Some(Credentials::OAuth(client)) => Some((client.clone(), settings.token_options(client))),
-            _ => None,
-        });
-        Tokens { options: options.collect(), clients: Vec::new() }
+        Tokens { options: settings.security.token_options.clone(), clients: Vec::new() }
     }
 
     /// Returns the current token without blocking, or `None` while the first request is in progress.

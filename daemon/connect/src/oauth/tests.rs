@@ -97,6 +97,7 @@ fn answer(stream: impl Read + Write, status: &str, body: &str) -> io::Result<Str
 fn start(jwks_url: &str) -> Result<Arc<dyn TokenValidator>, String> {
     let oauth = OAuthSettings {
         jwks_url: jwks_url.to_owned(),
+        jwks_options: EndpointOptions::default(),
         refresh_ms: 3_600_000,
         issuer: Some("idp".to_owned()),
         audiences: vec!["kafka".to_owned()],
@@ -107,6 +108,7 @@ fn start(jwks_url: &str) -> Result<Arc<dyn TokenValidator>, String> {
         mechanisms: vec![Mechanism::OAuthBearer],
         plain_users: BTreeMap::new(),
         oauth: Some(oauth),
+        kerberos: None,
         reauth_ms: BTreeMap::new(),
         max_receive_bytes: 1 << 19,
     };

@@ -24,15 +24,14 @@ pub fn start_validator(settings: &BrokerSettings) -> Result<Option<Arc<dyn Token
     let mut listeners: BTreeMap<usize, (OAuthSettings, Arc<KeySet>)> = BTreeMap::new();
     for (index, listener) in settings.security.listeners.iter().enumerate() {
         let Some(oauth) = listener.sasl.as_ref().and_then(|sasl| sasl.oauth.as_ref()) else { continue };
-        let options = settings.jwks_options(index);
-        let shared = listeners.iter().find(|(at, (other, _))| {
+        let shared = listeners.values().find(|(other, _)| {
             other.jwks_url == oauth.jwks_url
                 && other.refresh_ms == oauth.refresh_ms
-                && settings.jwks_options(**at) == options
+                && other.jwks_options == oauth.jwks_options
         });
         let keys = match shared {
-            Some((_, (_, keys))) => Arc::clone(keys),
-            None => Arc::new(KeySet::start(&oauth.jwks_url, oauth.refresh_ms, options)?),
+            Some((_, keys)) => Arc::clone(keys),
+            None => Arc::new(KeySet::start(&oauth.jwks_url, oauth.refresh_ms, oauth.jwks_options.clone())?),
         };
         listeners.insert(index, (oauth.clone(), keys));
     }
