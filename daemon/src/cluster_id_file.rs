@@ -37,7 +37,7 @@ impl ClusterIdFile {
     /// # Errors
     /// The file cannot be read or has no ID, or its directory is missing.
     pub fn open(settings: &BrokerSettings, config: Option<&Path>) -> Result<Option<ClusterIdFile>, String> {
-        let configured = settings.value(SETTING).map(str::trim).filter(|path| !path.is_empty()).map(PathBuf::from);
+        let configured = settings.cluster_id_file.as_deref().map(PathBuf::from);
         let beside = config.map(|config| config.with_file_name(CLUSTER_ID_FILE)).filter(|path| path.exists());
         let Some(path) = configured.or(beside) else { return Ok(None) };
         let path = std::path::absolute(&path).unwrap_or(path);

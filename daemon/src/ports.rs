@@ -41,7 +41,7 @@ impl Ports {
         let admin = match settings.http_listener.as_ref().map(bind).transpose() {
             Ok(port) => port,
             // Kafka configuration files do not set this port, so several brokers on one machine all get the default.
-            Err(why) if settings.static_values.get(kq::declared!(Broker, "http.listener")).is_none() => {
+            Err(why) if !settings.explicit.http_listener => {
                 warnings.push(format!(
                     "health checks and metrics are disabled: {why} (hint: set http.listener to a free port)"
                 ));

@@ -361,23 +361,13 @@ fn open_logger(options: &Options, settings: &BrokerSettings) -> Result<Logger, S
 type Bindings = (Vec<ListenSocket>, Ports, Vec<Endpoint>, Addresses);
 
 fn bind(settings: &BrokerSettings, warnings: &mut Vec<String>) -> Result<Bindings, String> {
-    let backlog = match settings.static_values.get(kq::declared!(Broker, "socket.listen.backlog.size")) {
-        Some(_) => settings.socket_listen_backlog_size,
-        None => BACKLOG,
-    };
+    let backlog =
+        if settings.explicit.socket_listen_backlog_size { settings.socket_listen_backlog_size } else { BACKLOG };
     // An open port suggests that the broker is ready, so only bind here. The event loop listens later.
     let sizes = SocketSizes {
         backlog: None,
-        receive: explicit_buffer_size(
-            settings,
-            kq::declared!(Broker, "socket.receive.buffer.bytes"),
-            settings.socket_receive_buffer_bytes,
-        ),
-        send: explicit_buffer_size(
-            settings,
-            kq::declared!(Broker, "socket.send.buffer.bytes"),
-            settings.socket_send_buffer_bytes,
-        ),
+        receive: explicit_buffer_size(settings.socket_receive_buffer_bytes),
+        send: explicit_buffer_size(settings.socket_send_buffer_bytes),
     };
     let mut sockets = Vec::new();
     let mut endpoints = Vec::new();
@@ -413,11 +403,10 @@ fn bind(settings: &BrokerSettings, warnings: &mut Vec<String>) -> Result<Binding
     Ok((sockets, ports, endpoints, addresses))
 }
 
-/// Returns a socket buffer size only if the user chose it. Kernel autotuning is better than Kafka's default, which its
-/// sample files repeat.
-fn explicit_buffer_size(settings: &BrokerSettings, name: &str, bytes: i32) -> Option<usize> {
+/// Returns a socket buffer size only if the user chose it: kq's default is -1. Kernel autotuning is better than Kafka's
+/// default, which its sample files repeat.
+fn explicit_buffer_size(bytes: i32) -> Option<usize> {
     const KAFKA_DEFAULT_BYTES: usize = 102_400;
-    settings.static_values.get(name)?;
     usize::try_from(bytes).ok().filter(|bytes| *bytes != KAFKA_DEFAULT_BYTES)
 }
 

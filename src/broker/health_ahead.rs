@@ -10,7 +10,9 @@ use crate::meta::controller::static_min_isr;
 use crate::meta::quorum::Voter;
 use crate::meta::replication_index::PartitionCounts;
 use crate::metrics::{self, Sink};
-use crate::placement::redundancy::{cannot_spare_replica, internal_topics, raised_internal_factor, spare_replica_hint};
+use crate::placement::redundancy::{
+    cannot_spare_replica, configured_factors, internal_topics, raised_internal_factor, spare_replica_hint,
+};
 use crate::placement::voters::VitalRack;
 use crate::types::{NodeId, TopicId};
 use std::collections::BTreeSet;
@@ -58,10 +60,9 @@ impl HealthView<'_> {
             return Vec::new();
         }
 
-        let topics = internal_topics(&self.state.settings.registry_topic);
-        let warnings = topics.into_iter().filter_map(|(name, setting)| {
+        let topics = configured_factors(&self.state.settings);
+        let warnings = topics.into_iter().filter_map(|(name, configured)| {
             let factor = image.replication().lowest_factor(image.topic(name)?.id)?;
-            let configured: usize = self.state.settings.value(setting)?.parse().ok()?;
             let wanted = raised_internal_factor(factor, configured, image.brokers().count())?;
             let cause = format!("the internal topic {name} has replication factor {factor}, but should have {wanted}");
             let hint = format!("run `kq topic alter {name} --replication-factor {wanted}`");

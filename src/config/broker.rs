@@ -43,6 +43,12 @@ pub struct BrokerSettings {
     pub http_security_listener: Option<usize>,
     /// `log.dirs`. Never empty.
     pub log_dirs: Vec<String>,
+    /// `cordoned.log.dirs`: entries of `log.dirs`, or `*` for all.
+    pub cordoned_log_dirs: Vec<String>,
+    /// `metadata.log.dir`.
+    pub metadata_log_dir: Option<String>,
+    /// `cluster.id.file`.
+    pub cluster_id_file: Option<String>,
     /// `server.log.dir`: the directory of `server.log`. See [`BrokerSettings::server_log_dir`] for the default.
     pub server_log_dir: Option<String>,
     /// `server.log.max.bytes`: `server.log` is rotated at this size.
@@ -135,6 +141,8 @@ pub struct BrokerSettings {
     pub schema_registry: Option<RegistrySettings>,
     /// `schema.registry.topic`, which nodes that do not serve the registry need too.
     pub registry_topic: String,
+    /// `mirror.oauthbearer.allowed.urls`: the token endpoints that a mirror may use, or `*` for all.
+    pub mirror_token_urls: Vec<String>,
     /// `None` if delegation tokens are disabled.
     pub(crate) tokens: Option<TokenSettings>,
     pub healing: HealingSettings,
@@ -153,12 +161,32 @@ pub struct BrokerSettings {
     pub remote: Option<RemoteSettings>,
     /// Defaults for topics without overrides (`message.max.bytes`, `compression.type`, `min.insync.replicas`, …).
     pub topic: TopicSettings,
+    /// Which settings have been given a value, where that matters.
+    pub explicit: ExplicitSettings,
     /// Values from the configuration file.
-    pub static_values: Values,
+    pub(super) static_values: Values,
     /// Cluster-wide dynamic configs.
-    pub cluster_values: Values,
+    pub(super) cluster_values: Values,
     /// Per-broker dynamic configs.
-    pub broker_values: Values,
+    pub(super) broker_values: Values,
+}
+
+/// Whether each of these settings has a static or dynamic value, even one that equals its default. Without one, kqd may
+/// deviate from the default, for example to suit the machine.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ExplicitSettings {
+    /// `http.listener`.
+    pub http_listener: bool,
+    /// `num.network.threads`.
+    pub num_network_threads: bool,
+    /// `socket.listen.backlog.size`.
+    pub socket_listen_backlog_size: bool,
+    /// `offsets.topic.segment.bytes`.
+    pub offsets_segment_bytes: bool,
+    /// `transaction.state.log.segment.bytes`.
+    pub transaction_state_segment_bytes: bool,
+    /// `share.coordinator.state.topic.segment.bytes`.
+    pub share_state_segment_bytes: bool,
 }
 
 impl Default for BrokerSettings {
@@ -270,17 +298,13 @@ impl BrokerSettings {
         self.topic.flush_messages == 1
     }
 
-    /// The text of a broker setting, from the highest-precedence layer that sets it, or else its default.
-    pub fn value(&self, name: &str) -> Option<&str> {
+    /// The text of a broker setting, from the highest-precedence layer that sets it, or else its default. It is
+    /// for loading, validating and describing settings. All other code reads a field.
+    pub(super) fn value(&self, name: &str) -> Option<&str> {
         self.layers()
             .into_iter()
             .find_map(|layer| layer.get(name))
             .or_else(|| table::find(name).and_then(|setting| setting.default))
-    }
-
-    /// Whether a broker setting has a static or dynamic value, even one that equals its default.
-    pub fn is_set(&self, name: &str) -> bool {
-        self.layers().into_iter().any(|layer| layer.get(name).is_some())
     }
 
     /// A pool's bound in bytes. For two of them, a setting decides.
@@ -343,6 +367,9 @@ impl BrokerSettings {
             http_listener: reader.http_listener()?,
             http_security_listener: None,
             log_dirs: reader.log_dirs()?,
+            cordoned_log_dirs: reader.items(cordon::CORDONED_LOG_DIRS),
+            metadata_log_dir: reader.text(declared!(Broker, "metadata.log.dir")),
+            cluster_id_file: reader.text(declared!(Broker, "cluster.id.file")),
             server_log_dir: reader.text(declared!(Broker, "server.log.dir")),
             server_log_max_bytes: read!(raw, Broker, "server.log.max.bytes")?,
             server_log_files: read!(raw, Broker, "server.log.files")?,
@@ -391,6 +418,7 @@ impl BrokerSettings {
             has_mixed_controller_protocols: reader.has_mixed_controller_protocols(),
             schema_registry: None,
             registry_topic: raw(declared!(Broker, "schema.registry.topic")).to_owned(),
+            mirror_token_urls: reader.items(declared!(Broker, "mirror.oauthbearer.allowed.urls")),
             tokens: TokenSettings::of(&static_values),
             healing: HealingSettings::read(raw)?,
             topic_limits: TopicLimits::read(|name| reader.raw(name)),
@@ -401,6 +429,7 @@ impl BrokerSettings {
             security,
             remote: None,
             topic: placeholder_topic_settings(),
+            explicit: reader.explicit(),
             static_values,
             cluster_values,
             broker_values,
@@ -465,6 +494,23 @@ impl Reader<'_> {
         self.raw(name).filter(|text| !text.is_empty()).map(str::to_owned)
     }
 
+    /// The items of a list that are not empty.
+    fn items(&self, name: &str) -> Vec<String> {
+        list(self.raw(name).unwrap_or_default()).filter(|item| !item.is_empty()).map(str::to_owned).collect()
+    }
+
+    fn explicit(&self) -> ExplicitSettings {
+        let is_set = |name: &str| self.layers.iter().any(|layer| layer.get(name).is_some());
+        ExplicitSettings {
+            http_listener: is_set(declared!(Broker, "http.listener")),
+            num_network_threads: is_set(declared!(Broker, "num.network.threads")),
+            socket_listen_backlog_size: is_set(declared!(Broker, "socket.listen.backlog.size")),
+            offsets_segment_bytes: is_set(declared!(Broker, "offsets.topic.segment.bytes")),
+            transaction_state_segment_bytes: is_set(declared!(Broker, "transaction.state.log.segment.bytes")),
+            share_state_segment_bytes: is_set(declared!(Broker, "share.coordinator.state.topic.segment.bytes")),
+        }
+    }
+
     fn has_mixed_controller_protocols(&self) -> bool {
         const MAP: &str = declared!(Broker, "listener.security.protocol.map");
         let map = parse_protocol_map(MAP, self.raw(MAP).unwrap_or_default()).unwrap_or_default();
@@ -483,7 +529,7 @@ impl Reader<'_> {
             declared!(Broker, "log.dir")
         };
         let text = self.raw(name).unwrap_or_default();
-        let dirs: Vec<String> = list(text).filter(|dir| !dir.is_empty()).map(str::to_owned).collect();
+        let dirs = self.items(name);
         if dirs.is_empty() {
             return Err(ConfigError::invalid(name, text, "At least one log directory must be defined"));
         }

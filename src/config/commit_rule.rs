@@ -27,7 +27,7 @@ impl CommitRule {
     }
 
     /// The rule that a topic with these overrides, or its broker, has been given.
-    pub fn configured(broker: &BrokerSettings, overrides: &BTreeMap<String, String>) -> Option<CommitRule> {
+    pub(super) fn configured(broker: &BrokerSettings, overrides: &BTreeMap<String, String>) -> Option<CommitRule> {
         let [of_topic, of_broker] = CommitRule::SETTINGS;
         let own = overrides.get(of_topic).and_then(|text| CommitRule::parse(text));
         own.or_else(|| CommitRule::parse(broker.layers().into_iter().find_map(|layer| layer.get(of_broker))?))

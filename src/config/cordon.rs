@@ -30,6 +30,6 @@ pub(crate) fn check(value: &str, log_dirs: &[&str]) -> Result<(), ConfigError> {
 impl BrokerSettings {
     /// Whether an entry of `log.dirs` is cordoned.
     pub fn is_cordoned(&self, dir: &str) -> bool {
-        covers(self.value(CORDONED_LOG_DIRS).unwrap_or_default(), dir)
+        self.cordoned_log_dirs.iter().any(|entry| entry == "*" || entry == dir)
     }
 }

@@ -174,8 +174,7 @@ pub(crate) fn source_security(
 /// not checked, so those that are older than the list keep running. The error omits the URL, which may hold a key.
 pub(crate) fn check_token_url(client: &ClientSecurity, node: &BrokerSettings) -> Result<(), ConfigError> {
     let Some(Credentials::OAuth(login)) = &client.sasl else { return Ok(()) };
-    let mut allowed = node.value(ALLOWED_URLS).unwrap_or_default().split(',').map(str::trim);
-    if allowed.any(|url| url == "*" || url == login.token_endpoint_url) {
+    if node.mirror_token_urls.iter().any(|url| url == "*" || *url == login.token_endpoint_url) {
         return Ok(());
     }
     Err(ConfigError::new(format!("sasl.oauthbearer.token.endpoint.url is not in {ALLOWED_URLS}"))

@@ -3,6 +3,9 @@
 //! Every setting is a row in [`table`] under its Kafka name, with its type, default, validation rule, documentation and
 //! whether kq uses it. Effective settings become typed fields. Settings that kq does not need are accepted with a log
 //! message. An unknown name is reported together with the closest known one.
+//!
+//! Only this module looks up a broker's settings by name. A reload or a dynamic change builds new [`BrokerSettings`], so
+//! the fields are always current.
 
 pub mod broker;
 pub mod change;
@@ -46,7 +49,7 @@ pub mod transaction;
 mod values;
 pub mod zookeeper;
 
-pub use broker::BrokerSettings;
+pub use broker::{BrokerSettings, ExplicitSettings};
 pub use change::{Op, apply_op, check_length};
 pub use client::ClientSettings;
 pub use cluster::{ClusterSettings, ReplicaSelector, ReplicaSettings, VOTERS_MAX, Voter};

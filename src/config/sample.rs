@@ -158,7 +158,7 @@ mod tests {
         let listed = table::all().filter(|row| row.listed && row.default.is_some()).count();
         assert_eq!(entries.len(), listed);
         let (settings, _) = BrokerSettings::load(&entries).expect("valid");
-        let plain = BrokerSettings { static_values: Default::default(), ..settings };
+        let plain = BrokerSettings { static_values: Default::default(), explicit: Default::default(), ..settings };
         assert_eq!(plain, BrokerSettings::default());
         for text in [producer_properties(), consumer_properties()] {
             let entries = parse_properties(&uncommented(&text)).expect("properties");

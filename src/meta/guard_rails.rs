@@ -81,7 +81,7 @@ impl Image {
     ) -> Result<(), Refusal> {
         let min_isr = after.topic.min_insync_replicas;
         if min_isr < before.topic.min_insync_replicas {
-            TopicLimits::read(|name| after.value(name)).check_min_isr(min_isr as usize).map_err(violation)?;
+            after.topic_limits.check_min_isr(min_isr as usize).map_err(violation)?;
         }
         self.check_default_retention(name, overrides).map_err(violation)
     }

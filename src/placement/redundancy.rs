@@ -1,5 +1,6 @@
 //! How many replicas a topic needs to survive the loss of a broker. Health checks and the CLI share these rules.
 
+use crate::config::BrokerSettings;
 use crate::config::key::declared;
 
 /// The fewest replicas with which a write reaches two brokers even while one is down.
@@ -16,6 +17,18 @@ pub fn internal_topics(registry_topic: &str) -> [(&str, &'static str); 4] {
         ("__transaction_state", declared!(Broker, "transaction.state.log.replication.factor")),
         ("__share_group_state", declared!(Broker, "share.coordinator.state.topic.replication.factor")),
         (registry_topic, declared!(Broker, "offsets.topic.replication.factor")),
+    ]
+}
+
+/// The [`internal_topics`], each with the replication factor that these settings give it.
+pub(crate) fn configured_factors(settings: &BrokerSettings) -> [(&str, usize); 4] {
+    let [offsets, transactions, shares, registry] = internal_topics(&settings.registry_topic).map(|(name, _)| name);
+    let offsets_factor = settings.groups.offsets_topic_replication_factor as usize;
+    [
+        (offsets, offsets_factor),
+        (transactions, settings.transactions.state_log_replication_factor as usize),
+        (shares, settings.share.state_topic_replication_factor as usize),
+        (registry, offsets_factor),
     ]
 }
 

@@ -178,7 +178,7 @@ pub(super) fn refuse_missing(dirs: &[LockedDir], settings: &BrokerSettings) -> R
 }
 
 fn configured(settings: &BrokerSettings) -> Option<&Path> {
-    settings.value(METADATA_LOG_DIR).map(str::trim).filter(|dir| !dir.is_empty()).map(Path::new)
+    settings.metadata_log_dir.as_deref().map(Path::new)
 }
 
 /// Whether `dir` has a metadata log that may belong to the same node as the one in `holder`.

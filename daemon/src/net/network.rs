@@ -67,11 +67,7 @@ pub fn cores() -> usize {
 /// The limit on the threads of one kind. The default leaves half of a large machine to the loop and the disks' threads.
 fn threads_max(settings: &BrokerSettings, cores: usize) -> usize {
     let configured = usize::try_from(settings.num_network_threads).unwrap_or(1);
-    let wanted = if settings.is_set(kq::declared!(Broker, "num.network.threads")) {
-        configured
-    } else {
-        configured.max(cores / 2)
-    };
+    let wanted = if settings.explicit.num_network_threads { configured } else { configured.max(cores / 2) };
     wanted.clamp(1, cores)
 }
 

@@ -6,20 +6,15 @@
 use super::cleanup::request_cleanup;
 use super::{HostedReplica, Replicas};
 use crate::broker::context::{Cx, NodeState};
-use crate::config::key::declared;
 use crate::group::OFFSETS_TOPIC;
 use crate::removal::EarlyRoll;
 use crate::share::SHARE_STATE_TOPIC;
 use crate::txn::STATE_TOPIC;
 use crate::types::LogId;
 
-/// Each topic, and the setting that gives it its `segment.bytes`.
-const TOPICS: [(&str, &str); 3] = [
-    (OFFSETS_TOPIC, declared!(Broker, "offsets.topic.segment.bytes")),
-    (STATE_TOPIC, declared!(Broker, "transaction.state.log.segment.bytes")),
-    (SHARE_STATE_TOPIC, declared!(Broker, "share.coordinator.state.topic.segment.bytes")),
-];
-/// The default of those settings. A broker stores it on the topic, so it shows no choice of the operator.
+const TOPICS: [&str; 3] = [OFFSETS_TOPIC, STATE_TOPIC, SHARE_STATE_TOPIC];
+/// The default of the settings that give these topics their `segment.bytes`. A broker stores it on the topic, so it shows no
+/// choice of the operator.
 const DEFAULT_SEGMENT_BYTES: u32 = 100 << 20;
 /// The less space is left, the sooner a log is compacted. On a full disk, commits may be waiting for that.
 const USUAL: EarlyRoll = EarlyRoll { bytes_min: 1 << 20, closed_divisor: 1 };
@@ -28,8 +23,14 @@ const FULL: EarlyRoll = EarlyRoll { bytes_min: 4 << 10, closed_divisor: 8 };
 
 /// When a replica's active segment rolls early. `None` if its segment size is the operator's.
 pub(super) fn early_roll(state: &NodeState, hosted: &HostedReplica) -> Option<EarlyRoll> {
-    let (_, setting) = TOPICS.iter().find(|(topic, _)| *topic == hosted.name.topic)?;
-    if hosted.settings.segment_bytes != DEFAULT_SEGMENT_BYTES || state.settings.is_set(setting) {
+    let explicit = &state.settings.explicit;
+    let is_configured = match &*hosted.name.topic {
+        OFFSETS_TOPIC => explicit.offsets_segment_bytes,
+        STATE_TOPIC => explicit.transaction_state_segment_bytes,
+        SHARE_STATE_TOPIC => explicit.share_state_segment_bytes,
+        _ => return None,
+    };
+    if hosted.settings.segment_bytes != DEFAULT_SEGMENT_BYTES || is_configured {
         return None;
     }
     Some(match hosted.dir.and_then(|dir| state.dir_health.get(&dir)) {
@@ -54,7 +55,7 @@ fn logs_in<'r>(
 /// On a disk that is nearly full, compaction does not wait for `log.cleaner.backoff.ms`.
 pub(super) fn compact(cx: &mut Cx<'_, '_>, replicas: &Replicas, dir: usize) {
     let state = cx.state;
-    for (log, hosted) in TOPICS.iter().flat_map(|(topic, _)| logs_in(state, replicas, topic, dir)) {
+    for (log, hosted) in TOPICS.iter().flat_map(|topic| logs_in(state, replicas, topic, dir)) {
         request_cleanup(cx, log, hosted);
     }
 }
@@ -65,7 +66,7 @@ pub(crate) fn internal_topics_hint(state: &NodeState, replicas: &Replicas, dir: 
     let bytes_of = |topic: &str| -> u64 {
         logs_in(state, replicas, topic, dir).filter_map(|(log, _)| Some(state.log_sizes.get(log)?.bytes)).sum()
     };
-    let (topic, _) = TOPICS.iter().find(|(topic, _)| bytes_of(topic) > total_bytes / 3)?;
+    let topic = TOPICS.iter().find(|topic| bytes_of(topic) > total_bytes / 3)?;
     Some(format!(
         "{topic} takes much of it; add space, or lower that topic's segment.bytes, and check with `kq logs --grep \
              compact` that it is compacted"

@@ -99,6 +99,7 @@ const EFFECTS: &[(&str, &str)] = &[
     ("broker.id", "7"),
     ("broker.rack", "r1"),
     ("broker.session.timeout.ms", "5"),
+    ("cluster.id.file", "f"),
     ("compression.type", "zstd"),
     ("connections.max.idle.ms", "5"),
     ("controlled.shutdown.enable", "false"),
@@ -106,6 +107,7 @@ const EFFECTS: &[(&str, &str)] = &[
     ("controller.quota.window.num", "5"),
     ("controller.quota.window.size.seconds", "5"),
     ("controller.socket.timeout.ms", "5"),
+    ("cordoned.log.dirs", "*"),
     ("default.replication.factor", "3"),
     ("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector"),
     ("delete.topic.enable", "false"),
@@ -196,8 +198,10 @@ const EFFECTS: &[(&str, &str)] = &[
     ("max.partitions.per.log.dir", "5"),
     ("max.request.partition.size.limit", "5"),
     ("message.max.bytes", "5"),
+    ("metadata.log.dir", "d"),
     ("metadata.log.max.record.bytes.between.snapshots", "5"),
     ("min.insync.replicas", "5"),
+    ("mirror.oauthbearer.allowed.urls", "*"),
     ("node.id", "5"),
     ("num.io.threads", "5"),
     ("num.network.threads", "5"),
@@ -275,15 +279,11 @@ const EFFECTS_ELSEWHERE: &[&str] = &[
     "controller.quorum.auto.join.enable",
     "controller.quorum.bootstrap.servers",
     "controller.quorum.voters",
-    "cordoned.log.dirs",
-    "cluster.id.file",
-    "metadata.log.dir",
     "host.name",
     "http.security.listener",
     "inter.broker.listener.name",
     "internal.topics.allow.fewer.replicas",
     "listener.security.protocol.map",
-    "mirror.oauthbearer.allowed.urls",
     "port",
     "process.roles",
     "replica.alter.log.dirs.io.max.bytes.per.second",
@@ -311,7 +311,8 @@ const EFFECTS_ELSEWHERE: &[&str] = &[
 
 #[test]
 fn every_effective_setting_has_an_effect() {
-    let typed = |text: &str| BrokerSettings { static_values: Default::default(), ..good(text) };
+    let typed =
+        |text: &str| BrokerSettings { static_values: Default::default(), explicit: Default::default(), ..good(text) };
     let defaults = typed("");
     for (name, value) in EFFECTS {
         assert_ne!(typed(&format!("{name}={value}")), defaults, "{name} changes nothing");
@@ -459,6 +460,16 @@ fn dynamic_values_take_effect_and_the_rest_is_refused() {
     assert!(settings.with_dynamic(&map("num.partitions", "3"), &none).is_err());
     assert!(settings.with_dynamic(&none, &map("message.max.bytes", "x")).is_err());
     assert!(settings.with_dynamic(&map("listeners", "PLAINTEXT://:1"), &none).is_err());
+}
+
+#[test]
+fn a_value_that_equals_the_default_is_explicit() {
+    let none = BTreeMap::new();
+    let threads = BTreeMap::from([("num.network.threads".to_owned(), "3".to_owned())]);
+    assert!(good("num.network.threads=3").explicit.num_network_threads);
+    let dynamic = good("").with_dynamic(&threads, &none).expect("cluster wide");
+    assert!(dynamic.explicit.num_network_threads);
+    assert!(!dynamic.with_dynamic(&none, &none).expect("none").explicit.num_network_threads);
 }
 
 /// A stored value that a later version rejects is skipped alone, even if only the combined settings reveal the error.

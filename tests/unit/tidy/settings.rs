@@ -16,7 +16,7 @@ const EXEMPT: [&str; 4] =
 const CHECKED: [&str; 4] = ["declared!", "read!", "with_bounds!", "Setting::new"];
 
 /// The getters of broker settings, which must not be given any literal name.
-const GETTERS: [&str; 3] = [".value(", ".is_set(", "_values.get("];
+const GETTERS: [&str; 2] = [".value(", "_values.get("];
 
 struct Finder {
     names: Vec<&'static str>,

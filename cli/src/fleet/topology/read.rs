@@ -498,46 +498,50 @@ pub(super) fn check_replication(
     settings: &BrokerSettings,
     brokers: usize,
 ) -> Result<Vec<ConfigError>, ConfigError> {
-    let count = |name: &str| settings.value(name).and_then(|text| text.trim().parse::<usize>().ok()).unwrap_or(0);
     let given = |name: &str| entries.iter().find(|entry| entry.key == name);
-    let exceeds_brokers = |name: &str, consequence: &str| {
-        let wanted = count(name);
-        let entry = given(name).filter(|_| wanted > brokers)?;
+    let exceeds_brokers = |(name, wanted): (&str, i32), consequence: &str| {
+        let entry = given(name).filter(|_| usize::try_from(wanted).is_ok_and(|wanted| wanted > brokers))?;
         let what = format!("{name} = {wanted}, but there are only {brokers} brokers{consequence}");
         Some(ConfigError::new(what).at(entry.line))
     };
-    for name in [
-        kq::declared!(Broker, "default.replication.factor"),
-        kq::declared!(Broker, "min.insync.replicas"),
-        kq::declared!(Broker, "offsets.topic.replication.factor"),
+    let copies = kq::declared!(Broker, "default.replication.factor");
+    let in_sync = kq::declared!(Broker, "min.insync.replicas");
+    let factor = settings.default_replication_factor.max(0);
+    let min_isr = settings.topic.min_insync_replicas;
+    let offsets_factor = i32::from(settings.groups.offsets_topic_replication_factor);
+    for setting in [
+        (copies, factor),
+        (in_sync, min_isr),
+        (kq::declared!(Broker, "offsets.topic.replication.factor"), offsets_factor),
     ] {
-        if let Some(error) = exceeds_brokers(name, "") {
+        if let Some(error) = exceeds_brokers(setting, "") {
             return Err(error.hint("add brokers, or lower the value"));
         }
     }
-    let copies = kq::declared!(Broker, "default.replication.factor");
-    let in_sync = kq::declared!(Broker, "min.insync.replicas");
     if let (Some(less), Some(more)) = (given(copies), given(in_sync))
-        && count(in_sync) > count(copies)
+        && min_isr > factor
     {
-        let what = format!("{in_sync} = {} exceeds {copies} = {} on line {}", count(in_sync), count(copies), less.line);
+        let what = format!("{in_sync} = {min_isr} exceeds {copies} = {factor} on line {}", less.line);
         return Err(ConfigError::new(what)
             .at(more.line)
             .hint("topics would reject acks=all: lower min.insync.replicas or raise the replication factor"));
     }
     // These are not errors, because release 0.1.0 accepted any value and only some clients depend on them.
+    let state_log_factor = i32::from(settings.transactions.state_log_replication_factor);
     let state_log = [
-        kq::declared!(Broker, "transaction.state.log.replication.factor"),
-        kq::declared!(Broker, "transaction.state.log.min.isr"),
+        (kq::declared!(Broker, "transaction.state.log.replication.factor"), state_log_factor),
+        (kq::declared!(Broker, "transaction.state.log.min.isr"), settings.transactions.state_log_min_isr),
     ];
     let consequence = ": add brokers or lower the value before you use transactions";
-    let mut warnings: Vec<_> = state_log.into_iter().filter_map(|name| exceeds_brokers(name, consequence)).collect();
+    let mut warnings: Vec<_> =
+        state_log.into_iter().filter_map(|setting| exceeds_brokers(setting, consequence)).collect();
+    let share_state_factor = i32::from(settings.share.state_topic_replication_factor);
     let share_state = [
-        kq::declared!(Broker, "share.coordinator.state.topic.replication.factor"),
-        kq::declared!(Broker, "share.coordinator.state.topic.min.isr"),
+        (kq::declared!(Broker, "share.coordinator.state.topic.replication.factor"), share_state_factor),
+        (kq::declared!(Broker, "share.coordinator.state.topic.min.isr"), settings.share.state_topic_min_isr),
     ];
     let consequence = ": add brokers or lower the value before you use share groups";
-    warnings.extend(share_state.into_iter().filter_map(|name| exceeds_brokers(name, consequence)));
+    warnings.extend(share_state.into_iter().filter_map(|setting| exceeds_brokers(setting, consequence)));
     Ok(warnings)
 }
 

@@ -184,8 +184,7 @@ impl ScriptRunner {
                 self.run(Command::UpdateFeatures { updates: names.map(update).collect(), dry_run });
             }
             "partitions-per-dir" => {
-                let settings =
-                    BrokerSettings { max_partitions_per_log_dir: number(words[0]), ..BrokerSettings::default() };
+                let settings = file(&format!("max.partitions.per.log.dir={}", words[0]));
                 self.controller.set_settings(Arc::new(settings));
             }
             "file" => self.controller.set_settings(Arc::new(file(words[0]))),
