@@ -89,7 +89,7 @@ pub enum Effect<'a> {
         log: LogId,
     },
     /// Store whether a log keeps records that its leader lacks, in case it is reassigned while the broker is down.
-    MarkOlderRecords {
+    StoreOlderRecordsFlag {
         log: LogId,
         are_kept: bool,
     },

@@ -1,4 +1,4 @@
-//! The exchange between storage, which finds and mends damage, and the broker, which obtains intact batches.
+//! The exchange between storage, which finds and repairs damage, and the broker, which obtains intact batches.
 
 use crate::event::StorageError;
 use crate::health::DamagedRange;
@@ -13,7 +13,7 @@ pub enum ScrubCommand {
     Verify { log: LogId, offsets: Range<Offset> },
     /// Read the batches in `offsets` for another replica. Answered by [`ScrubEvent::Read`].
     Read { token: u64, log: LogId, offsets: Range<Offset>, bytes_max: u32 },
-    /// Mend a damaged range from its start, with as many batches as there are. Answered by [`ScrubEvent::Repaired`].
+    /// Repair a damaged range from its start, with as many batches as there are. Answered by [`ScrubEvent::Repaired`].
     Repair { log: LogId, generation: u32, range: DamagedRange, batches: Vec<u8> },
     /// The operator accepts the loss of a range, so that readers get past it. Answered by [`ScrubEvent::Repaired`].
     GiveUp { log: LogId, generation: u32, range: DamagedRange },

@@ -104,7 +104,7 @@ impl<D: Disk> StorageManager<D> {
             Effect::Trim { log, generation, trim } => advance_log_start(cx!(self), log, generation, trim),
             Effect::KeepLoss { log } => loss::keep_loss(cx!(self), log),
             Effect::ForgetLoss { log } => loss::forget_loss(cx!(self), log),
-            Effect::MarkOlderRecords { log, are_kept } => record_older_records(cx!(self), log, are_kept),
+            Effect::StoreOlderRecordsFlag { log, are_kept } => record_older_records(cx!(self), log, are_kept),
             Effect::SaveDirEpoch { dir, epoch } => loss::save_dir_epoch(cx!(self), dir, epoch),
             Effect::SaveProducers { log, generation, offset, bytes } => {
                 sync::save_producers(cx!(self), log, generation, offset, bytes);

@@ -68,7 +68,7 @@ enum Source {
     Bucket,
 }
 
-/// Why a source has not mended a range.
+/// Why a source has not repaired a range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outcome {
     /// It may have a copy.

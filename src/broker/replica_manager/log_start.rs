@@ -187,7 +187,7 @@ pub(super) fn follow_leader(cx: &mut Cx<'_, '_>, replicas: &mut Replicas, log: L
     let Some(leader) = hosted.leader_start() else { return };
     let are_kept = hosted.has_older_records();
     if are_kept != hosted.starts.own.is_some_and(LogStart::is_before_leader) {
-        cx.out.push(Effect::MarkOlderRecords { log, are_kept });
+        cx.out.push(Effect::StoreOlderRecordsFlag { log, are_kept });
     }
 
     let State::Following(follower) = &mut hosted.state else { unreachable!("only a follower has a leader") };
