@@ -1,21 +1,21 @@
 //! Flags shared between commands. They come in small sets to flatten, so that `-o` can mean output in one command and
 //! offset in another.
 
-pub use crate::client::connection::key_value;
-use crate::client::connection::{SettingSources, URL_SETTING};
-use crate::failure::Failure;
-use crate::loss::{Consent, LossKind};
 use crate::output::{Color, Format, Settings, Ui, Verbosity};
-use crate::safety::Override;
-use crate::time;
-use crate::units::setting_value;
 use clap::Args;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::{Consent, LossKind};
+use kq_cli_base::safety::Override;
+use kq_cli_base::time;
+use kq_cli_base::units::setting_value;
+pub(crate) use kq_client::connection::key_value;
+use kq_client::connection::{SettingSources, URL_SETTING};
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// Selects the cluster and the client settings.
 #[derive(Args, Clone, Debug, Default)]
-pub struct ConnectArgs {
+pub(crate) struct ConnectArgs {
     /// Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]
     #[arg(short = 'b', long, alias = "broker-list", value_name = "HOST:PORT", help_heading = "Connection")]
     pub bootstrap_server: Option<String>,
@@ -32,7 +32,7 @@ pub struct ConnectArgs {
 
 impl ConnectArgs {
     /// The flags as the client library takes them.
-    pub fn sources(&self) -> SettingSources {
+    pub(crate) fn sources(&self) -> SettingSources {
         let ConnectArgs { bootstrap_server, cluster, settings, command_config } = self.clone();
         SettingSources { bootstrap_server, cluster, settings, command_config }
     }
@@ -40,35 +40,35 @@ impl ConnectArgs {
 
 /// The flag that lets a command go on without its evidence.
 #[derive(Args, Clone, Copy, Debug, Default)]
-pub struct UncheckedArgs {
+pub(crate) struct UncheckedArgs {
     /// Go on if a safety check cannot see its evidence, because a right or an answer is missing
     #[arg(long)]
     pub allow_unchecked: bool,
 }
 
 impl UncheckedArgs {
-    pub fn as_override(self) -> Override<'static> {
+    pub(crate) fn as_override(self) -> Override<'static> {
         Override::allow_unchecked(self.allow_unchecked)
     }
 }
 
 /// The flag that accepts the loss of records.
 #[derive(Args, Clone, Copy, Debug, Default)]
-pub struct DataLossArgs {
+pub(crate) struct DataLossArgs {
     /// Go on without asking if the change deletes or replaces existing records
     #[arg(long)]
     pub allow_data_loss: bool,
 }
 
 impl DataLossArgs {
-    pub fn consent(self, is_dry_run: bool) -> Consent {
+    pub(crate) fn consent(self, is_dry_run: bool) -> Consent {
         Consent::new(is_dry_run).with(LossKind::Records, self.allow_data_loss)
     }
 }
 
 /// The flags that accept what a new configuration of the hosts costs.
 #[derive(Args, Clone, Copy, Debug, Default)]
-pub struct DeployLossArgs {
+pub(crate) struct DeployLossArgs {
     #[command(flatten)]
     records: DataLossArgs,
     /// Go on without asking if the security stage `secured` cuts off clients that have no login
@@ -77,14 +77,14 @@ pub struct DeployLossArgs {
 }
 
 impl DeployLossArgs {
-    pub fn consent(self, is_dry_run: bool) -> Consent {
+    pub(crate) fn consent(self, is_dry_run: bool) -> Consent {
         self.records.consent(is_dry_run).with(LossKind::PlaintextClients, self.cut_off_plaintext)
     }
 }
 
 /// Selects the schema registry.
 #[derive(Args, Clone, Debug, Default)]
-pub struct RegistryArgs {
+pub(crate) struct RegistryArgs {
     /// Schema registry URLs, comma-separated [default: schema.registry.url, as from the profile]
     #[arg(long, value_name = "URL", help_heading = "Connection")]
     pub registry: Option<String>,
@@ -92,7 +92,7 @@ pub struct RegistryArgs {
 
 impl RegistryArgs {
     /// Adds the flag's value to the client settings.
-    pub fn add_to(&self, mut connect: ConnectArgs) -> ConnectArgs {
+    pub(crate) fn add_to(&self, mut connect: ConnectArgs) -> ConnectArgs {
         connect.settings.extend(self.registry.iter().map(|urls| format!("{URL_SETTING}={urls}")));
         connect
     }
@@ -100,7 +100,7 @@ impl RegistryArgs {
 
 /// The command timeout.
 #[derive(Args, Clone, Debug, Default)]
-pub struct TimeoutArgs {
+pub(crate) struct TimeoutArgs {
     /// Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]
     #[arg(long, value_name = "TIME", value_parser = time::parse_duration, help_heading = "Connection")]
     pub timeout: Option<Duration>,
@@ -108,14 +108,14 @@ pub struct TimeoutArgs {
 
 impl TimeoutArgs {
     /// The flag's value, if it was given.
-    pub fn get(&self) -> Option<Duration> {
+    pub(crate) fn get(&self) -> Option<Duration> {
         self.timeout
     }
 }
 
 /// Verbosity and colour flags.
 #[derive(Args, Clone, Debug, Default)]
-pub struct VerbosityArgs {
+pub(crate) struct VerbosityArgs {
     /// Print progress details; repeat (-vv) to print every request
     #[arg(short = 'v', action = clap::ArgAction::Count, help_heading = "Output", conflicts_with = "quiet")]
     pub verbose: u8,
@@ -137,7 +137,7 @@ pub struct VerbosityArgs {
 
 impl VerbosityArgs {
     /// The UI settings for these flags and the given output format.
-    pub fn settings(&self, format: Format) -> Settings {
+    pub(crate) fn settings(&self, format: Format) -> Settings {
         let verbosity = match (self.quiet, self.verbose) {
             (true, _) => Verbosity::Quiet,
             (_, 0) => Verbosity::Normal,
@@ -150,7 +150,7 @@ impl VerbosityArgs {
 
 /// Output format, verbosity and colour flags.
 #[derive(Args, Clone, Debug, Default)]
-pub struct OutputArgs {
+pub(crate) struct OutputArgs {
     /// Output format: table, wide, json, yaml, tsv, or schema (describes the fields)
     #[arg(
         short = 'o',
@@ -168,14 +168,14 @@ pub struct OutputArgs {
 }
 
 impl OutputArgs {
-    pub fn settings(&self) -> Settings {
+    pub(crate) fn settings(&self) -> Settings {
         self.verbosity.settings(self.format)
     }
 }
 
 /// Flags accepted by every admin subcommand.
 #[derive(Args, Clone, Debug, Default)]
-pub struct CommonArgs {
+pub(crate) struct CommonArgs {
     #[command(flatten)]
     pub connect: ConnectArgs,
     #[command(flatten)]
@@ -185,14 +185,14 @@ pub struct CommonArgs {
 }
 
 impl CommonArgs {
-    pub fn settings(&self) -> Settings {
+    pub(crate) fn settings(&self) -> Settings {
         self.output.settings()
     }
 }
 
 /// Flags for subcommands that make changes.
 #[derive(Args, Clone, Debug, Default)]
-pub struct ChangeArgs {
+pub(crate) struct ChangeArgs {
     /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     pub yes: bool,
@@ -206,7 +206,7 @@ impl ChangeArgs {
     ///
     /// # Errors
     /// The user declines, or there is no terminal to prompt on.
-    pub fn confirm(&self, ui: &mut Ui, question: &str) -> Result<(), Failure> {
+    pub(crate) fn confirm(&self, ui: &mut Ui, question: &str) -> Result<(), Failure> {
         if self.yes { Ok(()) } else { ui.confirm(question) }
     }
 
@@ -214,7 +214,7 @@ impl ChangeArgs {
     ///
     /// # Errors
     /// See [`ChangeArgs::confirm`].
-    pub fn confirm_delete(&self, ui: &mut Ui, kind: &str, names: &[String], with: &str) -> Result<(), Failure> {
+    pub(crate) fn confirm_delete(&self, ui: &mut Ui, kind: &str, names: &[String], with: &str) -> Result<(), Failure> {
         let what = match names {
             [only] => format!("{kind} {only}"),
             _ => format!("{} {kind}s ({})", names.len(), names.join(", ")),
@@ -227,7 +227,7 @@ impl ChangeArgs {
 ///
 /// # Errors
 /// A usage failure if there is no `=`, or the value does not fit the setting's unit.
-pub fn setting<'a>(flag: &str, text: &'a str) -> Result<(&'a str, String), Failure> {
+pub(crate) fn setting<'a>(flag: &str, text: &'a str) -> Result<(&'a str, String), Failure> {
     let (name, value) = key_value(flag, text)?;
     Ok((name, setting_value(name, value)?))
 }
@@ -236,7 +236,7 @@ pub fn setting<'a>(flag: &str, text: &'a str) -> Result<(&'a str, String), Failu
 ///
 /// # Errors
 /// A usage failure that lists the `known` values.
-pub fn canonicalize(flag: &str, words: &[String], known: &[&str]) -> Result<Vec<String>, Failure> {
+pub(crate) fn canonicalize(flag: &str, words: &[String], known: &[&str]) -> Result<Vec<String>, Failure> {
     let plain = |word: &str| word.replace(['-', '_'], "").to_lowercase();
     let one = |word: &String| {
         let found = known.iter().find(|known| plain(known) == plain(word));

@@ -1,9 +1,18 @@
 //! kq, the command-line tool for operators. Data goes to stdout, messages go to stderr, and the exit code reports the
 //! result.
 //!
-//! Begin in `cmd`, which has one file for each subcommand. Like `scripts` (Kafka's scripts) and `web` (the web console), it only
-//! parses and formats. The work is done by libraries that know no terminal: `client` talks to the brokers, `fleet` runs plans on
-//! hosts over SSH, and `resources` compares files with a cluster.
+//! This crate has the front ends, which only parse and format. Begin in `cmd`, which has one file for each subcommand. The work is
+//! done by crates that know no terminal, in the folders `client` (brokers), `fleet` (hosts), `perf` (benchmarks) and `base`.
+//!
+//! A module never imports from a higher layer (`tests/unit/tidy` checks this):
+//!
+//! ```text
+//!  3  scripts           Kafka's scripts
+//!  2  cmd               the subcommands
+//!  2  web               the web console
+//!  1  args  input       shared flags; records and passwords from the user
+//!  0  output            tables, JSON and messages
+//! ```
 //!
 //! The crate is a program, and has no interface for other crates. This command needs no cluster, and is in `cmd/version.rs`:
 //!
@@ -12,43 +21,17 @@
 //! assert_eq!(code, std::process::ExitCode::SUCCESS);
 //! ```
 
-mod args;
-mod client;
-mod cmd;
-mod diff;
-mod failure;
-mod fleet;
-mod input;
-mod log_files;
-mod loss;
-mod output;
-mod password;
-mod pattern;
-mod perf;
-mod playground;
-mod push;
-mod report;
-mod resources;
-mod safety;
-mod scripts;
-mod shell;
-mod signal;
-mod stall;
-mod target;
-mod time;
-mod units;
-mod wait;
-mod web;
+#![warn(unreachable_pub)]
 
-#[cfg(test)]
-#[path = "../../tests/support/rng.rs"]
-pub mod rng;
+mod args;
+mod cmd;
+mod input;
+mod output;
+mod scripts;
+mod web;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
-
-/// The first argument that runs this executable as the broker daemon. Used by `kq playground`.
-const DAEMON_FLAG: &str = "--daemon";
 
 /// Runs the program `kq`.
 pub fn main() -> ExitCode {

@@ -3,9 +3,8 @@
 
 use crate::format::named_id;
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
-use kq::config::{BrokerSettings, ClusterSettings};
-use kq::error::ErrorCode;
-use kq::types::{NodeId, Uuid};
+use kq_base::types::{ErrorCode, NodeId, Uuid};
+use kq_config::{BrokerSettings, ClusterSettings};
 use kq_connect::client::{Client, ConnectError, Connector, NODE_CLIENT_ID, Stream, connect};
 use rustix::net::{RecvFlags, recv};
 use std::os::unix::net::UnixStream;
@@ -32,7 +31,7 @@ const CONTROLLERS: i8 = 2;
 ///
 /// # Errors
 /// Returns a one-line message if no controller responds or a stop signal arrives.
-pub fn discover_cluster_id(
+pub(crate) fn discover_cluster_id(
     settings: &BrokerSettings,
     signals: &UnixStream,
     new_id: impl FnOnce() -> Result<Uuid, String>,
@@ -100,7 +99,7 @@ pub fn discover_cluster_id(
 ///
 /// # Errors
 /// This node's credentials cannot be read.
-pub fn find_running_cluster(settings: &BrokerSettings, cluster_id: Uuid) -> Result<bool, String> {
+pub(crate) fn find_running_cluster(settings: &BrokerSettings, cluster_id: Uuid) -> Result<bool, String> {
     let connector = Connector::for_node(settings, &settings.security.controller)?;
     let others = other_controllers(&settings.cluster);
     let mut found = others.iter().filter_map(|(host, port)| query_node(&connector, host, *port, CONTROLLERS).ok());
@@ -108,13 +107,13 @@ pub fn find_running_cluster(settings: &BrokerSettings, cluster_id: Uuid) -> Resu
 }
 
 /// Whether a broker of the cluster responds at this address.
-pub fn is_broker_running(settings: &BrokerSettings, host: &str, port: u16, cluster_id: Uuid) -> bool {
+pub(crate) fn is_broker_running(settings: &BrokerSettings, host: &str, port: u16, cluster_id: Uuid) -> bool {
     Connector::for_node(settings, &settings.security.inter_broker)
         .is_ok_and(|connector| query_node(&connector, host, port, BROKERS).is_ok_and(|found| found.id == cluster_id))
 }
 
 /// The controller of the cluster, if one of the other configured controllers knows of one.
-pub fn active_controller(settings: &BrokerSettings, cluster_id: Uuid) -> Option<NodeId> {
+pub(crate) fn active_controller(settings: &BrokerSettings, cluster_id: Uuid) -> Option<NodeId> {
     let connector = Connector::for_node(settings, &settings.security.controller).ok()?;
     let others = other_controllers(&settings.cluster);
     let mut found = others.iter().filter_map(|(host, port)| query_node(&connector, host, *port, CONTROLLERS).ok());
@@ -122,7 +121,7 @@ pub fn active_controller(settings: &BrokerSettings, cluster_id: Uuid) -> Option<
 }
 
 /// Whether a stop signal is pending.
-pub fn is_signalled(signals: &UnixStream) -> bool {
+pub(crate) fn is_signalled(signals: &UnixStream) -> bool {
     recv(signals, &mut [0; 1], RecvFlags::PEEK | RecvFlags::DONTWAIT).is_ok()
 }
 

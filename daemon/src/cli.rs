@@ -2,14 +2,13 @@
 //! key=value`).
 
 use crate::environment::Variables;
-use crate::input;
-use crate::memory_plan;
+use crate::{input, memory_plan};
 use clap::Parser;
-use kq::config::table::{self, KnownName};
-use kq::config::{BrokerSettings, ConfigError, Entry, excerpt, jaas, load, parse_toml, provider, roles};
-use kq::memory::MemoryLimit;
-use kq::meta::NewTopic;
-use kq::types::{NodeId, Uuid};
+use kq_base::limits::MemoryLimit;
+use kq_base::types::{NodeId, Uuid};
+use kq_config::table::{self, KnownName};
+use kq_config::{BrokerSettings, ConfigError, Entry, excerpt, jaas, load, parse_toml, provider, roles};
+use kq_meta::NewTopic;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -19,7 +18,7 @@ Exit codes: 0 stopped cleanly, 1 startup or runtime failure, 2 invalid usage or 
 /// A Kafka-compatible broker
 #[derive(Clone, Default, PartialEq, Eq, Parser)]
 #[command(name = "kqd", version, after_help = AFTER_HELP, no_binary_name = true, args_override_self = true)]
-pub struct Options {
+pub(crate) struct Options {
     /// Configuration file; same as --config
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
@@ -92,7 +91,7 @@ pub struct Options {
 
 impl Options {
     /// Derives the defaults of the large buffers from a memory limit.
-    pub fn limited_to(self, memory_limit: MemoryLimit) -> Options {
+    pub(crate) fn limited_to(self, memory_limit: MemoryLimit) -> Options {
         Options { memory_limit, ..self }
     }
 }
@@ -105,12 +104,12 @@ impl std::fmt::Debug for Options {
 }
 
 /// Parses the arguments, excluding the program name. `--help` and `--version` are returned as errors, as clap does.
-pub fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Options, clap::Error> {
+pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Options, clap::Error> {
     parse_in(args, std::env::vars_os())
 }
 
 /// Like [`parse`], with the given environment variables.
-pub fn parse_in(
+pub(crate) fn parse_in(
     args: impl IntoIterator<Item = OsString>,
     environment: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<Options, clap::Error> {
@@ -126,7 +125,7 @@ pub fn parse_in(
     if let (Some(dir), Some(index)) = (options.data_dir.take(), matches.index_of("data_dir")) {
         // It counts as an override at its position, so that the last one wins.
         let position = matches.indices_of("overrides").into_iter().flatten().filter(|other| *other < index).count();
-        options.overrides.insert(position, (kq::declared!(Broker, "log.dirs").to_owned(), dir));
+        options.overrides.insert(position, (kq_config::declared!(Broker, "log.dirs").to_owned(), dir));
     }
     let environment: Vec<(OsString, OsString)> = environment.into_iter().collect();
     let java_options = environment.iter().find(|(name, _)| name == jaas::JAVA_OPTIONS).map(|(_, value)| value.clone());
@@ -145,7 +144,7 @@ fn parse_override(text: &str) -> Result<(String, String), &'static str> {
 
 /// A valid configuration.
 #[derive(Debug)]
-pub struct LoadedConfig {
+pub(crate) struct LoadedConfig {
     pub settings: BrokerSettings,
     /// Lines to log as warnings.
     pub warnings: Vec<String>,
@@ -164,7 +163,7 @@ pub struct LoadedConfig {
 ///
 /// # Errors
 /// Returns one line per problem, with its location and a suggested fix. Warnings come first.
-pub fn settings(options: &Options) -> Result<LoadedConfig, Vec<String>> {
+pub(crate) fn settings(options: &Options) -> Result<LoadedConfig, Vec<String>> {
     let mut entries = Vec::new();
     let mut prefix = String::new();
     let mut is_toml = false;
@@ -236,8 +235,8 @@ fn exposed_secret(key: &str, value: &str) -> Option<ConfigError> {
 fn replaces(key: &str, other: &str) -> bool {
     let same = |a: &str, b: &str| (key == a && other == b) || (key == b && other == a);
     key == other
-        || same(kq::declared!(Broker, "log.dir"), kq::declared!(Broker, "log.dirs"))
-        || same(kq::declared!(Broker, "node.id"), kq::declared!(Broker, "broker.id"))
+        || same(kq_config::declared!(Broker, "log.dir"), kq_config::declared!(Broker, "log.dirs"))
+        || same(kq_config::declared!(Broker, "node.id"), kq_config::declared!(Broker, "broker.id"))
 }
 
 #[cfg(test)]

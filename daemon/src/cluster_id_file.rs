@@ -7,9 +7,9 @@
 use crate::bootstrap::{find_running_cluster, is_signalled};
 use crate::disk::{self, StoredCluster};
 use crate::format::named_id;
-use kq::config::BrokerSettings;
-use kq::log::checkpoint::META_PROPERTIES;
-use kq::types::Uuid;
+use kq_base::types::Uuid;
+use kq_config::BrokerSettings;
+use kq_log::checkpoint::META_PROPERTIES;
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::net::UnixStream;
@@ -18,14 +18,14 @@ use std::time::{Duration, Instant};
 
 /// Without the setting, a file of this name beside the configuration file is used if it exists. `kq cluster` creates it, empty.
 pub const CLUSTER_ID_FILE: &str = "cluster.id";
-const SETTING: &str = kq::declared!(Broker, "cluster.id.file");
+const SETTING: &str = kq_config::declared!(Broker, "cluster.id.file");
 /// How long a node with empty log directories waits for its cluster or its disks.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// The wait after which it says so. The nodes of a cluster that is started at once find each other sooner.
 const WARNING_DELAY: Duration = Duration::from_secs(3);
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
-pub struct ClusterIdFile {
+pub(crate) struct ClusterIdFile {
     path: PathBuf,
     /// `None` until the node has been part of a cluster.
     pub id: Option<Uuid>,
@@ -36,7 +36,7 @@ impl ClusterIdFile {
     ///
     /// # Errors
     /// The file cannot be read or has no ID, or its directory is missing.
-    pub fn open(settings: &BrokerSettings, config: Option<&Path>) -> Result<Option<ClusterIdFile>, String> {
+    pub(crate) fn open(settings: &BrokerSettings, config: Option<&Path>) -> Result<Option<ClusterIdFile>, String> {
         let configured = settings.cluster_id_file.as_deref().map(PathBuf::from);
         let beside = config.map(|config| config.with_file_name(CLUSTER_ID_FILE)).filter(|path| path.exists());
         let Some(path) = configured.or(beside) else { return Ok(None) };
@@ -61,7 +61,7 @@ impl ClusterIdFile {
     ///
     /// # Errors
     /// Neither happens in time, or a stop signal arrives.
-    pub fn await_cluster_or_disks(&self, settings: &BrokerSettings, signals: &UnixStream) -> Result<(), String> {
+    pub(crate) fn await_cluster_or_disks(&self, settings: &BrokerSettings, signals: &UnixStream) -> Result<(), String> {
         // With ZooKeeper, the ensemble shows whether the cluster exists.
         let Some(id) = self.id.filter(|_| settings.cluster.zookeeper.is_none()) else { return Ok(()) };
         let is_formatted = |dir: &String| Path::new(dir).join(META_PROPERTIES).exists();
@@ -91,7 +91,7 @@ impl ClusterIdFile {
     ///
     /// # Errors
     /// They belong to another cluster, or the node would form the cluster by itself.
-    pub fn apply_to(&self, settings: &BrokerSettings, stored: StoredCluster) -> Result<StoredCluster, String> {
+    pub(crate) fn apply_to(&self, settings: &BrokerSettings, stored: StoredCluster) -> Result<StoredCluster, String> {
         let Some(id) = self.id else { return Ok(stored) };
         if !stored.has_logs && !kq::engine::has_peers(settings) {
             return Err(self.refusal(settings, id));
@@ -107,7 +107,7 @@ impl ClusterIdFile {
     ///
     /// # Errors
     /// The file has another ID, or cannot be written.
-    pub fn record(&self, cluster_id: &str) -> Result<(), String> {
+    pub(crate) fn record(&self, cluster_id: &str) -> Result<(), String> {
         let joined = named_id(cluster_id)?;
         match self.id {
             Some(id) if id == joined => Ok(()),

@@ -3,16 +3,16 @@
 
 use crate::disk::format::named_id;
 use crate::input;
-use kq::config::setting::list;
-use kq::config::{Entry, excerpt, jaas};
-use kq::meta::{NewTopic, check_topic_name};
-use kq::types::Uuid;
+use kq_base::types::Uuid;
+use kq_config::setting::list;
+use kq_config::{Entry, excerpt, jaas};
+use kq_meta::{NewTopic, check_topic_name};
 use std::ffi::OsString;
 use std::io::ErrorKind;
 use std::path::Path;
 
-const BROKER_ID: &str = kq::declared!(Broker, "broker.id");
-const NODE_ID: &str = kq::declared!(Broker, "node.id");
+const BROKER_ID: &str = kq_config::declared!(Broker, "broker.id");
+const NODE_ID: &str = kq_config::declared!(Broker, "node.id");
 
 const PREFIX: &str = "KAFKA_";
 /// The prefix in Bitnami's image. Such a variable overrides one with [`PREFIX`].
@@ -44,30 +44,39 @@ const JAVA_OPTIONS_LINE: usize = FIRST_LINE - 1;
 const JAVA_PROPERTIES: [(&str, &str); 11] = [
     (jaas::FILE, jaas::FILE),
     (jaas::KRB5_CONF, jaas::KRB5_CONF),
-    ("zookeeper.client.secure", kq::declared!(Broker, "zookeeper.ssl.client.enable")),
-    (kq::declared!(Broker, "zookeeper.sasl.client"), kq::declared!(Broker, "zookeeper.sasl.client")),
-    (kq::declared!(Broker, "zookeeper.sasl.client.username"), kq::declared!(Broker, "zookeeper.sasl.client.username")),
-    (kq::declared!(Broker, "zookeeper.sasl.clientconfig"), kq::declared!(Broker, "zookeeper.sasl.clientconfig")),
-    (kq::declared!(Broker, "zookeeper.server.principal"), kq::declared!(Broker, "zookeeper.server.principal")),
-    ("zookeeper.ssl.keyStore.location", kq::declared!(Broker, "zookeeper.ssl.keystore.location")),
-    ("zookeeper.ssl.keyStore.password", kq::declared!(Broker, "zookeeper.ssl.keystore.password")),
-    ("zookeeper.ssl.trustStore.location", kq::declared!(Broker, "zookeeper.ssl.truststore.location")),
-    ("zookeeper.ssl.trustStore.password", kq::declared!(Broker, "zookeeper.ssl.truststore.password")),
+    ("zookeeper.client.secure", kq_config::declared!(Broker, "zookeeper.ssl.client.enable")),
+    (kq_config::declared!(Broker, "zookeeper.sasl.client"), kq_config::declared!(Broker, "zookeeper.sasl.client")),
+    (
+        kq_config::declared!(Broker, "zookeeper.sasl.client.username"),
+        kq_config::declared!(Broker, "zookeeper.sasl.client.username"),
+    ),
+    (
+        kq_config::declared!(Broker, "zookeeper.sasl.clientconfig"),
+        kq_config::declared!(Broker, "zookeeper.sasl.clientconfig"),
+    ),
+    (
+        kq_config::declared!(Broker, "zookeeper.server.principal"),
+        kq_config::declared!(Broker, "zookeeper.server.principal"),
+    ),
+    ("zookeeper.ssl.keyStore.location", kq_config::declared!(Broker, "zookeeper.ssl.keystore.location")),
+    ("zookeeper.ssl.keyStore.password", kq_config::declared!(Broker, "zookeeper.ssl.keystore.password")),
+    ("zookeeper.ssl.trustStore.location", kq_config::declared!(Broker, "zookeeper.ssl.truststore.location")),
+    ("zookeeper.ssl.trustStore.password", kq_config::declared!(Broker, "zookeeper.ssl.truststore.password")),
 ];
 /// The directory in which the image expects stores and password files.
 const SECRETS_DIR: &str = "/etc/kafka/secrets";
 /// Variables that name a file in [`SECRETS_DIR`]. A location is set to the file's path, and a password to its content.
 const SECRET_FILES: [(&str, &str); 5] = [
-    ("KAFKA_SSL_KEYSTORE_CREDENTIALS", kq::declared!(Broker, "ssl.keystore.password")),
-    ("KAFKA_SSL_KEYSTORE_FILENAME", kq::declared!(Broker, "ssl.keystore.location")),
-    ("KAFKA_SSL_KEY_CREDENTIALS", kq::declared!(Broker, "ssl.key.password")),
-    ("KAFKA_SSL_TRUSTSTORE_CREDENTIALS", kq::declared!(Broker, "ssl.truststore.password")),
-    ("KAFKA_SSL_TRUSTSTORE_FILENAME", kq::declared!(Broker, "ssl.truststore.location")),
+    ("KAFKA_SSL_KEYSTORE_CREDENTIALS", kq_config::declared!(Broker, "ssl.keystore.password")),
+    ("KAFKA_SSL_KEYSTORE_FILENAME", kq_config::declared!(Broker, "ssl.keystore.location")),
+    ("KAFKA_SSL_KEY_CREDENTIALS", kq_config::declared!(Broker, "ssl.key.password")),
+    ("KAFKA_SSL_TRUSTSTORE_CREDENTIALS", kq_config::declared!(Broker, "ssl.truststore.password")),
+    ("KAFKA_SSL_TRUSTSTORE_FILENAME", kq_config::declared!(Broker, "ssl.truststore.location")),
 ];
 
 /// The environment variables that configure the broker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Variables {
+pub(crate) struct Variables {
     /// Each variable's name and its setting.
     settings: Vec<(String, Entry)>,
     /// The settings from `KAFKA_OPTS`.
@@ -86,7 +95,7 @@ impl Variables {
     ///
     /// # Errors
     /// A value is not UTF-8, a password file cannot be read, or `CLUSTER_ID` is not a cluster id.
-    pub fn select(environment: impl IntoIterator<Item = (OsString, OsString)>) -> Result<Variables, String> {
+    pub(crate) fn select(environment: impl IntoIterator<Item = (OsString, OsString)>) -> Result<Variables, String> {
         let mut variables = Variables::default();
         for (name, value) in environment {
             let Some(name) = name.to_str().filter(|name| *name == CLUSTER_ID || is_setting(name)) else { continue };
@@ -112,7 +121,7 @@ impl Variables {
     }
 
     /// Takes settings from the value of `KAFKA_OPTS`.
-    pub fn set_java_options(&mut self, options: &str) {
+    pub(crate) fn set_java_options(&mut self, options: &str) {
         let entry = |(property, key): (&str, &str)| {
             let value = jaas::java_property(options, property)?.to_owned();
             Some(Entry { line: JAVA_OPTIONS_LINE, key: key.to_owned(), value })
@@ -121,7 +130,7 @@ impl Variables {
     }
 
     /// Replaces or extends the entries of a file.
-    pub fn apply(&self, entries: &mut Vec<Entry>) {
+    pub(crate) fn apply(&self, entries: &mut Vec<Entry>) {
         let is_id = |key: &str| matches!(key, NODE_ID | BROKER_ID);
         for (_, variable) in &self.settings {
             entries.retain(|entry| entry.key != variable.key && !(is_id(&entry.key) && is_id(&variable.key)));
@@ -144,7 +153,7 @@ impl Variables {
     ///
     /// # Errors
     /// An entry has another form.
-    pub fn topics(&self) -> Result<Vec<NewTopic>, String> {
+    pub(crate) fn topics(&self) -> Result<Vec<NewTopic>, String> {
         let separators = self.topic_separators.as_deref().unwrap_or(",");
         let items = self.topics.split(|c: char| c == '\n' || separators.contains(c)).map(str::trim);
         let mut topics: Vec<NewTopic> = Vec::new();
@@ -161,7 +170,7 @@ impl Variables {
     }
 
     /// The name of the variable whose entry has this line number.
-    pub fn name_at(&self, line: usize) -> Option<&str> {
+    pub(crate) fn name_at(&self, line: usize) -> Option<&str> {
         if line == JAVA_OPTIONS_LINE {
             return Some(jaas::JAVA_OPTIONS);
         }
@@ -210,11 +219,12 @@ fn setting_name(name: &str) -> String {
 /// the default port, which a container may publish under the advertised one.
 fn default_listeners(entries: &[Entry]) -> Option<Entry> {
     let last = |key: &str| entries.iter().rfind(|entry| entry.key == key);
-    let advertised = last(kq::declared!(Broker, "advertised.listeners")).filter(|entry| entry.line >= FIRST_LINE)?;
+    let advertised =
+        last(kq_config::declared!(Broker, "advertised.listeners")).filter(|entry| entry.line >= FIRST_LINE)?;
     let items = list(&advertised.value).filter(|item| !item.is_empty());
     let ends: Vec<(&str, &str)> =
         items.map(|item| Some((item.split_once("://")?.0, item.rsplit_once(':')?.1))).collect::<Option<_>>()?;
-    if last(kq::declared!(Broker, "listeners")).is_some()
+    if last(kq_config::declared!(Broker, "listeners")).is_some()
         || ends.iter().all(|(name, _)| name.eq_ignore_ascii_case("PLAINTEXT"))
     {
         return None;
@@ -222,7 +232,7 @@ fn default_listeners(entries: &[Entry]) -> Option<Entry> {
     let listeners: Vec<String> = ends.iter().map(|(name, port)| format!("{name}://:{port}")).collect();
     Some(Entry {
         line: advertised.line,
-        key: kq::declared!(Broker, "listeners").to_owned(),
+        key: kq_config::declared!(Broker, "listeners").to_owned(),
         value: listeners.join(","),
     })
 }
@@ -237,7 +247,7 @@ fn parse_topic(text: &str) -> Option<NewTopic> {
         return None;
     }
     let configs = Vec::from_iter(
-        policy.map(|policy| (kq::declared!(Topic, "cleanup.policy").to_owned(), Some(policy.to_owned()))),
+        policy.map(|policy| (kq_config::declared!(Topic, "cleanup.policy").to_owned(), Some(policy.to_owned()))),
     );
     Some(NewTopic { name, partitions, replication_factor, configs, ..NewTopic::default() })
 }

@@ -31,6 +31,8 @@
 //!  0  runtime                             clock, memory, timers, epoll, mailbox and thread pools
 //! ```
 
+#![warn(unreachable_pub)]
+
 mod admin;
 mod bootstrap;
 mod cli;
@@ -59,12 +61,12 @@ pub use cluster_id_file::CLUSTER_ID_FILE;
 pub use disk::metadata_dir::{LOCATION_FILE, METADATA_LOG_DIR, has_metadata_log, storage_dirs, with_metadata_dir};
 pub use disk::standalone::write_standalone_quorum;
 pub use disk::{format, refuse_foreign};
-pub use kq_connect::{input, kerberos, oauth, tls};
+pub use kq_connect::input;
+pub(crate) use kq_connect::{kerberos, oauth, tls};
 pub use process::{keep_new_files_private, unoptimized_warning};
-pub use zookeeper::zookeeper_connector;
-pub use zookeeper::{ZOOKEEPER_TOO_OLD, ZOOKEEPER_UPGRADE_HINT, check_zookeeper_version};
+pub use zookeeper::{ZOOKEEPER_TOO_OLD, ZOOKEEPER_UPGRADE_HINT, check_zookeeper_version, zookeeper_connector};
 
-use kq::config::BrokerSettings;
+use kq_config::BrokerSettings;
 use kq_connect::random;
 use startup::run;
 use std::ffi::OsString;

@@ -1,16 +1,16 @@
 //! Fits the settings to the memory limit, and describes the result for the log.
 
-use kq::config::{BrokerSettings, Entry};
-use kq::memory::{MemoryLimit, Pool};
+use kq_base::limits::{MemoryLimit, Pool};
+use kq_config::{BrokerSettings, Entry};
 
 /// The pools that a setting bounds.
 const SETTINGS: [(Pool, &str); 2] = [
-    (Pool::Requests, kq::declared!(Broker, "queued.max.request.bytes")),
-    (Pool::CleanerKeys, kq::declared!(Broker, "log.cleaner.dedupe.buffer.size")),
+    (Pool::Requests, kq_config::declared!(Broker, "queued.max.request.bytes")),
+    (Pool::CleanerKeys, kq_config::declared!(Broker, "log.cleaner.dedupe.buffer.size")),
 ];
 
 /// Adds the settings that the operator has not made, and whose usual defaults are too large for the limit.
-pub fn add_defaults(limit: MemoryLimit, entries: &mut Vec<Entry>) {
+pub(crate) fn add_defaults(limit: MemoryLimit, entries: &mut Vec<Entry>) {
     for (pool, key) in SETTINGS {
         let bytes = limit.of(pool);
         if bytes < MemoryLimit::NONE.of(pool) && entries.iter().all(|entry| entry.key != key) {
@@ -20,7 +20,7 @@ pub fn add_defaults(limit: MemoryLimit, entries: &mut Vec<Entry>) {
 }
 
 /// Warns if the operator's settings leave too little for the state and the other pools.
-pub fn warning(limit: MemoryLimit, settings: &BrokerSettings) -> Option<String> {
+pub(crate) fn warning(limit: MemoryLimit, settings: &BrokerSettings) -> Option<String> {
     if crate::runtime::memory::used_bytes() == 0 {
         return Some("cannot read /proc/self/statm, so kqd does not notice when it nears its memory limit".to_owned());
     }
@@ -39,7 +39,7 @@ pub fn warning(limit: MemoryLimit, settings: &BrokerSettings) -> Option<String> 
     ))
 }
 
-pub fn describe(limit: MemoryLimit, settings: &BrokerSettings) -> String {
+pub(crate) fn describe(limit: MemoryLimit, settings: &BrokerSettings) -> String {
     let pool = |pool: Pool| format!("{}={}", pool.name(), settings.pool_bytes(limit, pool).div_ceil(1 << 20));
     let pools: Vec<String> = Pool::all().map(pool).collect();
     format!("the memory limit is {} MiB; the pools' bounds in MiB are {}", limit.0 >> 20, pools.join(" "))

@@ -1,11 +1,12 @@
 //! Connections to the sources of mirrors. Each is a task that connects, logs in, reads responses, converts old record
 //! formats and verifies checksums, so a source never delays the event loop. The node closes those that time out.
 
+use kq::mirror::check_response;
 use kq::mirror::old_formats::{convert_frame, needs_conversion};
-use kq::mirror::{ResponseCheck, SourceId, SourceRequest, SourceSecurity, check_response};
-use kq::storage::SharedBytes;
 use kq_connect::client::AsyncStream;
 use kq_connect::tasks;
+use kq_step::{ResponseCheck, SourceId, SourceRequest, SourceSecurity};
+use kq_storage::SharedBytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,7 +22,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 type Post = Arc<dyn Fn(SourceResult) + Send + Sync>;
 
 /// A response, or why the connection has ended. `None` while the response is arriving.
-pub struct SourceResult {
+pub(crate) struct SourceResult {
     pub id: SourceId,
     pub response: Result<Option<(SharedBytes, ResponseCheck)>, String>,
 }
@@ -38,7 +39,7 @@ impl Drop for Link {
     }
 }
 
-pub struct Sources {
+pub(crate) struct Sources {
     links: BTreeMap<SourceId, Link>,
     post: Post,
     /// Results that the node has yet to get.
@@ -47,11 +48,11 @@ pub struct Sources {
 
 impl Sources {
     /// `post` gets each result, on any thread, and must not block.
-    pub fn new(post: impl Fn(SourceResult) + Send + Sync + 'static) -> Sources {
+    pub(crate) fn new(post: impl Fn(SourceResult) + Send + Sync + 'static) -> Sources {
         Sources { links: BTreeMap::new(), post: Arc::new(post), results: Vec::new() }
     }
 
-    pub fn perform(&mut self, request: SourceRequest) {
+    pub(crate) fn perform(&mut self, request: SourceRequest) {
         match request {
             SourceRequest::Connect { id, host, port, security } => match tasks::runtime() {
                 Ok(runtime) => {
@@ -71,7 +72,6 @@ impl Sources {
             // A task that has ended has reported why.
             SourceRequest::Send { id, frame } => drop(self.links.get(&id).map(|link| link.frames.send(frame))),
             SourceRequest::Close { id } => drop(self.links.remove(&id)),
-            other => unreachable!("the core and the daemon are built together: {other:?}"),
         }
     }
 }

@@ -7,9 +7,9 @@ use crate::net::listener::{SocketSizes, bind_all};
 use crate::registry::{self, TopicSettings};
 use crate::tls::Contexts;
 use kq::broker::Endpoint;
-use kq::config::BrokerSettings;
-use kq::config::security::Mechanism;
-use kq::security::sasl::TokenValidator;
+use kq_config::BrokerSettings;
+use kq_config::security::Mechanism;
+use kq_security::sasl::TokenValidator;
 use rustix::fd::OwnedFd;
 use std::io;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ struct Port {
 }
 
 /// The HTTP ports that are turned on.
-pub struct Ports {
+pub(crate) struct Ports {
     admin: Option<Port>,
     registry: Option<Port>,
 }
@@ -30,7 +30,7 @@ pub struct Ports {
 impl Ports {
     /// # Errors
     /// Returns a one-line message if a port cannot be used.
-    pub fn bind(settings: &BrokerSettings, backlog: i32, warnings: &mut Vec<String>) -> Result<Ports, String> {
+    pub(crate) fn bind(settings: &BrokerSettings, backlog: i32, warnings: &mut Vec<String>) -> Result<Ports, String> {
         let bind = |(host, port): &(String, u16)| -> Result<Port, String> {
             let bound = bind_all(host, *port, SocketSizes { backlog: Some(backlog), receive: None, send: None })?;
             let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
@@ -65,12 +65,12 @@ impl Ports {
     }
 
     /// The address for health checks and metrics.
-    pub fn admin_address(&self) -> Option<String> {
+    pub(crate) fn admin_address(&self) -> Option<String> {
         self.admin.as_ref().map(|port| port.address.clone())
     }
 
     /// The URL of the schema registry. A wildcard address is replaced by the advertised host.
-    pub fn registry_url(&self, settings: &BrokerSettings, endpoints: &[Endpoint]) -> Option<String> {
+    pub(crate) fn registry_url(&self, settings: &BrokerSettings, endpoints: &[Endpoint]) -> Option<String> {
         let listener = settings.schema_registry.as_ref()?.security_listener;
         let has_tls = listener.is_some_and(|index| settings.security.listeners[index].tls.is_some());
         let (host, port) = self.registry.as_ref()?.address.rsplit_once(':')?;
@@ -84,7 +84,7 @@ impl Ports {
     }
 
     /// Serves the ports until the result is dropped. Requests wait for the event loop to start.
-    pub fn serve(
+    pub(crate) fn serve(
         self,
         settings: &Arc<BrokerSettings>,
         endpoints: &[Endpoint],

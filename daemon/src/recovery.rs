@@ -1,4 +1,4 @@
-//! Reads a node's stored metadata, and rebuilds a quorum that has lost its majority. See [`kq::meta::recovery`].
+//! Reads a node's stored metadata, and rebuilds a quorum that has lost its majority. See [`kq_meta::recovery`].
 
 mod zookeeper;
 
@@ -7,9 +7,9 @@ use crate::disk::metadata_dir::{forget_location, has_metadata_log, refuse_two_lo
 use crate::disk::{self, RealDisk, format};
 use crate::input::read_bytes;
 use crate::random::Random;
-use kq::config::BrokerSettings;
-use kq::meta::recovery::{MetadataSummary, RecoveringNode, StoredMetadata, rejoin_quorum};
-use kq::types::{NodeId, Uuid};
+use kq_base::types::{NodeId, Uuid};
+use kq_config::BrokerSettings;
+use kq_meta::recovery::{MetadataSummary, RecoveringNode, StoredMetadata, rejoin_quorum};
 use std::fs::File;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;

@@ -11,12 +11,12 @@ const INTERVAL: Duration = Duration::from_millis(2);
 const EXIT_CODE: i32 = 2;
 
 /// Watches until it is dropped.
-pub struct StartWatch {
+pub(crate) struct StartWatch {
     _ends: Sender<()>,
 }
 
 impl StartWatch {
-    pub fn begin() -> Result<StartWatch, String> {
+    pub(crate) fn begin() -> Result<StartWatch, String> {
         let (sender, ended) = channel();
         let limit = memory::limit().0;
         let bytes_max = limit - memory::limit().margin();

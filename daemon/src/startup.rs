@@ -7,12 +7,10 @@ use crate::disk::{self, LogDirs, StorageWorkers, StoredCluster};
 use crate::event_loop::{Completion, EffectExecutor, EventLoop, ListenSocket, LoopExit, SIGNAL_DEBOUNCE};
 use crate::http::calls::LoopHandle;
 use crate::kerberos::{self, Acceptor};
-use crate::logging;
 use crate::logging::Logger;
 use crate::net::listener::{SocketSizes, bind_all};
 use crate::net::network::{self, Network, THREAD_CORES_MIN};
 use crate::net::own_name;
-use crate::oauth;
 use crate::ports::Ports;
 use crate::random::Random;
 use crate::remote::RemoteWorkers;
@@ -22,14 +20,14 @@ use crate::runtime::poller::Poller;
 use crate::start_watch::StartWatch;
 use crate::telemetry::Exporter;
 use crate::tls::Contexts;
-use crate::zookeeper;
+use crate::{logging, oauth, zookeeper};
 use kq::broker::Endpoint;
-use kq::config::{BrokerSettings, Listener};
 use kq::engine::{EngineConfig, LogDirFacts, Machine, assemble};
-use kq::event::Level;
-use kq::security::sasl::TokenValidator;
-use kq::storage::LogDir;
-use kq::types::Uuid;
+use kq_base::event::Level;
+use kq_base::types::Uuid;
+use kq_config::{BrokerSettings, Listener};
+use kq_security::sasl::TokenValidator;
+use kq_storage::LogDir;
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, set_parent_process_death_signal, setrlimit};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGXFSZ};
 use std::net::{IpAddr, ToSocketAddrs};
@@ -47,7 +45,7 @@ const WRITERS_MAX: usize = 8;
 
 /// The addresses at which the broker can be reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Addresses {
+pub(crate) struct Addresses {
     /// The advertised address of each listener, as `NAME://host:port`.
     pub listeners: Vec<String>,
     /// The address for health checks and metrics, as `host:port`.
@@ -60,7 +58,7 @@ pub struct Addresses {
 ///
 /// # Errors
 /// Returns a one-line message for stderr.
-pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addresses)) -> Result<(), String> {
+pub(crate) fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addresses)) -> Result<(), String> {
     let settings = Arc::new(loaded.settings);
     let closing = Arc::new(AtomicBool::new(false));
     let signals = catch_signals(options, &closing).map_err(|e| format!("cannot install signal handlers: {e}"))?;
@@ -145,7 +143,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
         initial_features: formatted_features,
         startup_topics: topics,
         memory_limit: memory::limit(),
-        tuning: kq::flow::Tuning::DEFAULT,
+        tuning: kq_flow::Tuning::DEFAULT,
     };
     let start_watch = StartWatch::begin()?;
     let cores = network::cores();
@@ -198,7 +196,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
 ///
 /// # Errors
 /// Returns a one-line message for the first store that cannot be used.
-pub fn load_stores(settings: &BrokerSettings) -> Result<Contexts, String> {
+pub(crate) fn load_stores(settings: &BrokerSettings) -> Result<Contexts, String> {
     if settings.cluster.zookeeper.is_some() {
         kerberos::set_zookeeper_login(settings.security.zookeeper.kerberos.clone());
         zookeeper::zookeeper_connector(&settings.security.zookeeper)?;

@@ -10,7 +10,7 @@ mod retry;
 mod security;
 mod version;
 
-pub use blocking::BlockingSession;
+pub(crate) use blocking::BlockingSession;
 pub use security::zookeeper_connector;
 pub use version::{ZOOKEEPER_TOO_OLD, ZOOKEEPER_UPGRADE_HINT, check_zookeeper_version};
 
@@ -18,11 +18,11 @@ use crate::disk::StoredCluster;
 use crate::runtime::mailbox::Sender;
 use futures::future::{AbortHandle, Abortable, BoxFuture, FutureExt};
 use futures::stream::{FuturesUnordered, StreamExt};
-use kq::config::ZooKeeperSettings;
-use kq::config::security::ZooKeeperSecurity;
-use kq::event::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
-use kq::meta::zookeeper::{CLUSTER_ID, broker_address_of, broker_path, cluster_id_node, cluster_id_of};
-use kq::types::{NodeId, Uuid};
+use kq_base::event::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
+use kq_base::types::{NodeId, Uuid};
+use kq_config::ZooKeeperSettings;
+use kq_config::security::ZooKeeperSecurity;
+use kq_meta::zookeeper::{CLUSTER_ID, broker_address_of, broker_path, cluster_id_node, cluster_id_of};
 use order::after_earlier_responses;
 use retry::{is_transient, retry};
 use security::{acls, explain, restrict_znodes, tls_failure};
@@ -59,7 +59,7 @@ enum ZkCommand {
 }
 
 /// Handle to the ZooKeeper task, which starts on the first request.
-pub struct ZooKeeper {
+pub(crate) struct ZooKeeper {
     settings: ZooKeeperSettings,
     security: ZooKeeperSecurity,
     mailbox: Sender<ZkEvent>,
@@ -67,7 +67,7 @@ pub struct ZooKeeper {
 }
 
 impl ZooKeeper {
-    pub fn new(settings: ZooKeeperSettings, security: ZooKeeperSecurity, mailbox: Sender<ZkEvent>) -> ZooKeeper {
+    pub(crate) fn new(settings: ZooKeeperSettings, security: ZooKeeperSecurity, mailbox: Sender<ZkEvent>) -> ZooKeeper {
         ZooKeeper { settings, security, mailbox, commands: None }
     }
 
@@ -75,7 +75,7 @@ impl ZooKeeper {
     ///
     /// # Errors
     /// Fails if the runtime cannot be started.
-    pub fn request(&mut self, request: ZkRequest) -> Result<(), String> {
+    pub(crate) fn request(&mut self, request: ZkRequest) -> Result<(), String> {
         let commands = match &self.commands {
             Some(commands) => commands,
             None => self.commands.insert(start(self.settings.clone(), self.security.clone(), self.mailbox.clone())?),
@@ -86,7 +86,7 @@ impl ZooKeeper {
     }
 
     /// Closes the session, if there is one.
-    pub fn close(&mut self) {
+    pub(crate) fn close(&mut self) {
         if let Some(commands) = self.commands.take() {
             let (done, wait) = mpsc::channel();
             let _ = commands.send(ZkCommand::Close(done));
@@ -96,7 +96,7 @@ impl ZooKeeper {
 }
 
 /// The state of the cluster in ZooKeeper when a node starts.
-pub struct RegisteredCluster {
+pub(crate) struct RegisteredCluster {
     pub id: Uuid,
     /// The host and port that are registered under the node's id, if any.
     pub broker_address: Option<(String, u16)>,
@@ -107,7 +107,7 @@ pub struct RegisteredCluster {
 ///
 /// # Errors
 /// Returns a one-line message if ZooKeeper is unreachable or holds another cluster, or if `is_stopping` becomes true.
-pub fn find_cluster(
+pub(crate) fn find_cluster(
     settings: &ZooKeeperSettings,
     security: &ZooKeeperSecurity,
     node: NodeId,

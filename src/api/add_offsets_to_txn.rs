@@ -6,13 +6,12 @@ use super::dispatch::release_ordering;
 use super::old_errors::error_for;
 use super::{Api, Context};
 use crate::broker::{Broker, Delayed, GroupCoordinator, OrderingClass, ReplyTo, cx, respond};
-use crate::error::ErrorCode;
-use crate::group::{OFFSETS_TOPIC, partition_of};
-use crate::message;
-use crate::step::Effect;
-use crate::txn::{AddPartitions, Protocol};
-use crate::types::ProducerId;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ErrorCode, ProducerId};
+use kq_base::wire::Str;
+use kq_group::{OFFSETS_TOPIC, partition_of};
+use kq_step::Effect;
+use kq_txn::{AddPartitions, Protocol};
 
 pub enum AddOffsetsToTxn {}
 

@@ -8,12 +8,12 @@ use super::old_errors::error_for;
 use super::txn_partitions::PartitionResults;
 use super::{Api, Context, REQUEST_PARTITIONS_MAX, required_fields};
 use crate::broker::{Broker, Callback, ReplyTo, cx, fan_out, map, respond};
-use crate::error::ErrorCode;
-use crate::group::OFFSETS_TOPIC;
-use crate::message;
-use crate::step::Effect;
-use crate::txn::{AddPartitions, Protocol};
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_group::OFFSETS_TOPIC;
+use kq_step::Effect;
+use kq_txn::{AddPartitions, Protocol};
 
 pub enum AddPartitionsToTxn {}
 
@@ -77,12 +77,7 @@ message! {
 /// The first version that brokers send.
 pub(super) const BATCHED_FROM: i16 = 4;
 
-pub(super) fn handle(
-    broker: &mut Broker,
-    cx: Context<'_>,
-    request: AddPartitionsToTxnRequest<'_>,
-    out: &mut Vec<Effect<'_>>,
-) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: AddPartitionsToTxnRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     let transactions = match to.version {
         BATCHED_FROM.. => request.transactions,

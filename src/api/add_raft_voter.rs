@@ -4,12 +4,11 @@
 
 use super::{Api, Context, ServedBy, required_fields};
 use crate::broker::{Broker, ReplyTo, VoterChange, cx, respond};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::{Refusal, Reply};
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_base::wire::Str;
+use kq_meta::{Refusal, Reply};
+use kq_step::Effect;
 
 pub enum AddRaftVoter {}
 

@@ -2,11 +2,11 @@
 
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, ReplyTo, respond};
-use crate::message;
-use crate::meta::{Command, PRODUCER_ID_BLOCK, Refusal, Reply};
-use crate::step::Effect;
+use kq_base::message;
+use kq_meta::{Command, PRODUCER_ID_BLOCK, Refusal, Reply};
+use kq_step::Effect;
 
-pub enum AllocateProducerIds {}
+pub(crate) enum AllocateProducerIds {}
 
 impl Api for AllocateProducerIds {
     const KEY: i16 = 67;

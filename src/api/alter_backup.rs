@@ -4,11 +4,11 @@ use super::restore_backup::error_fields;
 use super::{Api, Context, ServedBy};
 use crate::broker::backup::BackupRequest;
 use crate::broker::{Broker, cx, respond};
-use crate::message;
-use crate::meta::Refusal;
-use crate::meta::backup_state::{BackupField, set};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::wire::Str;
+use kq_meta::Refusal;
+use kq_meta::backup_state::{BackupField, set};
+use kq_step::Effect;
 
 pub enum AlterBackup {}
 

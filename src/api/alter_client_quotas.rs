@@ -3,11 +3,11 @@
 use super::security_changes::{self, error_fields, invalid};
 use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
-use crate::message;
-use crate::meta::{Refusal, SecurityChange};
-use crate::security::quota_config::{QuotaEntity, QuotaKind};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::wire::Str;
+use kq_meta::{Refusal, SecurityChange};
+use kq_security::quota_config::{QuotaEntity, QuotaKind};
+use kq_step::Effect;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub enum AlterClientQuotas {}

@@ -5,11 +5,11 @@
 use super::incremental_alter_configs::{Change, alter};
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, ReplyTo};
-use crate::config::Op;
-use crate::message;
-use crate::meta::{DryRun, Refusal};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::wire::Str;
+use kq_config::Op;
+use kq_meta::{DryRun, Refusal};
+use kq_step::Effect;
 
 pub enum AlterConfigs {}
 

@@ -3,11 +3,11 @@
 use super::restore_backup::error_fields;
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, cx, respond};
-use crate::message;
-use crate::meta::controller::set_demoted;
-use crate::meta::{ControllerContext, Refusal, Reply};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::wire::Str;
+use kq_meta::controller::set_demoted;
+use kq_meta::{ControllerContext, Refusal, Reply};
+use kq_step::Effect;
 
 pub enum AlterDemotion {}
 

@@ -4,14 +4,14 @@
 use super::security_changes::error_fields;
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, cx, respond};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::controller::mirror::decide_mirror_change;
-pub use crate::meta::mirror::MirrorAction;
-use crate::meta::mirror::MirrorChange;
-use crate::meta::{ControllerContext, Refusal, Reply};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_meta::controller::mirror::decide_mirror_change;
+pub use kq_meta::mirror::MirrorAction;
+use kq_meta::mirror::MirrorChange;
+use kq_meta::{ControllerContext, Refusal, Reply};
+use kq_step::Effect;
 
 pub enum AlterMirror {}
 

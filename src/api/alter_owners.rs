@@ -3,12 +3,12 @@
 use super::restore_backup::error_fields;
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, cx, respond};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::owners::{Claim, OwnedKind};
-use crate::meta::{ControllerContext, Refusal, Reply};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_meta::owners::{Claim, OwnedKind};
+use kq_meta::{ControllerContext, Refusal, Reply};
+use kq_step::Effect;
 
 /// The most changes in one request.
 pub const CHANGES_MAX: usize = 1_000;

@@ -4,10 +4,10 @@
 
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, ReplyTo, respond};
-use crate::message;
-use crate::meta::{Command, IsrChange, Refusal, Reply};
-use crate::step::Effect;
-use crate::types::{Partition, Uuid};
+use kq_base::message;
+use kq_base::types::{Partition, Uuid};
+use kq_meta::{Command, IsrChange, Refusal, Reply};
+use kq_step::Effect;
 
 pub enum AlterPartition {}
 
@@ -110,7 +110,7 @@ fn proposal(topic: Uuid, part: PartitionData) -> IsrChange {
 }
 
 fn partition_result(
-    (index, result): (Partition, Result<crate::meta::PartitionState, crate::error::ErrorCode>),
+    (index, result): (Partition, Result<kq_meta::PartitionState, kq_base::types::ErrorCode>),
 ) -> PartitionResult {
     match result {
         Ok(state) => PartitionResult {

@@ -4,11 +4,11 @@
 
 use super::{Api, Context, ServedBy, required_fields};
 use crate::broker::{Broker, ReplyTo, respond};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::{Command, FactorChange, Reassignment, Refusal, Reply, TOPIC_NAME_BYTES_MAX};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_meta::{Command, FactorChange, Reassignment, Refusal, Reply, TOPIC_NAME_BYTES_MAX};
+use kq_step::Effect;
 
 pub enum AlterPartitionReassignments {}
 
@@ -62,7 +62,7 @@ message! {
     }
 }
 
-pub(super) fn handle(
+pub fn handle(
     broker: &mut Broker,
     cx: Context<'_>,
     request: AlterPartitionReassignmentsRequest<'_>,

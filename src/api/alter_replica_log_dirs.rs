@@ -3,11 +3,11 @@
 
 use super::{Api, Context};
 use crate::broker::{Broker, Delayed, ReplyTo, cx};
-use crate::error::ErrorCode;
-use crate::event::{DirUse, QueryResult, StorageQuery};
-use crate::message;
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::event::{DirUse, QueryResult, StorageQuery};
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_step::Effect;
 use std::sync::Arc;
 
 pub enum AlterReplicaLogDirs {}

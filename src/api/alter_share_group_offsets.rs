@@ -4,13 +4,12 @@ use super::share_state::UNKNOWN_PARTITION_MESSAGE;
 use super::{Api, Context};
 use crate::broker::procedures::share_groups::{Alteration, Batches, StateResults};
 use crate::broker::{Broker, ReplyTo, respond};
-use crate::error::ErrorCode;
-use crate::group::{GroupId, Refusal};
-use crate::message;
-use crate::meta::feature;
-use crate::step::Effect;
-use crate::types::{TopicId, Uuid};
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ErrorCode, TopicId, Uuid};
+use kq_base::wire::Str;
+use kq_group::{GroupId, Refusal};
+use kq_meta::feature;
+use kq_step::Effect;
 use std::collections::BTreeMap;
 
 pub enum AlterShareGroupOffsets {}
@@ -59,7 +58,7 @@ message! {
     }
 }
 
-pub(super) fn handle(
+pub fn handle(
     broker: &mut Broker,
     cx: Context<'_>,
     request: AlterShareGroupOffsetsRequest<'_>,

@@ -5,13 +5,13 @@
 use super::security_changes::{self, error_fields};
 use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
-use crate::config::security::Mechanism;
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::{Image, Refusal, SCRAM_MECHANISMS, SCRAM_USER_BYTES_MAX, SECURITY_CHANGES_MAX, SecurityChange};
-use crate::security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential};
-use crate::step::Effect;
-use crate::wire::{Bytes, Str};
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::{Bytes, Str};
+use kq_config::security::Mechanism;
+use kq_meta::{Image, Refusal, SCRAM_MECHANISMS, SCRAM_USER_BYTES_MAX, SECURITY_CHANGES_MAX, SecurityChange};
+use kq_security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential};
+use kq_step::Effect;
 use std::collections::BTreeMap;
 
 pub enum AlterUserScramCredentials {}
@@ -168,7 +168,7 @@ mod tests {
     #[test]
     fn each_user_has_one_result() {
         let mut image = Image::default();
-        image.apply(&crate::meta::MetadataRecord::Security(upsert(&upsertion("old", 1, 4096)).unwrap()));
+        image.apply(&kq_meta::MetadataRecord::Security(upsert(&upsertion("old", 1, 4096)).unwrap()));
         let stored = image.scram_credential("old", Mechanism::ScramSha256).unwrap();
         assert!(stored.stored_key != [2; 32] && stored.server_key != [2; 32]);
         let request = AlterUserScramCredentialsRequest {

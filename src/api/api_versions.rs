@@ -5,11 +5,11 @@
 
 use super::{Api, Context, OWN, Row, TABLE, init_producer_id, old_peers, push_telemetry};
 use crate::broker::{Broker, ReplyTo};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::feature::{Feature, SUPPORTED};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_meta::feature::{Feature, SUPPORTED};
+use kq_step::Effect;
 
 pub enum ApiVersions {}
 

@@ -3,14 +3,13 @@
 
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, ReplyTo, respond};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::{Command, DirectoryAssignment, Refusal, Reply};
-use crate::step::Effect;
-use crate::types::{Partition, TopicId, Uuid};
+use kq_base::message;
+use kq_base::types::{ErrorCode, Partition, TopicId, Uuid};
+use kq_meta::{Command, DirectoryAssignment, Refusal, Reply};
+use kq_step::Effect;
 use std::collections::BTreeMap;
 
-pub enum AssignReplicasToDirs {}
+pub(crate) enum AssignReplicasToDirs {}
 
 impl Api for AssignReplicasToDirs {
     const KEY: i16 = 73;
@@ -74,7 +73,7 @@ fn group<T>(items: impl Iterator<Item = (DirectoryAssignment, T)>) -> Grouped<T>
 }
 
 /// Builds the request for these replicas.
-pub fn request(broker: i32, epoch: i64, replicas: &[DirectoryAssignment]) -> AssignReplicasToDirsRequest {
+pub(crate) fn request(broker: i32, epoch: i64, replicas: &[DirectoryAssignment]) -> AssignReplicasToDirsRequest {
     let part =
         |assignment: &DirectoryAssignment| (*assignment, PartitionData { partition_index: assignment.partition });
     let topic = |(topic_id, partitions)| TopicData { topic_id, partitions };
@@ -89,7 +88,10 @@ pub fn request(broker: i32, epoch: i64, replicas: &[DirectoryAssignment]) -> Ass
 }
 
 /// Extracts the result for each of these replicas, in order.
-pub fn results(replicas: &[DirectoryAssignment], response: AssignReplicasToDirsResponse) -> Vec<Result<(), ErrorCode>> {
+pub(crate) fn results(
+    replicas: &[DirectoryAssignment],
+    response: AssignReplicasToDirsResponse,
+) -> Vec<Result<(), ErrorCode>> {
     let mut error_codes: BTreeMap<(TopicId, Partition), i16> = BTreeMap::new();
     for topic in response.directories.into_iter().flat_map(|directory| directory.topics) {
         error_codes

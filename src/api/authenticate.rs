@@ -7,13 +7,12 @@ use super::sasl_handshake::{SaslHandshake, SaslHandshakeResponse};
 use super::{Api, Frame, find};
 use crate::broker::security::sessions::{Attempt, ExpectedFrame, Sessions};
 use crate::broker::{Broker, ReplyTo};
-use crate::config::security::Mechanism;
-use crate::error::ErrorCode;
-use crate::security::sasl::Failure;
-use crate::step::Effect;
-use crate::types::Millis;
-use crate::wire::header::RequestHeader;
-use crate::wire::{Chunk, Message, Reader, Str, WireError};
+use kq_base::types::{ErrorCode, Millis};
+use kq_base::wire::header::RequestHeader;
+use kq_base::wire::{Chunk, Message, Reader, Str, WireError};
+use kq_config::security::Mechanism;
+use kq_security::sasl::Failure;
+use kq_step::Effect;
 use std::ops::ControlFlow;
 
 /// The first byte of an initial GSSAPI token (RFC 2743). No API key begins with it.

@@ -4,12 +4,11 @@
 
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, ReplyTo, respond};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::{Command, Refusal, Registration, Reply};
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_base::wire::Str;
+use kq_meta::{Command, Refusal, Registration, Reply};
+use kq_step::Effect;
 
 pub enum BrokerRegistration {}
 

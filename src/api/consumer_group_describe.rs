@@ -5,14 +5,13 @@
 
 use super::{Api, Context, GROUP_OPERATIONS, code_of, dedup_names};
 use crate::broker::{Broker, cx, respond};
-use crate::error::ErrorCode;
-use crate::group::consumer::Partitions;
-use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
-use crate::message;
-use crate::meta::feature;
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_base::wire::Str;
+use kq_group::consumer::Partitions;
+use kq_group::{CoordinatorResult, GroupCommand, GroupReply};
+use kq_meta::feature;
+use kq_step::Effect;
 use std::collections::BTreeSet;
 
 pub enum ConsumerGroupDescribe {}
@@ -73,7 +72,7 @@ message! {
     }
 }
 
-pub(super) fn handle(
+pub fn handle(
     broker: &mut Broker,
     cx: Context<'_>,
     request: ConsumerGroupDescribeRequest<'_>,

@@ -5,14 +5,13 @@
 
 use super::{Api, Context, code_of, required_fields};
 use crate::broker::{Broker, ReplyTo, cx, respond};
-use crate::error::ErrorCode;
-use crate::group::consumer::{Heartbeat, Partitions};
-use crate::group::{CoordinatorResult, GroupCommand, GroupReply, Refusal};
-use crate::message;
-use crate::meta::feature;
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_base::wire::Str;
+use kq_group::consumer::{Heartbeat, Partitions};
+use kq_group::{CoordinatorResult, GroupCommand, GroupReply, Refusal};
+use kq_meta::feature;
+use kq_step::Effect;
 use std::collections::BTreeSet;
 
 pub enum ConsumerGroupHeartbeat {}
@@ -65,7 +64,7 @@ message! {
     }
 }
 
-pub(super) fn handle(
+pub fn handle(
     broker: &mut Broker,
     cx: Context<'_>,
     request: ConsumerGroupHeartbeatRequest<'_>,

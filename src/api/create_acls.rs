@@ -3,11 +3,11 @@
 use super::security_changes::{self, error_fields, invalid};
 use super::{Api, Context, ServedBy, required_fields};
 use crate::broker::{Broker, ReplyTo};
-use crate::message;
-use crate::meta::{Refusal, SecurityChange};
-use crate::security::acl::{Acl, Operation, PatternType, Permission, ResourceKind};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::wire::Str;
+use kq_meta::{Refusal, SecurityChange};
+use kq_security::acl::{Acl, Operation, PatternType, Permission, ResourceKind};
+use kq_step::Effect;
 
 pub enum CreateAcls {}
 
@@ -53,7 +53,7 @@ message! {
     }
 }
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: CreateAclsRequest<'_>, out: &mut Vec<Effect<'_>>) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: CreateAclsRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     if let Err(refusal) = security_changes::check_authorizer(broker) {
         return send_response(to, vec![Err(refusal); request.creations.len()], out);
@@ -93,7 +93,7 @@ fn send_response(to: ReplyTo, results: Vec<Result<(), Refusal>>, out: &mut Vec<E
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::error::ErrorCode;
+    use kq_base::types::ErrorCode;
 
     #[test]
     fn filter_values_and_malformed_fields_are_refused() {

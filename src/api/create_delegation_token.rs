@@ -3,12 +3,12 @@
 use super::delegation_tokens::{self, NO_TIMESTAMP, Outcome};
 use super::{Api, Context, ServedBy, required_fields};
 use crate::broker::Broker;
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::delegation_token::{NewToken, RENEWERS_MAX};
-use crate::security::principal::Principal;
-use crate::step::Effect;
-use crate::wire::{Bytes, Str};
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::{Bytes, Str};
+use kq_meta::delegation_token::{NewToken, RENEWERS_MAX};
+use kq_security::principal::Principal;
+use kq_step::Effect;
 
 pub enum CreateDelegationToken {}
 

@@ -5,13 +5,13 @@
 use super::metadata::is_internal;
 use super::{Api, Context, ServedBy, throttle};
 use crate::broker::{Broker, ReplyTo, respond};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::{Command, DryRun, MorePartitions, Refusal, Reply};
-use crate::share::SHARE_STATE_TOPIC;
-use crate::step::Effect;
-use crate::txn::STATE_TOPIC;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_meta::{Command, DryRun, MorePartitions, Refusal, Reply};
+use kq_share::SHARE_STATE_TOPIC;
+use kq_step::Effect;
+use kq_txn::STATE_TOPIC;
 
 pub enum CreatePartitions {}
 

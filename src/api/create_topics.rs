@@ -4,13 +4,13 @@
 
 use super::{Api, Context, ServedBy, required_fields, throttle};
 use crate::broker::{Broker, ReplyTo, respond};
-use crate::collections::CollectMap;
-use crate::config::{self, Described};
-use crate::message;
-use crate::meta::{Command, Created, DryRun, NewTopic, Refusal, Reply};
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::collections::CollectMap;
+use kq_base::message;
+use kq_base::types::Uuid;
+use kq_base::wire::Str;
+use kq_config::Described;
+use kq_meta::{Command, Created, DryRun, NewTopic, Refusal, Reply};
+use kq_step::Effect;
 use std::collections::BTreeMap;
 
 pub enum CreateTopics {}
@@ -77,12 +77,7 @@ message! {
     }
 }
 
-pub(super) fn handle(
-    broker: &mut Broker,
-    cx: Context<'_>,
-    request: CreateTopicsRequest<'_>,
-    out: &mut Vec<Effect<'_>>,
-) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: CreateTopicsRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let topics: Vec<NewTopic> = request
         .topics
         .into_iter()
@@ -147,7 +142,7 @@ fn topic_result(
         Ok(created) => {
             let overrides = requested_configs.get(&name).into_iter().flatten();
             let overrides = overrides.filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect_map();
-            let configs = config::describe_topic(&broker.state.settings, &overrides);
+            let configs = kq_config::describe_topic(&broker.state.settings, &overrides);
             CreatableTopicResult {
                 name: name.into(),
                 topic_id: created.id,

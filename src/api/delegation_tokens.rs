@@ -7,13 +7,12 @@ use super::renew_delegation_token::{self, RenewDelegationToken};
 use super::{Api, Context, Row, security_changes, throttle};
 use crate::broker::security::Quoted;
 use crate::broker::{Access, Broker, cx, respond};
-use crate::error::ErrorCode;
-use crate::meta::delegation_token::{DelegationToken, TokenDecision, Tokens, hmac_of};
-use crate::meta::{ControllerContext, Refusal, Reply};
-use crate::security::principal::Principal;
-use crate::step::Effect;
-use crate::types::Millis;
-use crate::wire::{Message, WireError};
+use kq_base::types::{ErrorCode, Millis};
+use kq_base::wire::{Message, WireError};
+use kq_meta::delegation_token::{DelegationToken, TokenDecision, Tokens, hmac_of};
+use kq_meta::{ControllerContext, Refusal, Reply};
+use kq_security::principal::Principal;
+use kq_step::Effect;
 use std::ops::ControlFlow;
 
 /// The timestamps of a response with an error.

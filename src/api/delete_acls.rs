@@ -4,12 +4,12 @@ use super::describe_acls::is_implied_in_v0;
 use super::security_changes::{self, error_fields, invalid};
 use super::{Api, Context, ServedBy, required_fields};
 use crate::broker::{Broker, ReplyTo};
-use crate::message;
-use crate::meta::{Refusal, SECURITY_CHANGES_MAX, SecurityChange};
-use crate::security::acl::{Acl, AclFilter};
-use crate::security::authorizer::Acls;
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::wire::Str;
+use kq_meta::{Refusal, SECURITY_CHANGES_MAX, SecurityChange};
+use kq_security::acl::{Acl, AclFilter};
+use kq_security::authorizer::Acls;
+use kq_step::Effect;
 
 pub enum DeleteAcls {}
 
@@ -80,7 +80,7 @@ struct Budget {
     match_bytes: usize,
 }
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: DeleteAclsRequest<'_>, out: &mut Vec<Effect<'_>>) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: DeleteAclsRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     if let Err(refusal) = security_changes::check_authorizer(broker) {
         return send_response(to, vec![Err(refusal); request.filters.len()], out);

@@ -4,10 +4,10 @@
 use super::{Api, Context, code_of};
 use crate::broker::procedures::share_groups::delete_share_group;
 use crate::broker::{Broker, ReplyTo, cx, fan_out, respond};
-use crate::group::{CoordinatorResult, GroupCommand};
-use crate::message;
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::wire::Str;
+use kq_group::{CoordinatorResult, GroupCommand};
+use kq_step::Effect;
 
 pub enum DeleteGroups {}
 

@@ -4,16 +4,14 @@
 
 use super::{Api, Context};
 use crate::broker::replica_manager::{delay_until_all, holds, log_start};
-use crate::broker::{Broker, Delayed, ReplyTo, WaitFor, cx};
-use crate::broker::{PartitionStatus, wait_ms};
-use crate::config::guard_rails::is_protected;
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::ResourceType;
-use crate::removal::Trim;
-use crate::step::Effect;
-use crate::types::{LogId, Offset};
-use crate::wire::Str;
+use crate::broker::{Broker, Delayed, PartitionStatus, ReplyTo, WaitFor, cx, wait_ms};
+use kq_base::message;
+use kq_base::types::{ErrorCode, LogId, Offset};
+use kq_base::wire::Str;
+use kq_config::guard_rails::is_protected;
+use kq_log::removal::Trim;
+use kq_meta::ResourceType;
+use kq_step::Effect;
 
 pub enum DeleteRecords {}
 
@@ -58,12 +56,7 @@ message! {
     }
 }
 
-pub(super) fn handle(
-    broker: &mut Broker,
-    cx: Context<'_>,
-    request: DeleteRecordsRequest<'_>,
-    out: &mut Vec<Effect<'_>>,
-) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: DeleteRecordsRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let mut response = DeleteRecordsResponse::default();
     let mut waits = Vec::new();
     for (t, topic) in request.topics.into_iter().enumerate() {

@@ -7,13 +7,12 @@ mod repeat;
 use super::old_errors::error_for;
 use super::{Api, Context, ServedBy, required_fields, throttle};
 use crate::broker::{Broker, ReplyTo, respond};
-use crate::config::key::declared;
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::{Command, Refusal, Reply, ResourceType};
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::{Message, Str};
+use kq_base::message;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_base::wire::{Message, Str};
+use kq_config::declared;
+use kq_meta::{Command, Refusal, Reply, ResourceType};
+use kq_step::Effect;
 
 pub enum DeleteTopics {}
 
@@ -57,12 +56,7 @@ message! {
     }
 }
 
-pub(super) fn handle(
-    broker: &mut Broker,
-    cx: Context<'_>,
-    request: DeleteTopicsRequest<'_>,
-    out: &mut Vec<Effect<'_>>,
-) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: DeleteTopicsRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let first_attempt = repeat::suffix(&broker.state.image, &request);
     let frame = broker.metadata.current_request_mut();
     let repeated = frame.and_then(|frame| match repeat::first_ids(&frame.bytes) {

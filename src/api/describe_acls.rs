@@ -2,12 +2,12 @@
 
 use super::{Api, Context, required_fields};
 use crate::broker::Broker;
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::Refusal;
-use crate::security::acl::{Acl, AclFilter, PatternType};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_meta::Refusal;
+use kq_security::acl::{Acl, AclFilter, PatternType};
+use kq_step::Effect;
 
 pub enum DescribeAcls {}
 

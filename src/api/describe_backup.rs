@@ -3,12 +3,11 @@
 use super::{Api, Context};
 use crate::broker::backup::{BackupList, BackupRequest};
 use crate::broker::{Broker, cx, respond};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::Refusal;
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_base::wire::Str;
+use kq_meta::Refusal;
+use kq_step::Effect;
 
 pub enum DescribeBackup {}
 

@@ -3,12 +3,12 @@
 use super::security_changes::invalid;
 use super::{Api, Context};
 use crate::broker::Broker;
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::Refusal;
-use crate::security::quota_config::{CLIENT_ID, IP, QuotaConfigs, USER, canonical_ip};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_meta::Refusal;
+use kq_security::quota_config::{CLIENT_ID, IP, QuotaConfigs, USER, canonical_ip};
+use kq_step::Effect;
 use std::collections::BTreeMap;
 
 pub enum DescribeClientQuotas {}
@@ -150,7 +150,7 @@ fn parse<'r>(components: &'r [ComponentData<'_>]) -> Result<BTreeMap<&'r str, Na
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::security::quota_config::{QuotaEntity, QuotaKind};
+    use kq_security::quota_config::{QuotaEntity, QuotaKind};
 
     #[test]
     fn a_strict_filter_excludes_entities_with_other_types() {

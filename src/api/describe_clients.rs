@@ -7,11 +7,11 @@ pub use crate::broker::clients::MIRROR_CLIENT_ID;
 use super::{Api, Context, peer};
 use crate::broker::clients::{Client, Role};
 use crate::broker::{Access, Broker};
-use crate::message;
-use crate::security::acl::{Operation, ResourceKind};
-use crate::step::Effect;
-use crate::types::{ConnId, Uuid};
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ConnId, Uuid};
+use kq_base::wire::Str;
+use kq_security::acl::{Operation, ResourceKind};
+use kq_step::Effect;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The work for one page. A topic of a connection counts one.

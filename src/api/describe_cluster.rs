@@ -5,11 +5,10 @@
 use super::metadata::CLUSTER_OPERATIONS;
 use super::{Api, Context, required_fields};
 use crate::broker::Broker;
-use crate::error::ErrorCode;
-use crate::message;
-use crate::step::Effect;
-use crate::types::NodeId;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_base::wire::Str;
+use kq_step::Effect;
 
 pub enum DescribeCluster {}
 

@@ -6,14 +6,13 @@ mod v0;
 
 use super::{Api, Context, loggers, required_fields};
 use crate::broker::Broker;
-use crate::config::CommitRule;
-use crate::config::table::KnownName;
-use crate::config::{self, Described};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::{Refusal, ResourceType};
-use crate::step::Effect;
-use crate::wire::{Field, Reader, STRING_BYTES_MAX, Str, WireError, Writer};
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::{Field, Reader, STRING_BYTES_MAX, Str, WireError, Writer};
+use kq_config::table::KnownName;
+use kq_config::{CommitRule, Described};
+use kq_meta::{Refusal, ResourceType};
+use kq_step::Effect;
 use std::collections::BTreeSet;
 
 pub enum DescribeConfigs {}
@@ -83,12 +82,7 @@ message! {
     }
 }
 
-pub(super) fn handle(
-    broker: &mut Broker,
-    cx: Context<'_>,
-    request: DescribeConfigsRequest<'_>,
-    out: &mut Vec<Effect<'_>>,
-) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeConfigsRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let synonyms = request.include_synonyms;
     let docs = request.include_documentation;
     let mut seen = BTreeSet::new();
@@ -128,30 +122,33 @@ fn unset_commit_rule(broker: &Broker, kind: i8, topic: &str, keys: &[Str<'_>]) -
     let overrides = state.image.overrides(ResourceType::Topic, topic);
     let is_wanted = kind == ResourceType::Topic.code() && keys.iter().any(|key| **key == *name);
     (is_wanted && !overrides.contains_key(name))
-        .then(|| config::describe_commit_rule(&state.settings, state.image.default_commit_rule()))
+        .then(|| kq_config::describe_commit_rule(&state.settings, state.image.default_commit_rule()))
 }
 
 /// All settings of a resource.
 fn describe(broker: &Broker, kind: i8, name: &str) -> Result<Vec<Described>, Refusal> {
     match ResourceType::from_code(kind) {
         Some(ResourceType::Topic) => {
-            crate::meta::check_topic_name(name)?;
+            kq_meta::check_topic_name(name)?;
             if broker.state.image.topic(name).is_none() {
                 return Err(Refusal::new(
                     ErrorCode::UnknownTopicOrPartition,
                     "This server does not host this topic-partition.",
                 ));
             }
-            Ok(config::describe_topic(&broker.state.settings, broker.state.image.overrides(ResourceType::Topic, name)))
+            Ok(kq_config::describe_topic(
+                &broker.state.settings,
+                broker.state.image.overrides(ResourceType::Topic, name),
+            ))
         }
         // The empty name selects the cluster-wide defaults. Only those that are set are returned.
         Some(ResourceType::Broker) if name.is_empty() => {
             let cluster = broker.state.image.overrides(ResourceType::Broker, "");
-            let all = config::describe_broker(&broker.state.settings);
+            let all = kq_config::describe_broker(&broker.state.settings);
             Ok(all.into_iter().filter_map(|setting| cluster_wide(setting, cluster)).collect())
         }
         Some(ResourceType::Broker) if name == broker.state.node.to_string() => {
-            Ok(config::describe_broker(&broker.state.settings))
+            Ok(kq_config::describe_broker(&broker.state.settings))
         }
         Some(ResourceType::Broker) => Err(Refusal::new(
             ErrorCode::InvalidRequest,
@@ -161,14 +158,15 @@ fn describe(broker: &Broker, kind: i8, name: &str) -> Result<Vec<Described>, Ref
             Err(Refusal::new(ErrorCode::InvalidRequest, "Group name must not be empty"))
         }
         // A group can have configs without existing.
-        Some(ResourceType::Group) => {
-            Ok(config::describe_group(&broker.state.settings, broker.state.image.overrides(ResourceType::Group, name)))
-        }
+        Some(ResourceType::Group) => Ok(kq_config::describe_group(
+            &broker.state.settings,
+            broker.state.image.overrides(ResourceType::Group, name),
+        )),
         Some(ResourceType::ClientMetrics) if name.is_empty() => {
             Err(Refusal::new(ErrorCode::InvalidRequest, "Client metrics subscription name must not be empty"))
         }
         Some(ResourceType::ClientMetrics) => {
-            Ok(config::client_metrics::describe(broker.state.image.overrides(ResourceType::ClientMetrics, name)))
+            Ok(kq_config::client_metrics::describe(broker.state.image.overrides(ResourceType::ClientMetrics, name)))
         }
         None if kind == loggers::BROKER_LOGGER => loggers::describe(broker, name),
         None => {
@@ -184,11 +182,13 @@ fn custom_configs(
     kind: i8,
     name: &str,
 ) -> impl Iterator<Item = DescribeConfigsResourceResult<'static>> {
-    let source = if name.is_empty() { config::Source::DynamicDefaultBroker } else { config::Source::DynamicBroker };
+    let source =
+        if name.is_empty() { kq_config::Source::DynamicDefaultBroker } else { kq_config::Source::DynamicBroker };
     let own = (kind == ResourceType::Broker.code()).then(|| broker.state.image.overrides(ResourceType::Broker, name));
-    let entries = own.into_iter().flat_map(|own| own.iter()).filter(|(name, _)| config::table::find(name).is_none());
+    let entries = own.into_iter().flat_map(|own| own.iter()).filter(|(name, _)| kq_config::table::find(name).is_none());
     entries.map(move |(name, value)| {
-        let is_public = matches!(config::table::known(name), Some(KnownName::Setting(setting)) if !setting.sensitive);
+        let is_public =
+            matches!(kq_config::table::known(name), Some(KnownName::Setting(setting)) if !setting.sensitive);
         DescribeConfigsResourceResult {
             name: name.clone().into(),
             value: is_public.then(|| value.clone().into()),
@@ -199,10 +199,10 @@ fn custom_configs(
     })
 }
 
-fn cluster_wide(mut setting: Described, cluster: &crate::meta::Overrides) -> Option<Described> {
+fn cluster_wide(mut setting: Described, cluster: &kq_meta::Overrides) -> Option<Described> {
     let value = cluster.get(setting.name)?;
-    setting.synonyms.retain(|synonym| synonym.source == config::Source::DynamicDefaultBroker);
-    setting.source = config::Source::DynamicDefaultBroker;
+    setting.synonyms.retain(|synonym| synonym.source == kq_config::Source::DynamicDefaultBroker);
+    setting.source = kq_config::Source::DynamicDefaultBroker;
     setting.value = (!setting.sensitive).then(|| value.clone());
     Some(setting)
 }

@@ -4,13 +4,13 @@
 
 use super::{Api, Context};
 use crate::broker::{Access, Broker};
-use crate::config::security::TokenSettings;
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::delegation_token::DelegationToken;
-use crate::security::acl::{Operation, ResourceKind};
-use crate::step::Effect;
-use crate::wire::{Bytes, Str};
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::{Bytes, Str};
+use kq_config::security::TokenSettings;
+use kq_meta::delegation_token::DelegationToken;
+use kq_security::acl::{Operation, ResourceKind};
+use kq_step::Effect;
 use std::collections::BTreeSet;
 
 pub enum DescribeDelegationToken {}

@@ -5,11 +5,11 @@
 
 use super::{Api, Context, GROUP_OPERATIONS, code_of, dedup_names, required_fields};
 use crate::broker::{Broker, cx, respond};
-use crate::error::ErrorCode;
-use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
-use crate::message;
-use crate::step::Effect;
-use crate::wire::{Bytes, Str};
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::{Bytes, Str};
+use kq_group::{CoordinatorResult, GroupCommand, GroupReply};
+use kq_step::Effect;
 
 pub enum DescribeGroups {}
 
@@ -59,12 +59,7 @@ message! {
     }
 }
 
-pub(super) fn handle(
-    broker: &mut Broker,
-    cx: Context<'_>,
-    request: DescribeGroupsRequest<'_>,
-    out: &mut Vec<Effect<'_>>,
-) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeGroupsRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     let names = dedup_names(request.groups);
     let operations = if request.include_authorized_operations { GROUP_OPERATIONS } else { i32::MIN };

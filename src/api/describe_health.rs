@@ -3,9 +3,9 @@
 use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
 use crate::broker::health::StandbyProblem;
-use crate::message;
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::wire::Str;
+use kq_step::Effect;
 
 pub enum DescribeHealth {}
 

@@ -6,12 +6,11 @@
 use super::{Api, Context};
 use crate::broker::lag::{self, LagResult, LagTime, Position};
 use crate::broker::{Access, Broker, cx, respond};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::security::acl::{Operation, ResourceKind};
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_base::wire::Str;
+use kq_security::acl::{Operation, ResourceKind};
+use kq_step::Effect;
 
 /// The most positions in one request.
 pub const POSITIONS_MAX: usize = lag::POSITIONS_MAX;

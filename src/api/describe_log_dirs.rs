@@ -4,11 +4,11 @@
 
 use super::{Api, Context};
 use crate::broker::{Broker, ReplyTo, respond};
-use crate::error::ErrorCode;
-use crate::event::{DirUse, QueryResult, StorageQuery};
-use crate::message;
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::event::{DirUse, QueryResult, StorageQuery};
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_step::Effect;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub enum DescribeLogDirs {}

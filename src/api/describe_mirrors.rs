@@ -4,9 +4,9 @@
 use super::alter_mirror::MirrorSetting;
 use super::{Api, Context, ServedBy, dedup_names};
 use crate::broker::{Broker, MirrorInput};
-use crate::message;
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::wire::Str;
+use kq_step::Effect;
 
 pub enum DescribeMirrors {}
 
@@ -90,11 +90,6 @@ message! {
     }
 }
 
-pub(super) fn handle(
-    broker: &mut Broker,
-    cx: Context<'_>,
-    request: DescribeMirrorsRequest<'_>,
-    _: &mut Vec<Effect<'_>>,
-) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeMirrorsRequest<'_>, _: &mut Vec<Effect<'_>>) {
     broker.mirror_inbox.push(MirrorInput::Describe { to: cx.to, names: dedup_names(request.names) });
 }

@@ -2,11 +2,11 @@
 
 use super::{Api, Context};
 use crate::broker::{Access, Broker};
-use crate::message;
-use crate::meta::owners::{OwnedKind, REGISTRY};
-use crate::security::acl::{Operation, ResourceKind};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::wire::Str;
+use kq_meta::owners::{OwnedKind, REGISTRY};
+use kq_security::acl::{Operation, ResourceKind};
+use kq_step::Effect;
 
 pub enum DescribeOwners {}
 

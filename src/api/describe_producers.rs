@@ -4,9 +4,9 @@
 
 use super::{Api, Context};
 use crate::broker::Broker;
-use crate::message;
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::wire::Str;
+use kq_step::Effect;
 use std::collections::BTreeSet;
 
 pub enum DescribeProducers {}

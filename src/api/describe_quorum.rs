@@ -7,13 +7,12 @@
 
 use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::METADATA_TOPIC;
-use crate::meta::quorum::NodeProgress;
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_base::wire::Str;
+use kq_meta::METADATA_TOPIC;
+use kq_meta::quorum::NodeProgress;
+use kq_step::Effect;
 
 pub enum DescribeQuorum {}
 

@@ -3,10 +3,10 @@
 
 use super::{Api, Context};
 use crate::broker::{Access, Broker};
-use crate::message;
-use crate::security::acl::{Operation, ResourceKind};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::wire::Str;
+use kq_security::acl::{Operation, ResourceKind};
+use kq_step::Effect;
 use std::collections::BTreeSet;
 
 pub enum DescribeRemoteLogs {}

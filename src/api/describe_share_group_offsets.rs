@@ -6,16 +6,15 @@ use super::{Api, Context};
 use crate::broker::procedures::share_groups::{StateResults, call_share_coordinator};
 use crate::broker::procedures::share_summaries::check_against_logs;
 use crate::broker::{Broker, Callback, PartitionEnds, ReplyTo, cx, fan_out, map, respond, then};
-use crate::error::ErrorCode;
-use crate::group::consumer::Partitions;
-use crate::group::share::{Command, CommandResult, Reply};
-use crate::group::{GroupId, Refusal};
-use crate::message;
-use crate::meta::feature;
-use crate::share::{SHARE_STATE_TOPIC, StateCommand, StateResult};
-use crate::step::Effect;
-use crate::types::{Offset, Partition, TopicId, Uuid};
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ErrorCode, Offset, Partition, TopicId, Uuid};
+use kq_base::wire::Str;
+use kq_group::consumer::Partitions;
+use kq_group::share::{Command, CommandResult, Reply};
+use kq_group::{GroupId, Refusal};
+use kq_meta::feature;
+use kq_share::{SHARE_STATE_TOPIC, StateCommand, StateResult};
+use kq_step::Effect;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -74,7 +73,7 @@ message! {
 type Topics = Vec<DescribeShareGroupOffsetsResponseTopic<'static>>;
 type GroupOffsets = Result<Topics, Refusal>;
 
-pub(super) fn handle(
+pub fn handle(
     broker: &mut Broker,
     cx: Context<'_>,
     request: DescribeShareGroupOffsetsRequest<'_>,
@@ -256,7 +255,7 @@ fn fill(partition: &mut DescribeShareGroupOffsetsResponsePartition<'_>, summary:
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::share::ShareState;
+    use kq_share::ShareState;
 
     #[test]
     fn lag_excludes_completed_records_and_is_unknown_without_its_inputs() {

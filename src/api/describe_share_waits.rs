@@ -3,12 +3,12 @@
 
 use super::{Api, Context};
 use crate::broker::{Access, Broker};
-use crate::message;
-use crate::security::acl::{Operation, ResourceKind};
-use crate::share::SharePartitionKey;
-use crate::step::Effect;
-use crate::types::TopicId;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::TopicId;
+use kq_base::wire::Str;
+use kq_security::acl::{Operation, ResourceKind};
+use kq_share::SharePartitionKey;
+use kq_step::Effect;
 use std::collections::BTreeMap;
 
 pub enum DescribeShareWaits {}

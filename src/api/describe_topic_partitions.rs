@@ -6,13 +6,12 @@
 use super::metadata::is_internal;
 use super::{Api, Context};
 use crate::broker::{Access, Broker, LiveBroker};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::{Image, TopicImage, check_topic_name};
-use crate::security::acl::{Operation, ResourceKind};
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_base::wire::Str;
+use kq_meta::{Image, TopicImage, check_topic_name};
+use kq_security::acl::{Operation, ResourceKind};
+use kq_step::Effect;
 use std::ops::Range;
 
 pub enum DescribeTopicPartitions {}
@@ -80,7 +79,7 @@ message! {
     }
 }
 
-pub(super) fn handle(
+pub fn handle(
     broker: &mut Broker,
     cx: Context<'_>,
     request: DescribeTopicPartitionsRequest<'_>,

@@ -6,11 +6,10 @@ pub use crate::broker::clients::UsageGap;
 
 use super::{Api, Context};
 use crate::broker::{Access, Broker};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::security::acl::{Operation, ResourceKind};
-use crate::step::Effect;
-use crate::types::Uuid;
+use kq_base::message;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_security::acl::{Operation, ResourceKind};
+use kq_step::Effect;
 
 /// The most topics in one request.
 pub const TOPICS_MAX: usize = 2_000;

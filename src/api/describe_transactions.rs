@@ -3,10 +3,10 @@
 use super::txn_partitions::by_topic;
 use super::{Api, Context, dedup_names, refusal_of, submit_txn};
 use crate::broker::{Broker, fan_out, map, respond};
-use crate::message;
-use crate::step::Effect;
-use crate::txn::{Command, Reply};
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::wire::Str;
+use kq_step::Effect;
+use kq_txn::{Command, Reply};
 
 pub enum DescribeTransactions {}
 

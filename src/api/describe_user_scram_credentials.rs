@@ -3,11 +3,11 @@
 use super::security_changes::error_fields;
 use super::{Api, Context};
 use crate::broker::Broker;
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::{Image, Refusal, SCRAM_MECHANISMS};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_meta::{Image, Refusal, SCRAM_MECHANISMS};
+use kq_step::Effect;
 use std::collections::BTreeMap;
 
 pub enum DescribeUserScramCredentials {}
@@ -98,9 +98,9 @@ fn describe<'a>(image: &'a Image, users: &'a [UserName<'_>]) -> Vec<DescribeUser
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::security::Mechanism;
-    use crate::meta::SecurityChange;
-    use crate::security::sasl::scram::ScramCredential;
+    use kq_config::security::Mechanism;
+    use kq_meta::SecurityChange;
+    use kq_security::sasl::scram::ScramCredential;
 
     #[test]
     fn each_user_has_one_result() {
@@ -108,7 +108,7 @@ mod tests {
         let mechanism = Mechanism::ScramSha512;
         for user in ["a", "b"] {
             let credential = Some(ScramCredential::from_salted_password(mechanism, vec![1], 5000, &[2; 64]));
-            image.apply(&crate::meta::MetadataRecord::Security(SecurityChange::Credential {
+            image.apply(&kq_meta::MetadataRecord::Security(SecurityChange::Credential {
                 user: user.to_owned(),
                 mechanism,
                 credential,

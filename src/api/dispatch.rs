@@ -20,16 +20,16 @@ use super::{
 };
 use crate::broker::security::Quoted;
 use crate::broker::{Broker, DeferredRequest, OrderingClass, ReplyTo, cx};
-use crate::event::{Level, Peer};
-use crate::step::Effect;
-use crate::types::{ConnId, Millis};
-use crate::wire::header::RequestHeader;
-use crate::wire::{Chunk, Message, Reader, WireError};
+use kq_base::event::{Level, Peer};
+use kq_base::types::{ConnId, Millis};
+use kq_base::wire::header::RequestHeader;
+use kq_base::wire::{Chunk, Message, Reader, WireError};
+use kq_step::Effect;
 use std::ops::ControlFlow;
 
 /// An incoming request frame.
 #[derive(Clone, Copy, Debug)]
-pub struct Frame<'a> {
+pub(crate) struct Frame<'a> {
     pub conn: ConnId,
     /// The request's sequence number on its connection.
     pub slot: u64,

@@ -4,11 +4,11 @@
 
 use super::{Api, Context, ServedBy, each_partition, required_fields};
 use crate::broker::{Broker, respond};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::{Command, Election, PartitionResult as Result1, Refusal, Reply};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_meta::{Command, Election, PartitionResult as Result1, Refusal, Reply};
+use kq_step::Effect;
 
 pub enum ElectLeaders {}
 
@@ -56,12 +56,7 @@ message! {
     }
 }
 
-pub(super) fn handle(
-    broker: &mut Broker,
-    cx: Context<'_>,
-    request: ElectLeadersRequest<'_>,
-    out: &mut Vec<Effect<'_>>,
-) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: ElectLeadersRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     let chosen: Option<Vec<(String, i32)>> = request
         .topic_partitions

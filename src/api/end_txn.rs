@@ -6,10 +6,10 @@
 use super::old_errors::error_for;
 use super::{Api, Context, refusal_of, submit_txn};
 use crate::broker::{Broker, ReplyTo, respond};
-use crate::message;
-use crate::step::Effect;
-use crate::txn::{Command, Protocol, Reply};
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::wire::Str;
+use kq_step::Effect;
+use kq_txn::{Command, Protocol, Reply};
 
 pub enum EndTxn {}
 

@@ -9,12 +9,12 @@ use super::update_features::UpdateFeatures;
 use super::{Api, Context, ServedBy, find};
 use crate::broker::security::{Forwarded, Origin, UNKNOWN_HOST};
 use crate::broker::{Broker, Caller, ReplyTo};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::security::principal::Principal;
-use crate::step::Effect;
-use crate::wire::header::RequestHeader;
-use crate::wire::{Bytes, Chunk, Cx, Field, Reader, Str, Writer};
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::header::RequestHeader;
+use kq_base::wire::{Bytes, Chunk, Cx, Field, Reader, Str, Writer};
+use kq_security::principal::Principal;
+use kq_step::Effect;
 use std::net::IpAddr;
 
 pub enum Envelope {}

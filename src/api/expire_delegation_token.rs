@@ -3,9 +3,9 @@
 use super::delegation_tokens::{self, Outcome, expiry_fields};
 use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
-use crate::message;
-use crate::step::Effect;
-use crate::wire::Bytes;
+use kq_base::message;
+use kq_base::wire::Bytes;
+use kq_step::Effect;
 
 pub enum ExpireDelegationToken {}
 

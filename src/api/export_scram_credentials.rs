@@ -4,15 +4,15 @@
 
 use super::{Api, Context};
 use crate::broker::{Access, Broker};
-use crate::config::excerpt;
-use crate::config::security::Mechanism;
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::mirror::entries::EntryKind;
-use crate::meta::{Image, SCRAM_MECHANISMS, SCRAM_USER_BYTES_MAX, SecurityChange};
-use crate::security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential};
-use crate::step::Effect;
-use crate::wire::{Bytes, Str};
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::{Bytes, Str};
+use kq_config::excerpt;
+use kq_config::security::Mechanism;
+use kq_meta::mirror::entries::EntryKind;
+use kq_meta::{Image, SCRAM_MECHANISMS, SCRAM_USER_BYTES_MAX, SecurityChange};
+use kq_security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential};
+use kq_step::Effect;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub enum ExportScramCredentials {}
@@ -143,7 +143,7 @@ fn export(image: &Image) -> Vec<ExportedCredential<'static>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::meta::MetadataRecord;
+    use kq_meta::MetadataRecord;
 
     #[test]
     fn an_export_gives_all_credentials_or_an_error() {

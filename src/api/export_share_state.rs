@@ -3,13 +3,13 @@
 
 use super::{Api, Context};
 use crate::broker::{Access, Broker};
-use crate::message;
-use crate::security::acl::{Operation, ResourceKind};
-use crate::share::state::to_text;
-use crate::step::Effect;
-use crate::wire::{Bytes, Str};
+use kq_base::message;
+use kq_base::wire::{Bytes, Str};
+use kq_security::acl::{Operation, ResourceKind};
+use kq_share::state::to_text;
+use kq_step::Effect;
 
-pub enum ExportShareState {}
+pub(crate) enum ExportShareState {}
 
 impl Api for ExportShareState {
     const KEY: i16 = 16030;

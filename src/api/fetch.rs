@@ -18,17 +18,16 @@ mod replica;
 mod response;
 mod session;
 
-pub use follower::completes_fetch;
+pub(crate) use follower::completes_fetch;
 
 use super::{Api, Context, required_fields};
 use crate::broker::Broker;
-use crate::error::ErrorCode;
-use crate::message;
-use crate::planted::Flaw;
-use crate::removal::{LogStart, StartReason};
-use crate::step::Effect;
-use crate::types::{Offset, Partition, TopicId, Uuid};
-use crate::wire::{Records, Str};
+use kq_base::message;
+use kq_base::simulation::Flaw;
+use kq_base::types::{ErrorCode, Offset, Partition, TopicId, Uuid};
+use kq_base::wire::{Records, Str};
+use kq_log::removal::{LogStart, StartReason};
+use kq_step::Effect;
 
 /// The session epoch of a *sync report*: a request that only has `kq_synced`. It gets no response, ends no waiting fetch, and
 /// leaves the session's epoch as it is.
@@ -194,7 +193,7 @@ pub(super) fn leader_start(offset: Offset, given: Option<PartitionStart<'_>>) ->
     }
 }
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: FetchRequest<'_>, out: &mut Vec<Effect<'_>>) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: FetchRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let (node, broker_epoch) = match cx.to.version {
         ..=14 => (request.replica_id, -1),
         _ => (request.replica_state.replica_id, request.replica_state.replica_epoch),

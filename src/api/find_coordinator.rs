@@ -4,16 +4,15 @@
 
 use super::{Api, Context, required_fields};
 use crate::broker::{Broker, GroupCoordinator, LiveBroker, ReplyTo, ShareCoordinator, TxnCoordinator, cx, respond};
-use crate::error::ErrorCode;
-use crate::group::{OFFSETS_TOPIC, partition_of};
-use crate::message;
-use crate::meta::feature;
-use crate::share::ShareError;
-use crate::share::state::parse_coordinator_key;
-use crate::step::Effect;
-use crate::txn::STATE_TOPIC;
-use crate::types::NodeId;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_base::wire::Str;
+use kq_group::{OFFSETS_TOPIC, partition_of};
+use kq_meta::feature;
+use kq_share::ShareError;
+use kq_share::state::parse_coordinator_key;
+use kq_step::Effect;
+use kq_txn::STATE_TOPIC;
 
 pub enum FindCoordinator {}
 
@@ -64,16 +63,11 @@ message! {
 const BAD_SHARE_KEY: &str = "The key must have the form group:topicId:partition.";
 const NOT_ENABLED: &str = "Transactions are not enabled yet. Every node must support transaction.version.";
 /// Values of `key_type`.
-pub(super) const GROUP: i8 = 0;
-pub(super) const TRANSACTION: i8 = 1;
+pub const GROUP: i8 = 0;
+pub const TRANSACTION: i8 = 1;
 pub(super) const SHARE: i8 = 2;
 
-pub(super) fn handle(
-    broker: &mut Broker,
-    cx: Context<'_>,
-    request: FindCoordinatorRequest<'_>,
-    out: &mut Vec<Effect<'_>>,
-) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: FindCoordinatorRequest<'_>, out: &mut Vec<Effect<'_>>) {
     if broker.close_if_stale(cx.to.conn, out) {
         return;
     }

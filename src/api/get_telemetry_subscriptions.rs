@@ -3,11 +3,11 @@
 use super::{Api, Context};
 use crate::broker::Broker;
 use crate::broker::telemetry::TelemetryClient;
-use crate::message;
-use crate::record::Codec;
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::record::Codec;
+use kq_base::types::Uuid;
+use kq_base::wire::Str;
+use kq_step::Effect;
 
 /// In order of preference.
 const CODECS: [Codec; 4] = [Codec::Zstd, Codec::Lz4, Codec::Gzip, Codec::Snappy];

@@ -3,12 +3,12 @@
 use super::restore_backup::error_fields;
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, ReplyTo, cx, respond};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::controller::heal::{Healer, HealingStatus};
-use crate::meta::{ControllerContext, Refusal, Reply};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_meta::controller::heal::{Healer, HealingStatus};
+use kq_meta::{ControllerContext, Refusal, Reply};
+use kq_step::Effect;
 
 pub const DESCRIBE: i8 = 0;
 pub const PAUSE: i8 = 1;

@@ -4,12 +4,12 @@
 
 use super::{Api, Context, code_of, required_fields};
 use crate::broker::{Broker, ReplyTo, cx, respond};
-use crate::error::ErrorCode;
-use crate::group::command::Identity;
-use crate::group::{CoordinatorResult, GroupCommand};
-use crate::message;
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_group::command::Identity;
+use kq_group::{CoordinatorResult, GroupCommand};
+use kq_step::Effect;
 
 pub enum Heartbeat {}
 

@@ -4,12 +4,12 @@
 use super::{Api, Context};
 use crate::broker::procedures::share_groups::{Alteration, StateResults, first_error};
 use crate::broker::{Broker, ReplyTo, respond};
-use crate::error::ErrorCode;
-use crate::group::{GroupId, Refusal};
-use crate::message;
-use crate::share::state::{clip, from_text};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_group::{GroupId, Refusal};
+use kq_share::state::{clip, from_text};
+use kq_step::Effect;
 use std::collections::BTreeMap;
 
 pub enum ImportShareState {}

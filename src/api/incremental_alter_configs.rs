@@ -5,20 +5,19 @@
 use super::loggers::{self, BROKER_LOGGER};
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, ReplyTo, cx, respond};
-use crate::config::change::{Layer, Resource, check_cleaner_buffer};
-use crate::config::cordon::{self, CORDONED_LOG_DIRS};
-use crate::config::guard_rails::PROTECTION;
-use crate::config::{
+use kq_base::message;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_base::wire::{Message, Str};
+use kq_config::change::{Layer, Resource, check_cleaner_buffer};
+use kq_config::cordon::{self, CORDONED_LOG_DIRS};
+use kq_config::guard_rails::PROTECTION;
+use kq_config::{
     Op, TopicSettings, apply_op, client_metrics, describe_broker, describe_group, describe_topic, group_config,
 };
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::backup::check_tiering;
-use crate::meta::controller::cordon::registered_log_dirs;
-use crate::meta::{Command, ConfigChange, DryRun, Overrides, Refusal, Reply, ResourceType};
-use crate::step::Effect;
-use crate::types::NodeId;
-use crate::wire::{Message, Str};
+use kq_meta::backup::check_tiering;
+use kq_meta::controller::cordon::registered_log_dirs;
+use kq_meta::{Command, ConfigChange, DryRun, Overrides, Refusal, Reply, ResourceType};
+use kq_step::Effect;
 use std::collections::BTreeSet;
 
 pub enum IncrementalAlterConfigs {}
@@ -64,7 +63,7 @@ message! {
     }
 }
 
-pub(super) fn handle(
+pub fn handle(
     broker: &mut Broker,
     cx: Context<'_>,
     request: IncrementalAlterConfigsRequest<'_>,
@@ -101,7 +100,7 @@ fn send_response(to: ReplyTo, results: Vec<(Change, Result<(), Refusal>)>, out: 
 }
 
 /// Whether a request changes only log levels. Those are local to the receiving node, so it is not forwarded.
-pub(super) fn is_local(body: &[u8], version: i16) -> bool {
+pub fn is_local(body: &[u8], version: i16) -> bool {
     IncrementalAlterConfigsRequest::read_prefix(body, version).is_ok_and(|request| {
         !request.resources.is_empty()
             && request.resources.iter().all(|resource| resource.resource_type == BROKER_LOGGER)
@@ -110,7 +109,7 @@ pub(super) fn is_local(body: &[u8], version: i16) -> bool {
 
 /// The requested changes to one resource, from AlterConfigs or IncrementalAlterConfigs.
 #[derive(Clone, Debug)]
-pub(super) struct Change {
+pub struct Change {
     /// Kafka's resource type code.
     pub kind: i8,
     pub name: String,
@@ -131,7 +130,7 @@ impl Change {
 }
 
 /// Validates the changes and submits the valid ones. `then` gets the result of each.
-pub(super) fn alter(
+pub fn alter(
     broker: &mut Broker,
     cx: Context<'_>,
     changes: Vec<Change>,

@@ -8,12 +8,11 @@ use super::old_errors::error_for;
 use super::{Api, Context, refusal_of, required_fields, submit_txn};
 use crate::broker::memory::StateKind;
 use crate::broker::{Broker, Delayed, ReplyTo, respond};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::{Command, PRODUCER_ID_BLOCK, Refusal, Reply};
-use crate::step::Effect;
-use crate::txn;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_meta::{Command, PRODUCER_ID_BLOCK, Refusal, Reply};
+use kq_step::Effect;
 
 pub enum InitProducerId {}
 
@@ -64,12 +63,7 @@ pub(super) fn unstable_version(broker: &Broker, key: i16) -> Option<i16> {
     (key == InitProducerId::KEY && broker.state.settings.transactions.unstable_api_versions).then_some(UNSTABLE_VERSION)
 }
 
-pub(super) fn handle(
-    broker: &mut Broker,
-    cx: Context<'_>,
-    request: InitProducerIdRequest<'_>,
-    out: &mut Vec<Effect<'_>>,
-) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: InitProducerIdRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     let current = match (request.producer_id, request.producer_epoch) {
         (-1, -1) => None,
@@ -83,13 +77,13 @@ pub(super) fn handle(
         if request.keep_prepared_txn {
             return refuse(to, ErrorCode::UnsupportedVersion, out);
         }
-        let then = move |_: &Broker, reply: txn::Reply, out: &mut Vec<Effect<'_>>| match reply {
-            txn::Reply::Producer { id: producer_id, epoch: producer_epoch } => {
+        let then = move |_: &Broker, reply: kq_txn::Reply, out: &mut Vec<Effect<'_>>| match reply {
+            kq_txn::Reply::Producer { id: producer_id, epoch: producer_epoch } => {
                 to.reply(&InitProducerIdResponse { producer_id, producer_epoch, ..Default::default() }, out);
             }
             other => refuse(to, error_for::<InitProducerId>(to.version, refusal_of(&other)), out),
         };
-        let command = txn::Command::Init { timeout_ms: request.transaction_timeout_ms, current };
+        let command = kq_txn::Command::Init { timeout_ms: request.transaction_timeout_ms, current };
         return submit_txn(broker, transactional_id, command, respond(then), out);
     }
     if current.is_none() && broker.state.memory.refuses(StateKind::Producers) {

@@ -6,12 +6,12 @@
 use super::old_errors::error_for;
 use super::{Api, Context, code_of, required_fields};
 use crate::broker::{Broker, ReplyTo, cx, respond};
-use crate::error::ErrorCode;
-use crate::group::command::Join;
-use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
-use crate::message;
-use crate::step::Effect;
-use crate::wire::{Bytes, STRING_BYTES_MAX, Str};
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::{Bytes, STRING_BYTES_MAX, Str};
+use kq_group::command::Join;
+use kq_group::{CoordinatorResult, GroupCommand, GroupReply};
+use kq_step::Effect;
 
 /// A new member's id is its instance id or client id, followed by a hyphen and a UUID. It must fit in a string.
 const MEMBER_NAME_BYTES_MAX: usize = STRING_BYTES_MAX - 37;

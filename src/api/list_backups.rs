@@ -4,13 +4,13 @@ use super::restore_backup::error_fields;
 use super::{Api, Context};
 use crate::broker::backup::{Backup, BackupList, BackupRequest};
 use crate::broker::{Broker, cx, respond};
-use crate::config::key::declared;
-use crate::message;
-use crate::meta::backup::TopicBackup;
-use crate::meta::{Refusal, SecurityChange};
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::Uuid;
+use kq_base::wire::Str;
+use kq_config::declared;
+use kq_meta::backup::TopicBackup;
+use kq_meta::{Refusal, SecurityChange};
+use kq_step::Effect;
 
 pub enum ListBackups {}
 

@@ -5,11 +5,11 @@
 use super::loggers::BROKER_LOGGER;
 use super::{Api, Context, required_fields};
 use crate::broker::Broker;
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::ResourceType;
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_meta::ResourceType;
+use kq_step::Effect;
 
 pub enum ListConfigResources {}
 

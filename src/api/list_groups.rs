@@ -4,11 +4,11 @@
 
 use super::{Api, Context, required_fields};
 use crate::broker::{Broker, ReplyTo, cx, respond};
-use crate::error::ErrorCode;
-use crate::group::{CoordinatorResult, GroupReply};
-use crate::message;
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_group::{CoordinatorResult, GroupReply};
+use kq_step::Effect;
 
 pub enum ListGroups {}
 
@@ -48,7 +48,7 @@ message! {
     }
 }
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListGroupsRequest<'_>, out: &mut Vec<Effect<'_>>) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: ListGroupsRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     let owned = |filter: Vec<Str<'_>>| filter.into_iter().map(|word| word.trim().to_owned()).collect::<Vec<String>>();
     let states = owned(request.states_filter);

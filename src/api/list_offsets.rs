@@ -10,14 +10,13 @@
 use super::old_errors::error_for;
 use super::{Api, Context, required_fields};
 use crate::broker::{Broker, Delayed, Reader, ReplyTo, WAIT_MS_MAX, cx};
-use crate::error::ErrorCode;
-use crate::event::{QueryResult, StorageQuery};
-use crate::message;
-use crate::meta::TOPIC_NAME_BYTES_MAX;
-use crate::replica::ReplicaView;
-use crate::step::Effect;
-use crate::types::{LogId, Millis, Offset};
-use crate::wire::Str;
+use kq_base::event::{QueryResult, StorageQuery};
+use kq_base::message;
+use kq_base::types::{ErrorCode, LogId, Millis, Offset};
+use kq_base::wire::Str;
+use kq_meta::TOPIC_NAME_BYTES_MAX;
+use kq_replica::ReplicaView;
+use kq_step::Effect;
 use std::collections::BTreeSet;
 
 pub enum ListOffsets {}
@@ -94,7 +93,7 @@ struct Lookups {
 /// The replica id that tools use to query any replica, leader or not.
 const DEBUGGING_REPLICA: i32 = -2;
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListOffsetsRequest<'_>, out: &mut Vec<Effect<'_>>) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: ListOffsetsRequest<'_>, out: &mut Vec<Effect<'_>>) {
     // Replicas may see uncommitted offsets.
     let reader = match request.replica_id {
         id @ (0.. | DEBUGGING_REPLICA) => Reader::Replica(id),

@@ -2,10 +2,10 @@
 
 use super::{Api, Context, ServedBy, each_partition};
 use crate::broker::{Broker, ReplyTo, respond};
-use crate::message;
-use crate::meta::{Command, Refusal, Reply};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::wire::Str;
+use kq_meta::{Command, Refusal, Reply};
+use kq_step::Effect;
 
 pub enum ListPartitionReassignments {}
 

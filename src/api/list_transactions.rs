@@ -4,13 +4,12 @@
 
 use super::{Api, Context, dedup_names, required_fields};
 use crate::broker::{Broker, cx, respond};
-use crate::error::ErrorCode;
-use crate::group::consumer::compile_unicode;
-use crate::message;
-use crate::step::Effect;
-use crate::txn::{Description, State};
-use crate::types::ProducerId;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ErrorCode, ProducerId};
+use kq_base::wire::Str;
+use kq_group::consumer::compile_unicode;
+use kq_step::Effect;
+use kq_txn::{Description, State};
 use std::collections::BTreeSet;
 
 pub enum ListTransactions {}

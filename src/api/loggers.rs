@@ -2,10 +2,10 @@
 
 use super::incremental_alter_configs::Change;
 use crate::broker::Broker;
-use crate::config::{Described, Kind, Op, Source, excerpt};
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::meta::{DryRun, Refusal};
+use kq_base::event::Level;
+use kq_base::types::ErrorCode;
+use kq_config::{Described, Kind, Op, Source, excerpt};
+use kq_meta::{DryRun, Refusal};
 
 /// Kafka's resource type code.
 pub(super) const BROKER_LOGGER: i8 = 8;

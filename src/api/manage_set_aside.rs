@@ -3,15 +3,14 @@
 use super::{Api, Context};
 use crate::broker::set_aside::SetAside;
 use crate::broker::{Broker, ReplyTo, cx, respond};
-use crate::error::ErrorCode;
-use crate::event::StorageError;
-use crate::log::{StrayBatches, StrayCursor};
-use crate::message;
-use crate::meta::METADATA_TOPIC;
-use crate::removal::Removal;
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::{Bytes, Str};
+use kq_base::event::StorageError;
+use kq_base::message;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_base::wire::{Bytes, Str};
+use kq_log::removal::Removal;
+use kq_log::{StrayBatches, StrayCursor};
+use kq_meta::METADATA_TOPIC;
+use kq_step::Effect;
 
 pub const LIST: i8 = 0;
 pub const READ: i8 = 1;

@@ -3,25 +3,24 @@
 use super::security_changes::error_fields;
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, cx, respond};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::backup::RestoredTopic;
-use crate::types::Uuid;
+use kq_base::message;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_meta::backup::RestoredTopic;
 
-use crate::meta::controller::mirror::switch::{Beginning, SwitchStep, decide_switch_step};
-use crate::meta::mirror::State;
-use crate::meta::mirror::entries::EntryKey;
-use crate::meta::{ControllerContext, Image, Refusal, Reply, check_topic_name};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::wire::Str;
+use kq_meta::controller::mirror::switch::{Beginning, SwitchStep, decide_switch_step};
+use kq_meta::mirror::State;
+use kq_meta::mirror::entries::EntryKey;
+use kq_meta::{ControllerContext, Image, Refusal, Reply, check_topic_name};
+use kq_step::Effect;
 
-pub const DESCRIBE: i8 = 0;
+pub(crate) const DESCRIBE: i8 = 0;
 pub const BEGIN: i8 = 1;
 pub const PROMOTE: i8 = 2;
 pub const ABORT: i8 = 3;
 pub const LIFT_FENCE: i8 = 4;
-pub const END: i8 = 5;
-pub const RECORD_CUTOVERS: i8 = 6;
+pub(crate) const END: i8 = 5;
+pub(crate) const RECORD_CUTOVERS: i8 = 6;
 
 const TEXT_BYTES_MAX: usize = 4_000;
 const NAMES_MAX: usize = 100_000;

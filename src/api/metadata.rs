@@ -7,20 +7,19 @@
 
 mod encoded;
 
-pub(super) use crate::types::is_coordinator_topic as is_internal;
+pub use kq_base::types::is_coordinator_topic as is_internal;
 
 use super::{Api, Context, required_fields};
 use crate::broker::{Access, Broker, CREATION_MS, Caller, LiveBroker, ReplyTo, respond};
-use crate::change_log::Change;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::message;
-use crate::meta::{Command, DryRun, NewTopic, Reply, TopicImage, check_topic_name};
-use crate::security::acl::{CLUSTER_NAME, Operation, ResourceKind};
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
 use encoded::Topic;
+use kq_base::event::Level;
+use kq_base::message;
+use kq_base::monitoring::change_log::Change;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_base::wire::Str;
+use kq_meta::{Command, DryRun, NewTopic, Reply, TopicImage, check_topic_name};
+use kq_security::acl::{CLUSTER_NAME, Operation, ResourceKind};
+use kq_step::Effect;
 use std::collections::BTreeSet;
 
 pub enum Metadata {}
@@ -106,7 +105,7 @@ struct MetadataParams {
     version: i16,
 }
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequest<'_>, out: &mut Vec<Effect<'_>>) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequest<'_>, out: &mut Vec<Effect<'_>>) {
     if broker.close_if_stale(cx.to.conn, out) {
         return;
     }

@@ -3,18 +3,17 @@
 //! An API is supported if it is in the table. Message declarations that disagree with their row do not compile.
 
 use crate::broker::{Broker, Callback, cx};
-use crate::error::ErrorCode;
-use crate::group::{CoordinatorResult, GroupReply};
-use crate::meta::TOPIC_NAME_BYTES_MAX;
-use crate::step::Effect;
-use crate::txn;
-use crate::wire::{Message, Str};
+use kq_base::types::ErrorCode;
+use kq_base::wire::{Message, Str};
+use kq_group::{CoordinatorResult, GroupReply};
+use kq_meta::TOPIC_NAME_BYTES_MAX;
+use kq_step::Effect;
 use std::collections::BTreeSet;
 
 pub mod add_offsets_to_txn;
 pub mod add_partitions_to_txn;
 pub mod add_raft_voter;
-pub mod allocate_producer_ids;
+pub(crate) mod allocate_producer_ids;
 pub mod alter_backup;
 pub mod alter_client_quotas;
 pub mod alter_configs;
@@ -27,7 +26,7 @@ pub mod alter_replica_log_dirs;
 pub mod alter_share_group_offsets;
 pub mod alter_user_scram_credentials;
 pub mod api_versions;
-pub mod assign_replicas_to_dirs;
+pub(crate) mod assign_replicas_to_dirs;
 mod authenticate;
 mod authorize;
 pub mod broker_heartbeat;
@@ -43,7 +42,7 @@ pub mod delete_acls;
 pub mod delete_groups;
 pub mod delete_records;
 pub mod delete_share_group_offsets;
-pub mod delete_share_group_state;
+pub(crate) mod delete_share_group_state;
 pub mod delete_topics;
 pub mod describe_acls;
 pub mod describe_backup;
@@ -76,7 +75,7 @@ pub mod envelope;
 pub mod erase_records;
 pub mod expire_delegation_token;
 pub mod export_scram_credentials;
-pub mod export_share_state;
+pub(crate) mod export_share_state;
 pub mod fetch;
 pub mod fetch_backup_offsets;
 pub mod find_coordinator;
@@ -86,7 +85,7 @@ pub mod heartbeat;
 pub mod import_share_state;
 pub mod incremental_alter_configs;
 pub mod init_producer_id;
-pub mod initialize_share_group_state;
+pub(crate) mod initialize_share_group_state;
 pub mod join_group;
 pub mod leave_group;
 pub mod list_backups;
@@ -106,19 +105,19 @@ pub mod offset_fetch;
 pub mod offset_for_leader_epoch;
 mod old_errors;
 pub mod old_peers;
-pub mod peer;
+pub(crate) mod peer;
 pub mod produce;
 pub mod push_telemetry;
 pub mod quorum_message;
 pub mod read_share_group_state;
-pub mod read_share_group_state_summary;
-pub mod reconcile_share_state;
+pub(crate) mod read_share_group_state_summary;
+pub(crate) mod reconcile_share_state;
 pub mod remove_raft_voter;
 pub mod renew_delegation_token;
 pub mod repair_replica;
-pub mod report_backup;
-pub mod report_mirrors;
-pub mod required;
+pub(crate) mod report_backup;
+pub(crate) mod report_mirrors;
+pub(crate) mod required;
 pub mod restore_backup;
 pub mod sasl_authenticate;
 pub mod sasl_handshake;
@@ -131,7 +130,7 @@ pub mod share_group_heartbeat;
 mod share_state;
 pub mod streams_group_describe;
 pub mod streams_group_heartbeat;
-pub mod streams_group_topology_description_update;
+pub(crate) mod streams_group_topology_description_update;
 pub mod sync_group;
 mod throttle;
 pub mod transfer_quorum_leader;
@@ -144,11 +143,8 @@ pub mod verify_backup;
 pub mod write_share_group_state;
 pub mod write_txn_markers;
 
-pub use crate::step::VerifiedFetch;
-pub use dispatch::{Context, Frame};
-pub(crate) use dispatch::{dispatch_frame, finish_replies};
-pub use peer::fetch::expects_response;
-pub use peer::fetch::verify_fetch_response;
+pub(crate) use dispatch::{Context, Frame, dispatch_frame, finish_replies};
+pub use peer::fetch::{expects_response, verify_fetch_response};
 pub(crate) use required::required_fields;
 pub(crate) use throttle::read_throttle_time_ms;
 
@@ -165,20 +161,20 @@ fn code_of(result: &CoordinatorResult) -> ErrorCode {
 }
 
 /// The error code of a transaction coordinator's reply that is not the expected variant.
-fn refusal_of(reply: &txn::Reply) -> ErrorCode {
-    if let txn::Reply::Refused(code) = reply { *code } else { ErrorCode::UnknownServerError }
+fn refusal_of(reply: &kq_txn::Reply) -> ErrorCode {
+    if let kq_txn::Reply::Refused(code) = reply { *code } else { ErrorCode::UnknownServerError }
 }
 
 /// Submits a command to the transaction coordinator, unless the transactional id is empty.
 fn submit_txn(
     broker: &mut Broker,
     transactional_id: &str,
-    command: txn::Command,
-    operation: Callback<txn::Reply>,
+    command: kq_txn::Command,
+    operation: Callback<kq_txn::Reply>,
     out: &mut Vec<Effect<'_>>,
 ) {
     if transactional_id.is_empty() {
-        return operation.complete(broker, txn::Reply::Refused(ErrorCode::InvalidRequest), out);
+        return operation.complete(broker, kq_txn::Reply::Refused(ErrorCode::InvalidRequest), out);
     }
     broker.txns.submit(cx!(broker, out), &mut broker.replicas, transactional_id, command, operation);
 }

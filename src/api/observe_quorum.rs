@@ -3,11 +3,11 @@
 
 use super::peer::frame;
 use crate::broker::{Broker, ReplyTo, cx};
-use crate::message;
-use crate::step::{Channel, Effect};
-use crate::types::NodeId;
-use crate::wire::header::{RequestHeader, decode_response};
-use crate::wire::{Bytes, Message, Reader, WireError};
+use kq_base::message;
+use kq_base::types::NodeId;
+use kq_base::wire::header::{RequestHeader, decode_response};
+use kq_base::wire::{Bytes, Message, Reader, WireError};
+use kq_step::{Channel, Effect};
 
 message! {
     ObserveQuorumRequest<'a>: key 16001, versions 0..=0, flexible 0;

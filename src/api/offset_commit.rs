@@ -6,14 +6,13 @@
 
 use super::{Api, Context, code_of, required_fields};
 use crate::broker::{Broker, cx, respond};
-use crate::error::ErrorCode;
-use crate::group::command::{Commit, CommitTopic, Identity};
-use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
-use crate::message;
-use crate::meta::TopicImage;
-use crate::step::Effect;
-use crate::types::{Epoch, Offset, Partition, Uuid};
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{Epoch, ErrorCode, Offset, Partition, Uuid};
+use kq_base::wire::Str;
+use kq_group::command::{Commit, CommitTopic, Identity};
+use kq_group::{CoordinatorResult, GroupCommand, GroupReply};
+use kq_meta::TopicImage;
+use kq_step::Effect;
 
 pub enum OffsetCommit {}
 
@@ -70,12 +69,7 @@ message! {
     }
 }
 
-pub(super) fn handle(
-    broker: &mut Broker,
-    cx: Context<'_>,
-    request: OffsetCommitRequest<'_>,
-    out: &mut Vec<Effect<'_>>,
-) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetCommitRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     let mut topics = Vec::with_capacity(request.topics.len());
     let mut commits = Vec::new();
@@ -130,7 +124,7 @@ const PENDING: i16 = i16::MIN;
 
 /// Adds the offsets of a topic's existing partitions to `commits`. Returns a response entry for each offset, built by
 /// `entry` from the partition and its error code. [`fill_pending`] supplies the codes of the added offsets.
-pub(super) fn check_offsets<'a, T>(
+pub fn check_offsets<'a, T>(
     topic: Result<&TopicImage, ErrorCode>,
     offsets: impl Iterator<Item = (Partition, Offset, Epoch, Option<Str<'a>>)>,
     commits: &mut Vec<CommitTopic>,

@@ -2,11 +2,11 @@
 
 use super::{Api, Context, code_of};
 use crate::broker::{Broker, ReplyTo, cx, respond};
-use crate::error::ErrorCode;
-use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
-use crate::message;
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_group::{CoordinatorResult, GroupCommand, GroupReply};
+use kq_step::Effect;
 
 pub enum OffsetDelete {}
 

@@ -10,14 +10,13 @@
 
 use super::{Api, Context, code_of, required_fields};
 use crate::broker::{Broker, ReplyTo, Tenure, Witnesses, cx, fan_out, respond, then};
-use crate::error::ErrorCode;
-use crate::event::CloseKind;
-use crate::group::command::{FetchOffsets, UnstablePartitions};
-use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
-use crate::message;
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::event::CloseKind;
+use kq_base::message;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_base::wire::Str;
+use kq_group::command::{FetchOffsets, UnstablePartitions};
+use kq_group::{CoordinatorResult, GroupCommand, GroupReply};
+use kq_step::Effect;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub enum OffsetFetch {}
@@ -105,7 +104,7 @@ struct PendingRequest {
     tenures: Vec<Option<Tenure>>,
 }
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchRequest<'_>, out: &mut Vec<Effect<'_>>) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     let groups = if to.version >= 8 { request.groups } else { vec![old_group(request.group_id, request.topics)] };
     let mut answers = Vec::with_capacity(groups.len());

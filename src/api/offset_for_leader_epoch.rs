@@ -7,11 +7,10 @@
 use super::{Api, Context};
 use crate::broker::procedures::epoch_end::epoch_end;
 use crate::broker::{Broker, EpochEnd};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::step::Effect;
-use crate::types::NodeId;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_base::wire::Str;
+use kq_step::Effect;
 
 pub enum OffsetForLeaderEpoch {}
 
@@ -67,7 +66,7 @@ impl EpochEndOffset {
     }
 }
 
-pub(super) fn handle(
+pub fn handle(
     broker: &mut Broker,
     cx: Context<'_>,
     request: OffsetForLeaderEpochRequest<'_>,

@@ -11,7 +11,7 @@ use super::join_group::JoinGroup;
 use super::list_offsets::ListOffsets;
 use super::produce::Produce;
 use super::txn_offset_commit::TxnOffsetCommit;
-use crate::error::ErrorCode;
+use kq_base::types::ErrorCode;
 
 /// The code to send in a response of the API `A`.
 pub(super) fn error_for<A: Api>(version: i16, code: ErrorCode) -> ErrorCode {

@@ -6,8 +6,8 @@
 
 use super::broker_registration::BrokerRegistrationRequest;
 use crate::broker::ReplyTo;
-use crate::meta::feature::REGISTERED;
-use crate::step::Effect;
+use kq_meta::feature::REGISTERED;
+use kq_step::Effect;
 
 /// The client id of a node's connections to other nodes.
 pub const NODE_CLIENT_ID: &str = "kqd";

@@ -17,17 +17,16 @@ use super::old_errors::adapt_error;
 use super::{Api, Context};
 use crate::broker::replica_manager::delay_until_all;
 use crate::broker::{
-    AppendInfo, BatchRejection, Broker, Callback, Delayed, LiveBroker, ReplyTo, SequenceRange, WaitFor, cx,
+    AppendInfo, BatchRejection, Broker, Callback, Delayed, LiveBroker, PartitionStatus, ReplyTo, SequenceRange,
+    WaitFor, cx, wait_ms,
 };
-use crate::broker::{PartitionStatus, wait_ms};
-use crate::error::ErrorCode;
-use crate::event::CloseKind;
-use crate::message;
-use crate::record::batch::{self};
-use crate::step::Effect;
-use crate::types::{LogId, Offset, Uuid};
-use crate::wire::{Bytes, Records, Str};
 use append::Appender;
+use kq_base::event::CloseKind;
+use kq_base::message;
+use kq_base::record::batch;
+use kq_base::types::{ErrorCode, LogId, Offset, Uuid};
+use kq_base::wire::{Bytes, Records, Str};
+use kq_step::Effect;
 use single::TopicName;
 use validate::Checks;
 
@@ -129,12 +128,7 @@ struct Sender {
     is_conditional: bool,
 }
 
-pub(super) fn handle<'a>(
-    broker: &mut Broker,
-    cx: Context<'_>,
-    mut request: ProduceRequest<'a>,
-    out: &mut Vec<Effect<'a>>,
-) {
+pub fn handle<'a>(broker: &mut Broker, cx: Context<'_>, mut request: ProduceRequest<'a>, out: &mut Vec<Effect<'a>>) {
     for data in request.topic_data.iter_mut().flat_map(|topic| &mut topic.partition_data) {
         if let Some(Records::Bytes(Bytes::Borrowed(bytes))) = &mut data.records {
             *bytes = batch::without_partial_tail(bytes);

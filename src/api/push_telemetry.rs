@@ -4,12 +4,11 @@ use super::get_telemetry_subscriptions::GetTelemetrySubscriptions;
 use super::{Api, Context};
 use crate::broker::Broker;
 use crate::broker::telemetry::{PushRequest, TelemetryClient};
-use crate::config::BrokerSettings;
-use crate::error::ErrorCode;
-use crate::message;
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Bytes;
+use kq_base::message;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_base::wire::Bytes;
+use kq_config::BrokerSettings;
+use kq_step::Effect;
 
 pub enum PushTelemetry {}
 

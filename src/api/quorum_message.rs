@@ -4,10 +4,10 @@
 use super::describe_health::{HealthProblem, own_problems};
 use super::peer::frame;
 use crate::broker::{Broker, ReplyTo, cx};
-use crate::message;
-use crate::step::{Channel, Effect};
-use crate::wire::header::RequestHeader;
-use crate::wire::{Bytes, Message, Reader, WireError};
+use kq_base::message;
+use kq_base::wire::header::RequestHeader;
+use kq_base::wire::{Bytes, Message, Reader, WireError};
+use kq_step::{Channel, Effect};
 
 message! {
     QuorumMessageRequest<'a>: key 16000, versions 0..=0, flexible 0;

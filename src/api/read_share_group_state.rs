@@ -3,11 +3,11 @@
 use super::share_state::{Outcome, Topics, submit};
 use super::{Api, Context};
 use crate::broker::{Broker, respond};
-use crate::message;
-use crate::share::{self, StateCommand};
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::Uuid;
+use kq_base::wire::Str;
+use kq_share::StateCommand;
+use kq_step::Effect;
 
 pub enum ReadShareGroupState {}
 
@@ -90,7 +90,7 @@ fn partition_result((partition, outcome): (i32, Outcome)) -> PartitionResult<'st
     }
 }
 
-fn state_batch(batch: &share::StateBatch) -> StateBatch {
+fn state_batch(batch: &kq_share::StateBatch) -> StateBatch {
     StateBatch {
         first_offset: batch.first_offset,
         last_offset: batch.last_offset,

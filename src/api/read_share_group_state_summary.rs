@@ -5,13 +5,13 @@
 use super::share_state::{Outcome, Topics, submit};
 use super::{Api, Context};
 use crate::broker::{Broker, respond};
-use crate::message;
-use crate::share::StateCommand;
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::Uuid;
+use kq_base::wire::Str;
+use kq_share::StateCommand;
+use kq_step::Effect;
 
-pub enum ReadShareGroupStateSummary {}
+pub(crate) enum ReadShareGroupStateSummary {}
 
 impl Api for ReadShareGroupStateSummary {
     const KEY: i16 = 87;

@@ -4,13 +4,13 @@
 use super::share_state::{Outcome, Topics, submit};
 use super::{Api, Context};
 use crate::broker::{Broker, ReplyTo, respond};
-use crate::message;
-use crate::share::{LogEpochs, StateRequest};
-use crate::step::Effect;
-use crate::types::{Partition, Uuid};
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{Partition, Uuid};
+use kq_base::wire::Str;
+use kq_share::{LogEpochs, StateRequest};
+use kq_step::Effect;
 
-pub enum ReconcileShareState {}
+pub(crate) enum ReconcileShareState {}
 
 impl Api for ReconcileShareState {
     const KEY: i16 = 16032;

@@ -3,11 +3,11 @@
 use super::add_raft_voter::{check_cluster_id, error_fields, result_of};
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, ReplyTo, VoterChange, cx, respond};
-use crate::message;
-use crate::meta::Reply;
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::Uuid;
+use kq_base::wire::Str;
+use kq_meta::Reply;
+use kq_step::Effect;
 
 /// Timeout for the change, in milliseconds. The request has no timeout field.
 const CHANGE_MS: i64 = 30_000;

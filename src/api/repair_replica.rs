@@ -3,11 +3,10 @@
 use super::{Api, Context};
 use crate::broker::repair::{Action, ReplicaCall, ReplicaResult};
 use crate::broker::{Broker, ReplyTo, cx, respond};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Bytes;
+use kq_base::message;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_base::wire::Bytes;
+use kq_step::Effect;
 
 /// The action with which a reader reports a bad batch.
 pub const VERIFY: i8 = Action::Verify as i8;

@@ -4,13 +4,13 @@
 use super::{Api, Context, ServedBy};
 use crate::broker::backup::{Order, Phase, Report};
 use crate::broker::{Broker, cx};
-use crate::collections::CollectMap;
-use crate::error::ErrorCode;
-use crate::message;
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::collections::CollectMap;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_step::Effect;
 
-pub enum ReportBackup {}
+pub(crate) enum ReportBackup {}
 
 impl Api for ReportBackup {
     const KEY: i16 = 16013;

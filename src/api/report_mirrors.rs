@@ -3,12 +3,12 @@
 
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, MirrorInput};
-use crate::message;
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::{Message, Str, Writer};
+use kq_base::message;
+use kq_base::types::Uuid;
+use kq_base::wire::{Message, Str, Writer};
+use kq_step::Effect;
 
-pub enum ReportMirrors {}
+pub(crate) enum ReportMirrors {}
 
 impl Api for ReportMirrors {
     const KEY: i16 = 16005;

@@ -21,10 +21,10 @@ macro_rules! required_fields {
 
         #[inline]
         fn dropped_field($request: &Self::Request<'_>, version: i16) -> Option<$crate::api::required::DroppedField> {
-            $(if !$crate::wire::Versions::has(&($versions), version) && $is_needed {
+            $(if !kq_base::wire::Versions::has(&($versions), version) && $is_needed {
                 return Some($crate::api::required::DroppedField {
                     description: concat!(stringify!($api), " with ", stringify!($field)),
-                    versions: $crate::wire::Versions::bounds(&($versions)),
+                    versions: kq_base::wire::Versions::bounds(&($versions)),
                 });
             })+
             None

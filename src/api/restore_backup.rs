@@ -7,11 +7,11 @@
 use super::{Api, Context, ServedBy};
 use crate::broker::backup::{PartitionPlan, RestoreCall, RestoreEnd, RestoreRequest, TopicPlan, TopicRequest};
 use crate::broker::{Broker, cx};
-use crate::message;
-use crate::meta::Refusal;
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::Uuid;
+use kq_base::wire::Str;
+use kq_meta::Refusal;
+use kq_step::Effect;
 
 pub use crate::broker::backup::{DELETED_SINCE, EXPIRED};
 

@@ -4,10 +4,10 @@
 
 use super::{Api, Context};
 use crate::broker::Broker;
-use crate::error::ErrorCode;
-use crate::message;
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_step::Effect;
 
 pub enum SaslHandshake {}
 

@@ -3,12 +3,11 @@
 pub use crate::broker::repair::RangeState;
 
 use super::{Api, Context};
-use crate::broker::{Broker, META_LOG, cx};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use crate::broker::{Broker, cx};
+use kq_base::message;
+use kq_base::types::{ErrorCode, META_LOG, Uuid};
+use kq_base::wire::Str;
+use kq_step::Effect;
 
 /// Maximum number of ranges in a response. Those that are still damaged come first.
 const RANGES_MAX: usize = 10_000;

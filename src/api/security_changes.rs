@@ -1,10 +1,10 @@
 //! The steps shared by the APIs that change ACLs, quotas and SCRAM credentials.
 
 use crate::broker::{Broker, cx, respond};
-use crate::error::ErrorCode;
-use crate::meta::{Image, Refusal, Reply, SecurityChange};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_meta::{Image, Refusal, Reply, SecurityChange};
+use kq_step::Effect;
 
 /// The controller's current state, including uncommitted changes. A decision based on it holds if it is submitted in
 /// the same step. If this node is not the active controller, that submission is refused.

@@ -5,12 +5,12 @@
 use super::share_fetch::{error_fields, needs_leader_hint, requester, session_key};
 use super::{Api, Context, required_fields};
 use crate::broker::{Broker, LiveBroker, ShareRequest, ShareResult, cx, respond};
-use crate::message;
-use crate::share::partition;
-use crate::share::session::TopicPartition;
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::Uuid;
+use kq_base::wire::Str;
+use kq_share::partition;
+use kq_share::session::TopicPartition;
+use kq_step::Effect;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -4,18 +4,19 @@
 
 use super::{Api, Context, required_fields};
 use crate::broker::clients::{Measure, Role};
-use crate::broker::{Access, ReplyTo, WAIT_MS_MAX, cx, then};
-use crate::broker::{Broker, FetchLimits, LiveBroker, PartitionResult, Requester, ShareRequest, ShareResult};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::feature;
-use crate::security::acl::{Operation, ResourceKind};
-use crate::share::ShareError;
-use crate::share::partition::{self, AcquireLimits, AcquireMode, AcquiredRange};
-use crate::share::session::{ShareSessionKey, TopicPartition};
-use crate::step::Effect;
-use crate::types::{FileRange, LogId, Uuid};
-use crate::wire::{Chunk, Records, Str};
+use crate::broker::{
+    Access, Broker, FetchLimits, LiveBroker, PartitionResult, ReplyTo, Requester, ShareRequest, ShareResult,
+    WAIT_MS_MAX, cx, then,
+};
+use kq_base::message;
+use kq_base::types::{ErrorCode, FileRange, LogId, Uuid};
+use kq_base::wire::{Chunk, Records, Str};
+use kq_meta::feature;
+use kq_security::acl::{Operation, ResourceKind};
+use kq_share::ShareError;
+use kq_share::partition::{self, AcquireLimits, AcquireMode, AcquiredRange};
+use kq_share::session::{ShareSessionKey, TopicPartition};
+use kq_step::Effect;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -109,7 +110,7 @@ message! {
     }
 }
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ShareFetchRequest<'_>, out: &mut Vec<Effect<'_>>) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: ShareFetchRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     let listener = cx.peer.listener;
     let session = session_key(broker, request.group_id.as_deref(), request.member_id.as_deref());
@@ -285,7 +286,7 @@ fn endpoint(of: LiveBroker) -> NodeEndpoint<'static> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::ConnId;
+    use kq_base::types::ConnId;
 
     #[test]
     fn records_become_chunks_without_a_copy() {

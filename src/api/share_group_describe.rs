@@ -2,15 +2,14 @@
 
 use super::{Api, Context, GROUP_OPERATIONS, dedup_names};
 use crate::broker::{Broker, ReplyTo, cx, fan_out, respond};
-use crate::error::ErrorCode;
-use crate::group::Refusal;
-use crate::group::consumer::Partitions;
-use crate::group::share::{ASSIGNOR_NAME, Command, CommandResult, Description, Reply};
-use crate::message;
-use crate::meta::feature;
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_base::wire::Str;
+use kq_group::Refusal;
+use kq_group::consumer::Partitions;
+use kq_group::share::{ASSIGNOR_NAME, Command, CommandResult, Description, Reply};
+use kq_meta::feature;
+use kq_step::Effect;
 
 pub enum ShareGroupDescribe {}
 
@@ -66,12 +65,7 @@ message! {
     }
 }
 
-pub(super) fn handle(
-    broker: &mut Broker,
-    cx: Context<'_>,
-    request: ShareGroupDescribeRequest<'_>,
-    out: &mut Vec<Effect<'_>>,
-) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: ShareGroupDescribeRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     let names = dedup_names(request.group_ids);
     if names.is_empty() || feature::SHARE.level(&broker.state.image) == 0 {

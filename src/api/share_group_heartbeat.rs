@@ -3,14 +3,13 @@
 use super::{Api, Context};
 use crate::broker::procedures::share_groups::{StateResults, ensure_enabled, initialize};
 use crate::broker::{Broker, ReplyTo, cx, respond, then};
-use crate::error::ErrorCode;
-use crate::group::share::{Command, CommandResult, Heartbeat, Reply, Settings, check_heartbeat};
-use crate::group::{GroupId, Refusal};
-use crate::message;
-use crate::meta::feature;
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_base::wire::Str;
+use kq_group::share::{Command, CommandResult, Heartbeat, Reply, Settings, check_heartbeat};
+use kq_group::{GroupId, Refusal};
+use kq_meta::feature;
+use kq_step::Effect;
 use std::sync::Arc;
 
 pub enum ShareGroupHeartbeat {}
@@ -54,7 +53,7 @@ message! {
     }
 }
 
-pub(super) fn handle(
+pub fn handle(
     broker: &mut Broker,
     cx: Context<'_>,
     request: ShareGroupHeartbeatRequest<'_>,

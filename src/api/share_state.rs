@@ -1,10 +1,10 @@
 //! The common part of the share coordinator's APIs, which carry one command for each share-partition.
 
 use crate::broker::{Broker, Callback, cx, fan_out, map};
-use crate::share::{ShareError, SharePartitionKey, ShareState, StateRequest, StateResult};
-use crate::step::Effect;
-use crate::types::{Partition, TopicId};
-use crate::wire::Str;
+use kq_base::types::{Partition, TopicId};
+use kq_base::wire::Str;
+use kq_share::{ShareError, SharePartitionKey, ShareState, StateRequest, StateResult};
+use kq_step::Effect;
 use std::sync::Arc;
 
 /// Kafka's message for UNKNOWN_TOPIC_OR_PARTITION, which its tools print.

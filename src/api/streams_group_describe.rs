@@ -2,17 +2,17 @@
 //!
 //! v1 adds the assignor's name (KIP-1357) and the stored topology description (KIP-1331), of which kq has none.
 
-pub use crate::group::streams::wire::{Endpoint, KeyValue, TaskIds, TaskOffset, TopicInfo};
+pub(crate) use kq_group::streams::wire::{Endpoint, KeyValue, TaskIds, TaskOffset, TopicInfo};
 
 use super::streams_group_heartbeat::is_enabled;
 use super::{Api, Context, GROUP_OPERATIONS, dedup_names, required_fields};
 use crate::broker::{Broker, ReplyTo, cx, fan_out, respond};
-use crate::error::ErrorCode;
-use crate::group::Refusal;
-use crate::group::streams::{ASSIGNOR_NAME, Command, CommandResult, Description, Reply, Tasks, to_lists};
-use crate::message;
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_group::Refusal;
+use kq_group::streams::{ASSIGNOR_NAME, Command, CommandResult, Description, Reply, Tasks, to_lists};
+use kq_step::Effect;
 
 pub enum StreamsGroupDescribe {}
 

@@ -5,30 +5,25 @@
 pub(super) mod check;
 mod internal_topics;
 
-pub use crate::group::streams::wire::{
-    CopartitionGroup, Endpoint, EndpointToPartitions, KeyValue, Subtopology, TaskIds, TaskOffset, TopicInfo,
-    TopicPartition, Topology,
-};
+pub(crate) use kq_group::streams::wire::{Endpoint, EndpointToPartitions, KeyValue, TaskOffset};
+pub use kq_group::streams::wire::{Subtopology, TaskIds, TopicInfo, Topology};
 
 use super::{Api, Context};
 use crate::broker::{Broker, Caller, ReplyTo, cx, respond, then};
-use crate::change_log::Change;
-use crate::config::streams::StreamsSettings;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::group::Refusal;
-use crate::group::consumer::JOIN_EPOCH;
-use crate::group::streams::wire::{owned, owned_offsets, owned_pairs};
-use crate::group::streams::{
-    Command, CommandResult, Heartbeat, HeartbeatReply, Reply, StatusCode, from_lists, to_lists,
-};
-use crate::message;
-use crate::meta::{self, FirstUse, feature};
-use crate::step::Effect;
-use crate::types::Millis;
-use crate::wire::Str;
+use kq_base::event::Level;
+use kq_base::message;
+use kq_base::monitoring::change_log::Change;
+use kq_base::types::{ErrorCode, Millis};
+use kq_base::wire::Str;
+use kq_config::streams::StreamsSettings;
+use kq_group::Refusal;
+use kq_group::consumer::JOIN_EPOCH;
+use kq_group::streams::wire::{owned, owned_offsets, owned_pairs};
+use kq_group::streams::{Command, CommandResult, Heartbeat, HeartbeatReply, Reply, StatusCode, from_lists, to_lists};
+use kq_meta::{FirstUse, feature};
+use kq_step::Effect;
 
-pub enum StreamsGroupHeartbeat {}
+pub(crate) enum StreamsGroupHeartbeat {}
 
 impl Api for StreamsGroupHeartbeat {
     const KEY: i16 = 88;
@@ -139,7 +134,7 @@ fn submit_if_recorded(
     sender: Sender,
     group: String,
     heartbeat: Heartbeat,
-    reply: Option<meta::Reply>,
+    reply: Option<kq_meta::Reply>,
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = sender.to;

@@ -6,12 +6,12 @@
 use super::streams_group_heartbeat::is_enabled;
 use super::{Api, Context};
 use crate::broker::Broker;
-use crate::error::ErrorCode;
-use crate::message;
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_step::Effect;
 
-pub enum StreamsGroupTopologyDescriptionUpdate {}
+pub(crate) enum StreamsGroupTopologyDescriptionUpdate {}
 
 impl Api for StreamsGroupTopologyDescriptionUpdate {
     const KEY: i16 = 93;

@@ -4,12 +4,12 @@
 
 use super::{Api, Context, code_of, required_fields};
 use crate::broker::{Broker, ReplyTo, cx, respond};
-use crate::error::ErrorCode;
-use crate::group::command::{Identity, Sync};
-use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
-use crate::message;
-use crate::step::Effect;
-use crate::wire::{Bytes, Str};
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::{Bytes, Str};
+use kq_group::command::{Identity, Sync};
+use kq_group::{CoordinatorResult, GroupCommand, GroupReply};
+use kq_step::Effect;
 
 pub enum SyncGroup {}
 

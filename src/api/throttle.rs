@@ -28,9 +28,9 @@ use crate::broker::clients::Measure;
 use crate::broker::security::Origin;
 use crate::broker::security::quotas::{ClientRequest, ResponseThrottle, Usage};
 use crate::broker::{Access, Broker};
-use crate::security::acl::Operation;
-use crate::step::Effect;
-use crate::wire::{Chunk, Message};
+use kq_base::wire::{Chunk, Message};
+use kq_security::acl::Operation;
+use kq_step::Effect;
 
 /// The size of a request header without its client id and tagged fields.
 const HEADER_BYTES: usize = 10;

@@ -4,10 +4,10 @@
 use super::add_raft_voter::{error_fields, result_of};
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, VoterChange, cx, respond};
-use crate::message;
-use crate::meta::Reply;
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::wire::Str;
+use kq_meta::Reply;
+use kq_step::Effect;
 
 /// Timeout for the transfer, in milliseconds.
 const CHANGE_MS: i64 = 30_000;

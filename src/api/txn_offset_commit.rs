@@ -11,14 +11,13 @@ use crate::broker::replica_manager::transactions;
 use crate::broker::{
     Broker, Delayed, OrderingClass, ReplyTo, TxnProducer, Verification, VerificationGuard, cx, respond,
 };
-use crate::error::ErrorCode;
-use crate::group::command::{Commit, CommitTopic, Identity};
-use crate::group::{CoordinatorResult, OFFSETS_TOPIC};
-use crate::message;
-use crate::step::Effect;
-use crate::txn::{AddPartitions, Protocol};
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_base::wire::Str;
+use kq_group::command::{Commit, CommitTopic, Identity};
+use kq_group::{CoordinatorResult, OFFSETS_TOPIC};
+use kq_step::Effect;
+use kq_txn::{AddPartitions, Protocol};
 
 pub enum TxnOffsetCommit {}
 
@@ -83,12 +82,7 @@ const PROTOCOL_V2_FROM: i16 = 5;
 /// The first version that names topics by id.
 pub(super) const TOPIC_IDS_FROM: i16 = 6;
 
-pub(super) fn handle(
-    broker: &mut Broker,
-    cx: Context<'_>,
-    request: TxnOffsetCommitRequest<'_>,
-    out: &mut Vec<Effect<'_>>,
-) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: TxnOffsetCommitRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     let mut topics = Vec::with_capacity(request.topics.len());
     let mut commits = Vec::new();

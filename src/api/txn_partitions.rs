@@ -1,10 +1,9 @@
 //! The partition lists of AddPartitionsToTxn and WriteTxnMarkers: checks them, and pairs them with their results.
 
-use crate::error::ErrorCode;
-use crate::meta::Image;
-use crate::txn::TopicPartition;
-use crate::types::Partition;
-use crate::wire::Str;
+use kq_base::types::{ErrorCode, Partition};
+use kq_base::wire::Str;
+use kq_meta::Image;
+use kq_txn::TopicPartition;
 use std::collections::BTreeSet;
 
 /// A partition and its error code, or `None` while the result is pending.
@@ -19,7 +18,7 @@ impl PartitionResults {
     ///
     /// Each pending partition costs a copy of its topic's name, so repeats are dropped, and `budget` limits their
     /// number for the whole request. Those beyond it get a retriable error.
-    pub fn check<'a>(
+    pub(crate) fn check<'a>(
         image: &Image,
         topics: impl Iterator<Item = (Str<'a>, Vec<Partition>)>,
         refusal: impl Fn(&str) -> Option<ErrorCode>,
@@ -52,12 +51,12 @@ impl PartitionResults {
         (PartitionResults(checked), pending)
     }
 
-    pub fn has_errors(&self) -> bool {
+    pub(crate) fn has_errors(&self) -> bool {
         self.0.iter().flat_map(|(_, results)| results).any(|(_, code)| code.is_some())
     }
 
     /// Builds the topics of the response. `codes` has one code for each pending partition, in order.
-    pub fn complete<T, P>(
+    pub(crate) fn complete<T, P>(
         self,
         mut codes: impl Iterator<Item = ErrorCode>,
         topic: impl Fn(Str<'static>, Vec<P>) -> T,

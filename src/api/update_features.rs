@@ -4,11 +4,11 @@
 
 use super::{Api, Context, ServedBy, required_fields};
 use crate::broker::{Broker, ReplyTo, respond};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::meta::{Command, DryRun, FeatureUpdate, LevelChange, Refusal, Reply};
-use crate::step::Effect;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_meta::{Command, DryRun, FeatureUpdate, LevelChange, Refusal, Reply};
+use kq_step::Effect;
 
 pub enum UpdateFeatures {}
 

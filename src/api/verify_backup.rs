@@ -5,11 +5,11 @@ use super::restore_backup::error_fields;
 use super::{Api, Context};
 use crate::broker::backup::{BackupRequest, Findings, Subject};
 use crate::broker::{Broker, ReplyTo, cx, respond};
-use crate::message;
-use crate::meta::Refusal;
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::Uuid;
+use kq_base::wire::Str;
+use kq_meta::Refusal;
+use kq_step::Effect;
 
 pub enum VerifyBackup {}
 

@@ -5,12 +5,11 @@
 use super::share_state::{Outcome, Topics, submit};
 use super::{Api, Context};
 use crate::broker::{Broker, respond};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::share::{self, RecordState, ShareError, ShareState, StateCommand};
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_base::wire::Str;
+use kq_share::{RecordState, ShareError, ShareState, StateCommand};
+use kq_step::Effect;
 
 pub enum WriteShareGroupState {}
 
@@ -93,7 +92,7 @@ fn change(data: &PartitionData) -> Result<ShareState, ShareError> {
         let unknown =
             || ShareError::new(ErrorCode::InvalidRequest, format!("Unknown delivery state {delivery_state}."));
         let state = RecordState::from_code(delivery_state).ok_or_else(unknown)?;
-        batches.push(share::StateBatch { first_offset, last_offset, state, delivery_count });
+        batches.push(kq_share::StateBatch { first_offset, last_offset, state, delivery_count });
     }
     let PartitionData { state_epoch, leader_epoch, start_offset, delivery_complete_count, .. } = *data;
     Ok(ShareState { state_epoch, leader_epoch, start_offset, delivery_complete_count, batches })

@@ -6,13 +6,13 @@
 use super::txn_partitions::PartitionResults;
 use super::{Api, Context, REQUEST_PARTITIONS_MAX};
 use crate::broker::{Broker, MarkerWrite, cx, fan_out, map, respond, write_markers};
-use crate::error::ErrorCode;
-use crate::message;
-use crate::record::Marker;
-use crate::share::SHARE_STATE_TOPIC;
-use crate::step::Effect;
-use crate::txn::{Protocol, STATE_TOPIC};
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::record::Marker;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_share::SHARE_STATE_TOPIC;
+use kq_step::Effect;
+use kq_txn::{Protocol, STATE_TOPIC};
 
 pub enum WriteTxnMarkers {}
 
@@ -63,19 +63,14 @@ message! {
 }
 
 /// The value of a marker's `transaction_version` field.
-pub(super) fn transaction_version(protocol: Protocol) -> i8 {
+pub fn transaction_version(protocol: Protocol) -> i8 {
     match protocol {
         Protocol::V1 => 1,
         Protocol::V2 => 2,
     }
 }
 
-pub(super) fn handle(
-    broker: &mut Broker,
-    cx: Context<'_>,
-    request: WriteTxnMarkersRequest<'_>,
-    out: &mut Vec<Effect<'_>>,
-) {
+pub fn handle(broker: &mut Broker, cx: Context<'_>, request: WriteTxnMarkersRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     if request.markers.is_empty() {
         return to.reply(&WriteTxnMarkersResponse::default(), out);

@@ -4,7 +4,7 @@
 //! or the remote store, so polling those would only load their state into the CPU's cache. Every other input, event and
 //! completion schedules a poll. The simulator checks that a skipped poll would have found nothing.
 
-use crate::types::Millis;
+use kq_base::types::Millis;
 
 #[derive(Debug)]
 pub(crate) struct BackgroundPoll {
@@ -26,28 +26,28 @@ impl BackgroundPoll {
     /// A call during a poll also holds for the next step, because a component may queue work for one that was polled
     /// earlier.
     #[inline]
-    pub fn schedule(&mut self) {
+    pub(crate) fn schedule(&mut self) {
         self.is_scheduled = true;
     }
 
     #[inline]
-    pub fn begin(&mut self, now: Millis) {
+    pub(crate) fn begin(&mut self, now: Millis) {
         self.is_running |= std::mem::take(&mut self.is_scheduled) || self.deadline.is_some_and(|at| at <= now);
     }
 
     #[inline]
-    pub fn is_due(&self) -> bool {
+    pub(crate) fn is_due(&self) -> bool {
         self.is_running || self.is_scheduled
     }
 
-    pub fn end(&mut self, deadline: Option<Millis>) {
+    pub(crate) fn end(&mut self, deadline: Option<Millis>) {
         self.is_running = false;
         self.deadline = deadline;
     }
 
     /// The next timer. It is valid unless a poll [is due](Self::is_due).
     #[inline]
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.deadline
     }
 }

@@ -4,10 +4,10 @@
 //! them. One that cannot blocks its [`OrderingClass`]: later requests of that class are deferred and dispatched again
 //! one by one.
 
-use crate::event::Peer;
-use crate::record::ValidationSummary;
-use crate::step::Effect;
-use crate::types::{ConnId, NodeId};
+use kq_base::event::Peer;
+use kq_base::record::ValidationSummary;
+use kq_base::types::{ConnId, NodeId};
+use kq_step::Effect;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// No new validation is offloaded while this many closed connections have queued appends. No connection limit covers
@@ -16,7 +16,7 @@ const ORPHANED_CONNS_MAX: usize = 128;
 
 /// A class of requests that must not be reordered within a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum OrderingClass {
+pub(crate) enum OrderingClass {
     /// Produce, OffsetCommit and transactional requests. One blocks the class while it is being validated or verified.
     Produce,
     /// Controller requests. One blocks the class until it is answered, because it may have to be forwarded to a new
@@ -35,7 +35,7 @@ struct RequestQueue {
 
 /// A request frame that is buffered to be dispatched again later.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DeferredRequest {
+pub(crate) struct DeferredRequest {
     pub conn: ConnId,
     /// The request's sequence number on its connection.
     pub slot: u64,
@@ -77,7 +77,7 @@ impl Connection {
 
 /// The connections that have any state. One that only produces and fetches normally has none.
 #[derive(Debug, Default)]
-pub struct Connections {
+pub(crate) struct Connections {
     by_id: BTreeMap<ConnId, Connection>,
     /// The number of request queues, and the bytes held by their active and deferred requests.
     queue_count: usize,
@@ -91,17 +91,17 @@ pub struct Connections {
 
 impl Connections {
     /// Bytes held by active and deferred requests.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// Whether any Produce request is active or deferred.
-    pub fn has_appends(&self) -> bool {
+    pub(crate) fn has_appends(&self) -> bool {
         self.by_id.values().any(|connection| connection.queues[OrderingClass::Produce as usize].is_some())
     }
 
     /// Whether this is the connection's active Produce request.
-    pub fn is_active(&self, conn: ConnId, slot: u64) -> bool {
+    pub(crate) fn is_active(&self, conn: ConnId, slot: u64) -> bool {
         self.active_slot(conn) == Some(slot)
     }
 
@@ -112,12 +112,12 @@ impl Connections {
     }
 
     /// Whether a connection is closed but still has queued Produce requests.
-    pub fn is_orphaned(&self, conn: ConnId) -> bool {
+    pub(crate) fn is_orphaned(&self, conn: ConnId) -> bool {
         self.by_id.get(&conn).is_some_and(|connection| connection.is_orphaned)
     }
 
     /// Whether closed connections have left so much work queued that no more is offloaded.
-    pub fn is_overloaded(&self) -> bool {
+    pub(crate) fn is_overloaded(&self) -> bool {
         self.orphaned >= ORPHANED_CONNS_MAX
     }
 
@@ -151,7 +151,7 @@ impl Connections {
     }
 
     /// Defers the request and returns true if another one is active. It is dispatched again by [`Effect::Redispatch`].
-    pub fn defer_if_blocked(
+    pub(crate) fn defer_if_blocked(
         &mut self,
         class: OrderingClass,
         conn: ConnId,
@@ -167,7 +167,7 @@ impl Connections {
     }
 
     /// Makes a request the active one of its class, holding `bytes` of memory.
-    pub fn acquire(&mut self, class: OrderingClass, conn: ConnId, slot: u64, bytes: usize) {
+    pub(crate) fn acquire(&mut self, class: OrderingClass, conn: ConnId, slot: u64, bytes: usize) {
         let queue = &mut self.by_id.entry(conn).or_default().queues[class as usize];
         self.queue_count += usize::from(queue.is_none());
         let queue = queue.get_or_insert_default();
@@ -177,7 +177,7 @@ impl Connections {
     }
 
     /// Releases a request that has taken effect or was dropped. If it was active, the next one is dispatched.
-    pub fn release(&mut self, conn: ConnId, slot: u64, out: &mut Vec<Effect<'_>>) {
+    pub(crate) fn release(&mut self, conn: ConnId, slot: u64, out: &mut Vec<Effect<'_>>) {
         let Some(connection) = self.by_id.get_mut(&conn) else { return };
         let is_active = |queue: &&mut Option<RequestQueue>| queue.as_ref().is_some_and(|queue| queue.slot == slot);
         let Some(entry) = connection.queues.iter_mut().find(is_active) else { return };
@@ -198,7 +198,7 @@ impl Connections {
     }
 
     /// Releases the requests that are answered in `out[from..]`.
-    pub fn release_completed(&mut self, from: usize, out: &mut Vec<Effect<'_>>) {
+    pub(crate) fn release_completed(&mut self, from: usize, out: &mut Vec<Effect<'_>>) {
         if self.queue_count == 0 {
             return;
         }
@@ -210,40 +210,40 @@ impl Connections {
     }
 
     /// Records that a broker registered or sent a heartbeat on this connection.
-    pub fn mark_broker_connection(&mut self, conn: ConnId, broker: NodeId) {
+    pub(crate) fn mark_broker_connection(&mut self, conn: ConnId, broker: NodeId) {
         self.by_id.entry(conn).or_default().broker = Some(broker);
     }
 
-    pub fn is_broker_connection(&self, conn: ConnId) -> bool {
+    pub(crate) fn is_broker_connection(&self, conn: ConnId) -> bool {
         self.by_id.get(&conn).is_some_and(|connection| connection.broker.is_some())
     }
 
-    pub fn has_connection_from(&self, broker: NodeId) -> bool {
+    pub(crate) fn has_connection_from(&self, broker: NodeId) -> bool {
         self.by_id.values().any(|connection| connection.broker == Some(broker))
     }
 
     /// Marks a connection to a controller listener as a client's. Clients are recognized by ApiVersions, which nodes
     /// never send.
-    pub fn mark_controller_client(&mut self, conn: ConnId) {
+    pub(crate) fn mark_controller_client(&mut self, conn: ConnId) {
         self.by_id.entry(conn).or_default().is_controller_client = true;
     }
 
-    pub fn is_controller_client(&self, conn: ConnId) -> bool {
+    pub(crate) fn is_controller_client(&self, conn: ConnId) -> bool {
         self.by_id.get(&conn).is_some_and(|connection| connection.is_controller_client)
     }
 
-    pub fn confirm_leadership(&mut self, conn: ConnId, slot: u64) {
+    pub(crate) fn confirm_leadership(&mut self, conn: ConnId, slot: u64) {
         self.by_id.entry(conn).or_default().confirmed.insert(slot);
     }
 
     /// Whether the leadership check for this request has succeeded. Consumes the confirmation.
-    pub fn take_leadership_confirmation(&mut self, conn: ConnId, slot: u64) -> bool {
+    pub(crate) fn take_leadership_confirmation(&mut self, conn: ConnId, slot: u64) -> bool {
         self.by_id.get_mut(&conn).is_some_and(|connection| connection.confirmed.remove(&slot))
     }
 
     /// Drops a closed connection, and returns the broker that used it. Its Produce requests stay queued, for those with
     /// `acks=0`.
-    pub fn disconnected(&mut self, conn: ConnId) -> Option<NodeId> {
+    pub(crate) fn disconnected(&mut self, conn: ConnId) -> Option<NodeId> {
         self.decompressed_bytes.remove(&conn);
         let Connection { queues: [produce, controller], broker, is_orphaned, .. } = self.by_id.remove(&conn)?;
         if let Some(queue) = controller {

@@ -10,28 +10,27 @@ use super::share::StateCall;
 use super::share::dead_letter::DeadLetters;
 use super::topic_creation::CREATION_MS;
 use super::txn::{MarkerWrite, TxnResult};
-use crate::change_log::{Change, ChangeLog};
-use crate::collections::SmallMap;
-use crate::config::group_config::GroupConfig;
-use crate::config::streams::StreamsSettings;
-use crate::config::{BrokerSettings, ShareGroupSettings, TopicSettings};
-use crate::error::ErrorCode;
-use crate::event::{Level, QueryResult, Read, StorageQuery};
-use crate::group::GroupReply;
-use crate::log_message::LogMessage;
-use crate::meta::{Command, Image, Reply, ResourceType};
-use crate::record::job::{RecordJob, RecordJobResult};
-use crate::share::{ShareError, SharePartitionKey, StateRequest, StateResult};
-use crate::step::{Channel, Effect, RemoteJob};
-use crate::txn::Markers;
-use crate::types::{LogId, Millis, NodeId, Offset, Uuid};
+use kq_base::collections::SmallMap;
+use kq_base::event::{Level, QueryResult, Read, StorageQuery};
+use kq_base::monitoring::change_log::{Change, ChangeLog};
+use kq_base::monitoring::log_message::LogMessage;
+use kq_base::record::job::{RecordJob, RecordJobResult};
+use kq_base::types::{ErrorCode, LogId, Millis, NodeId, Offset, Uuid};
+use kq_config::group_config::GroupConfig;
+use kq_config::streams::StreamsSettings;
+use kq_config::{BrokerSettings, ShareGroupSettings, TopicSettings};
+use kq_group::GroupReply;
+use kq_meta::{Command, Image, Reply, ResourceType};
+use kq_share::{ShareError, SharePartitionKey, StateRequest, StateResult};
+use kq_step::{Channel, Effect, RemoteJob};
+use kq_txn::Markers;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 /// The state that all components read. Only the broker changes it.
 #[derive(Debug)]
-pub struct NodeState {
+pub(crate) struct NodeState {
     /// The time of the current step.
     pub now: Millis,
     /// Wall-clock time; 0 if unknown. It is for timestamps, never for deadlines.
@@ -68,10 +67,10 @@ pub struct NodeState {
     /// State changes that are yet to be logged.
     pub(crate) changes: RefCell<ChangeLog>,
     /// By the index of the log directory. Empty if the driver does not watch them.
-    pub(crate) dir_health: SmallMap<usize, crate::health::DirHealth>,
+    pub(crate) dir_health: SmallMap<usize, kq_base::monitoring::health::DirHealth>,
     pub(crate) log_sizes: LogSizes,
     pub(crate) memory: super::memory::MemoryAccount,
-    pub(crate) tuning: crate::flow::Tuning,
+    pub(crate) tuning: kq_flow::Tuning,
     /// When each broker was last fenced without a controlled shutdown.
     pub(super) failed_at: BTreeMap<NodeId, Millis>,
     pub(super) departures: super::departures::Departures,
@@ -112,24 +111,24 @@ impl NodeState {
     }
 
     /// Whether this process's registration has been replayed, with any broker epoch.
-    pub fn is_registered(&self) -> bool {
+    pub(crate) fn is_registered(&self) -> bool {
         self.image.broker(self.node).is_some_and(|known| known.incarnation == self.incarnation)
     }
 
     /// Whether leaders send consumers to followers (KIP-392).
     pub(crate) fn do_followers_serve_consumers(&self) -> bool {
-        self.settings.cluster.replica.selector == crate::config::ReplicaSelector::RackAware
+        self.settings.cluster.replica.selector == kq_config::ReplicaSelector::RackAware
     }
 
     /// A topic's settings: its overrides over the broker's defaults.
-    pub fn topic_settings(&self, topic: &str) -> Arc<TopicSettings> {
+    pub(crate) fn topic_settings(&self, topic: &str) -> Arc<TopicSettings> {
         let overrides = self.image.overrides(ResourceType::Topic, topic);
         let mut settings = match overrides.is_empty() {
             true => self.settings.topic.clone(),
             false => TopicSettings::in_force(&self.settings, overrides),
         };
         // These topics are backed up as their coordinators' state.
-        if crate::types::is_coordinator_topic(topic) {
+        if kq_base::types::is_coordinator_topic(topic) {
             settings.remote = Default::default();
         }
         Arc::new(settings)
@@ -152,7 +151,7 @@ impl NodeState {
     }
 
     /// A share group's settings: its overrides over the broker's defaults.
-    pub fn share_group_settings(&self, group: &str) -> ShareGroupSettings {
+    pub(crate) fn share_group_settings(&self, group: &str) -> ShareGroupSettings {
         self.group_settings(group, |settings| settings.share.clone())
     }
 
@@ -167,7 +166,7 @@ impl NodeState {
     }
 
     /// The time by the broker's clock and by the wall clock, earlier one first: they may be hours apart.
-    pub fn clocks(&self) -> (Millis, Millis) {
+    pub(crate) fn clocks(&self) -> (Millis, Millis) {
         let wall = self.wall_time();
         (self.now.min(wall), self.now.max(wall))
     }
@@ -175,7 +174,7 @@ impl NodeState {
 
 /// Startup progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StartupState {
+pub(crate) enum StartupState {
     /// The metadata log is being read.
     Metadata,
     /// Partition logs are being opened.
@@ -188,7 +187,7 @@ pub enum StartupState {
 
 /// The lifecycle and the controller as of the moment the context was made.
 #[derive(Clone, Copy, Debug)]
-pub struct Status {
+pub(crate) struct Status {
     pub startup: StartupState,
     /// -1 before registration.
     pub broker_epoch: i64,
@@ -201,11 +200,11 @@ pub struct Status {
 }
 
 impl Status {
-    pub fn logs_loaded(self) -> bool {
+    pub(crate) fn logs_loaded(self) -> bool {
         matches!(self.startup, StartupState::Joining | StartupState::Ready)
     }
 
-    pub fn is_ready(self) -> bool {
+    pub(crate) fn is_ready(self) -> bool {
         self.startup == StartupState::Ready
     }
 }
@@ -220,7 +219,7 @@ pub(crate) enum Event {
     /// A command for the active controller, local or remote, with its deadline.
     ControllerCommand(Box<(Millis, Command, ControllerCall)>),
     /// A report for a remote controller, with its deadline.
-    BackupReport(Box<(Millis, super::backup::Report)>, Callback<Option<crate::meta::Reply>>),
+    BackupReport(Box<(Millis, super::backup::Report)>, Callback<Option<kq_meta::Reply>>),
 
     /// [`NodeState::dir_health`] has news of this directory.
     DirHealth(usize),
@@ -340,7 +339,7 @@ impl Event {
 }
 
 /// The context of one call to a component. `'a` is the lifetime of the record bytes that effects may borrow.
-pub struct Cx<'s, 'a> {
+pub(crate) struct Cx<'s, 'a> {
     pub now: Millis,
     pub node: NodeId,
     pub settings: &'s Arc<BrokerSettings>,
@@ -382,45 +381,45 @@ impl<'s, 'a> Cx<'s, 'a> {
         self.events.push_back(event);
     }
 
-    pub fn log(&mut self, level: Level, message: String) {
+    pub(crate) fn log(&mut self, level: Level, message: String) {
         self.out.push(Effect::Log { level, message });
     }
 
     /// Continues an operation with `result`, after the current component returns.
-    pub fn complete<T: Send + 'static>(&mut self, operation: Callback<T>, result: T) {
+    pub(crate) fn complete<T: Send + 'static>(&mut self, operation: Callback<T>, result: T) {
         self.emit(Event::Completed(Completion::new(operation, result)));
     }
 
     /// Completes one partition of an operation, and the operation if that was the last.
-    pub fn complete_part(&mut self, token: Token, index: usize, status: PartitionStatus) {
+    pub(crate) fn complete_part(&mut self, token: Token, index: usize, status: PartitionStatus) {
         if let Some((operation, parts)) = self.purgatory.complete_part(token, index, status) {
             self.emit(Event::PartitionsCompleted(operation, parts));
         }
     }
 
     /// Completes a controller command, unless it has timed out.
-    pub fn complete_command(&mut self, token: Token, reply: Option<Reply>) {
+    pub(crate) fn complete_command(&mut self, token: Token, reply: Option<Reply>) {
         if let Some(Waiting::Controller(operation)) = self.purgatory.take(token) {
             self.complete(operation, reply);
         }
     }
 
     /// Completes a group command, unless it has timed out.
-    pub fn complete_group_command(&mut self, token: Token, result: Result<GroupReply, ErrorCode>) {
+    pub(crate) fn complete_group_command(&mut self, token: Token, result: Result<GroupReply, ErrorCode>) {
         if let Some(Waiting::Group(operation)) = self.purgatory.take(token) {
             self.complete(operation, result);
         }
     }
 
     /// Completes a transaction command, unless it has timed out.
-    pub fn complete_txn_command(&mut self, token: Token, result: TxnResult) {
+    pub(crate) fn complete_txn_command(&mut self, token: Token, result: TxnResult) {
         if let Some(Waiting::Txn(operation)) = self.purgatory.take(token) {
             self.complete(operation, result);
         }
     }
 
     /// Completes a share coordinator's command, unless it has timed out.
-    pub fn complete_state_command(&mut self, token: Token, result: StateResult) {
+    pub(crate) fn complete_state_command(&mut self, token: Token, result: StateResult) {
         if let Some(Waiting::ShareState(operation)) = self.purgatory.take(token) {
             self.complete(operation, result);
         }
@@ -428,7 +427,7 @@ impl<'s, 'a> Cx<'s, 'a> {
 
     /// Sends a command to the coordinator of a share-partition. `operation` gets the result once it is committed, or
     /// COORDINATOR_NOT_AVAILABLE after a bounded time of retries. Calls that are in flight together may be reordered.
-    pub fn call_share_coordinator(
+    pub(crate) fn call_share_coordinator(
         &mut self,
         key: SharePartitionKey,
         command: impl Into<StateRequest>,
@@ -439,7 +438,7 @@ impl<'s, 'a> Cx<'s, 'a> {
     }
 
     /// Wakes a follower's fetch, unless it has timed out.
-    pub fn complete_fetch(&mut self, token: Token, reason: WakeReason) {
+    pub(crate) fn complete_fetch(&mut self, token: Token, reason: WakeReason) {
         if let Some(Waiting::Fetch { operation }) = self.purgatory.take(token) {
             self.complete(operation, reason);
         }
@@ -447,27 +446,27 @@ impl<'s, 'a> Cx<'s, 'a> {
 
     /// Writes a dead letter for each offset. `operation` succeeds once they are committed, or at once if the group has
     /// no dead-letter topic.
-    pub fn write_dead_letters(&mut self, range: DeadLetters, operation: Callback<Result<(), ShareError>>) {
+    pub(crate) fn write_dead_letters(&mut self, range: DeadLetters, operation: Callback<Result<(), ShareError>>) {
         self.emit(Event::WriteDeadLetters(Box::new(range), operation));
     }
 
-    pub fn query_storage(&mut self, question: StorageQuery, call: StorageCall) {
+    pub(crate) fn query_storage(&mut self, question: StorageQuery, call: StorageCall) {
         self.query_storage_then(question, Box::new(call));
     }
 
-    pub fn query_storage_then(&mut self, question: StorageQuery, operation: Callback<QueryResult>) {
+    pub(crate) fn query_storage_then(&mut self, question: StorageQuery, operation: Callback<QueryResult>) {
         let token = self.purgatory.put(Waiting::Storage(operation), None);
         self.out.push(Effect::Query { token, question });
     }
 
     /// Runs a job on a worker thread.
-    pub fn process(&mut self, job: RecordJob, operation: Callback<RecordJobResult>) {
+    pub(crate) fn process(&mut self, job: RecordJob, operation: Callback<RecordJobResult>) {
         let token = self.purgatory.put(Waiting::Records(operation), None);
         self.out.push(Effect::Process { token, job: Box::new(job) });
     }
 
     /// Sends a command to the active controller, with the default timeout.
-    pub fn send_to_controller(&mut self, command: Command, call: ControllerCall) {
+    pub(crate) fn send_to_controller(&mut self, command: Command, call: ControllerCall) {
         self.send_to_controller_until(
             self.now.saturating_add(self.settings.cluster.request_timeout_ms.max(1)),
             command,
@@ -477,7 +476,7 @@ impl<'s, 'a> Cx<'s, 'a> {
 
     /// Sends a command that creates a coordinator's topic or enables its feature. The client's fetches may wait behind the
     /// request that needs it, so the command fails soon, and at once if there is no controller. Clients try again.
-    pub fn send_first_use(&mut self, command: Command, call: ControllerCall) {
+    pub(crate) fn send_first_use(&mut self, command: Command, call: ControllerCall) {
         if self.status.controller.is_none() {
             return self.complete(Box::new(call), None);
         }
@@ -485,7 +484,7 @@ impl<'s, 'a> Cx<'s, 'a> {
         self.send_to_controller_until(self.now.saturating_add(wait_ms), command, call);
     }
 
-    pub fn send_to_controller_until(&mut self, deadline: Millis, command: Command, call: ControllerCall) {
+    pub(crate) fn send_to_controller_until(&mut self, deadline: Millis, command: Command, call: ControllerCall) {
         self.emit(Event::ControllerCommand(Box::new((deadline, command, call))));
     }
 }

@@ -12,18 +12,17 @@ use super::share::dead_letter::{DeadLetterJob, Decompression};
 use super::share::{Attempt, CallResult, SharePartitionCall};
 use super::txn::MarkerDelivery;
 use super::{Broker, Cx, MirrorInput, cx};
-use crate::error::ErrorCode;
-use crate::event::{CloseKind, Level, QueryResult};
-use crate::meta::Reply;
-use crate::record::job::RecordJobResult;
-use crate::replica::IsrChange;
-use crate::share::{ShareError, StateResult};
-use crate::step::{Channel, Effect};
-use crate::types::{ConnId, LogId, NodeId, Uuid};
+use kq_base::event::{CloseKind, Level, QueryResult};
+use kq_base::record::job::RecordJobResult;
+use kq_base::types::{ConnId, ErrorCode, LogId, NodeId, Uuid};
+use kq_meta::Reply;
+use kq_replica::IsrChange;
+use kq_share::{ShareError, StateResult};
+use kq_step::{Channel, Effect};
 
 /// Why a command was sent to the controller.
 #[derive(Debug)]
-pub enum ControllerCall {
+pub(crate) enum ControllerCall {
     Registration,
     Heartbeat {
         wants_shutdown: bool,
@@ -132,7 +131,7 @@ impl Delayed<Option<Reply>> for ControllerCall {
 
 /// Why storage was queried.
 #[derive(Debug)]
-pub enum StorageCall {
+pub(crate) enum StorageCall {
     /// Marks the end of this pass's writes, after which a follower's fetch is answered.
     WakeFollower(NodeId),
     /// Reads the records that get dead letters.
@@ -190,7 +189,7 @@ impl Delayed<StateResult> for Attempt {
 }
 
 /// An operation that continues in the remote log manager.
-pub fn remote_call<T>(
+pub(crate) fn remote_call<T>(
     resume: impl FnOnce(&mut RemoteLogManager, &mut Cx<'_, '_>, &mut ReplicaManager, T) + Send + 'static,
 ) -> Callback<T> {
     struct RemoteCall<F>(F);
@@ -238,7 +237,7 @@ pub(super) fn to_backups<T>(convert: impl FnOnce(T) -> BackupResult + Send + 'st
 }
 
 /// Replies to commands that created partitions. They wait for the new logs to open.
-pub struct DelayedCreate(pub Vec<(Token, Reply)>);
+pub(crate) struct DelayedCreate(pub Vec<(Token, Reply)>);
 
 impl Delayed<Vec<PartitionStatus>> for DelayedCreate {
     fn complete(self: Box<Self>, broker: &mut Broker, _: Vec<PartitionStatus>, out: &mut Vec<Effect<'_>>) {
@@ -247,7 +246,7 @@ impl Delayed<Vec<PartitionStatus>> for DelayedCreate {
 }
 
 /// An operation whose result goes to the mirrors.
-pub fn to_mirrors<T>(convert: impl FnOnce(T) -> MirrorInput + Send + 'static) -> Callback<T> {
+pub(crate) fn to_mirrors<T>(convert: impl FnOnce(T) -> MirrorInput + Send + 'static) -> Callback<T> {
     struct ToMirrors<F>(F);
     impl<T, F: FnOnce(T) -> MirrorInput + Send> Delayed<T> for ToMirrors<F> {
         fn complete(self: Box<Self>, broker: &mut Broker, result: T, _: &mut Vec<Effect<'_>>) {

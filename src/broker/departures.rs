@@ -3,8 +3,8 @@
 //! A broker that stops cleanly answers its requests or closes their connections. One that is lost may leave its clients
 //! waiting until their requests time out. A broker whose replica is removed may be hanging too, unnoticed by the new leader.
 
-use crate::meta::{Image, MetadataRecord};
-use crate::types::{Millis, NodeId};
+use kq_base::types::{Millis, NodeId};
+use kq_meta::{Image, MetadataRecord};
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
@@ -17,7 +17,7 @@ pub(crate) struct Departures {
 
 impl Departures {
     /// Call before `record` is applied to `image`.
-    pub fn observe(&mut self, now: Millis, image: &Image, session_timeout_ms: Millis, record: &MetadataRecord) {
+    pub(crate) fn observe(&mut self, now: Millis, image: &Image, session_timeout_ms: Millis, record: &MetadataRecord) {
         match record {
             MetadataRecord::BrokerChange(change) => {
                 let Some(broker) = image.broker(change.broker_id) else { return };
@@ -53,11 +53,11 @@ impl Departures {
         }
     }
 
-    pub fn observe_snapshot(&mut self, now: Millis) {
+    pub(crate) fn observe_snapshot(&mut self, now: Millis) {
         self.unclean_at = Some(now);
     }
 
-    pub fn has_unclean_since(&self, since: Millis) -> bool {
+    pub(crate) fn has_unclean_since(&self, since: Millis) -> bool {
         self.unclean_at.is_some_and(|at| at >= since)
     }
 }

@@ -1,12 +1,11 @@
 //! [`EpochQuery`]: asks another broker's replica about a leader epoch.
 
 use super::peer_queue::PeerCall;
-use crate::error::ErrorCode;
-use crate::types::{Epoch, Offset, Partition};
+use kq_base::types::{Epoch, ErrorCode, Offset, Partition};
 
 /// One partition of an OffsetForLeaderEpoch request. The result is the offset at which `epoch` ends.
 #[derive(Clone, Debug)]
-pub struct EpochQuery {
+pub(crate) struct EpochQuery {
     pub topic: String,
     pub partition: Partition,
     /// The replica refuses the query unless it is in this leader epoch.
@@ -14,7 +13,7 @@ pub struct EpochQuery {
     pub epoch: Epoch,
 }
 
-pub type EpochEnd = Result<Offset, ErrorCode>;
+pub(crate) type EpochEnd = Result<Offset, ErrorCode>;
 
 impl PeerCall for EpochQuery {
     type Output = EpochEnd;

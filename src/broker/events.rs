@@ -7,10 +7,10 @@ use super::fetch::LogChange;
 use super::purgatory::{Callback, Waiting, WakeReason};
 use super::reader_turns::ReaderTask;
 use super::{Broker, cx, write_markers};
-use crate::event::{DisconnectReason, Level, QueryResult, StorageQuery};
-use crate::meta::{Command, Reply};
-use crate::step::{Channel, Effect};
-use crate::types::{ConnId, LogId, Millis, NodeId, Offset, is_coordinator_topic};
+use kq_base::event::{DisconnectReason, Level, QueryResult, StorageQuery};
+use kq_base::types::{ConnId, LogId, Millis, NodeId, Offset, is_coordinator_topic};
+use kq_meta::{Command, Reply};
+use kq_step::{Channel, Effect};
 
 impl Broker {
     /// Routes all pending events, and those that they cause.

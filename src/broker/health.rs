@@ -12,15 +12,15 @@ use super::replica_manager::{coordinator_logs, log_start, loss};
 use super::set_aside::SetAside;
 use super::share::SharePartitionManager;
 use super::{MetadataLog, NodeState, ReplicaManager};
-use crate::log_message::list;
+use kq_base::monitoring::log_message::list;
 
-use crate::collections::{SharedSort, SmallMap};
-use crate::flow::Tuning;
-use crate::health::{CertificateExpiry, DirHealth, Problem};
-use crate::memory::Pool;
-use crate::meta::mirror::State as MirrorState;
-use crate::metrics::{self, Sink};
-use crate::types::{Millis, NodeId};
+use kq_base::collections::{SharedSort, SmallMap};
+use kq_base::limits::Pool;
+use kq_base::monitoring::health::{CertificateExpiry, DirHealth, Problem};
+use kq_base::monitoring::metrics::{self, Sink};
+use kq_base::types::{Millis, NodeId};
+use kq_flow::Tuning;
+use kq_meta::mirror::State as MirrorState;
 use std::collections::BTreeMap;
 
 /// A switch that runs fences a cluster for a few seconds.
@@ -55,11 +55,11 @@ pub(crate) struct StandbyProblem {
 }
 
 impl Evidence {
-    pub fn set_standby_problems(&mut self, now: Millis, node: NodeId, problems: Vec<StandbyProblem>) {
+    pub(crate) fn set_standby_problems(&mut self, now: Millis, node: NodeId, problems: Vec<StandbyProblem>) {
         self.standbys.insert(node, (now, problems));
     }
 
-    pub fn standby_problems(&self, state: &NodeState) -> impl Iterator<Item = &StandbyProblem> {
+    pub(crate) fn standby_problems(&self, state: &NodeState) -> impl Iterator<Item = &StandbyProblem> {
         let since = state.now.saturating_sub(state.settings.cluster.quorum_fetch_timeout_ms.saturating_mul(2));
         self.standbys.values().filter(move |(at, _)| *at >= since).flat_map(|(_, problems)| problems)
     }
@@ -348,7 +348,7 @@ impl HealthView<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::DiskSpace;
+    use kq_base::types::DiskSpace;
 
     #[test]
     fn a_directory_reports_its_most_basic_problem() {

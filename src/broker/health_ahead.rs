@@ -3,18 +3,18 @@
 //! Only one node reports a topic, so that each is counted once.
 
 use super::health::HealthView;
-use crate::config::key::declared;
-use crate::health::{CertificateExpiry, Problem, RENEWAL_DAYS};
-use crate::meta::ResourceType;
-use crate::meta::controller::static_min_isr;
-use crate::meta::quorum::Voter;
-use crate::meta::replication_index::PartitionCounts;
-use crate::metrics::{self, Sink};
-use crate::placement::redundancy::{
+use kq_base::monitoring::health::{CertificateExpiry, Problem, RENEWAL_DAYS};
+use kq_base::monitoring::metrics::{self, Sink};
+use kq_base::types::{NodeId, TopicId};
+use kq_config::declared;
+use kq_meta::ResourceType;
+use kq_meta::controller::static_min_isr;
+use kq_meta::quorum::Voter;
+use kq_meta::replication_index::PartitionCounts;
+use kq_placement::redundancy::{
     cannot_spare_replica, configured_factors, internal_topics, raised_internal_factor, spare_replica_hint,
 };
-use crate::placement::voters::VitalRack;
-use crate::types::{NodeId, TopicId};
+use kq_placement::voters::VitalRack;
 use std::collections::BTreeSet;
 
 const DAY_MS: u64 = 86_400_000;

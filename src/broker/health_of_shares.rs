@@ -1,10 +1,10 @@
 //! The warnings about share groups. They quote no setting, because reading them needs no right to a group or a topic.
 
 use super::health::HealthView;
-use crate::config::{excerpt, shell_quoted};
-use crate::health::Problem;
-use crate::share::SharePartitionKey;
-use crate::types::{Millis, Partition, TopicId};
+use kq_base::monitoring::health::Problem;
+use kq_base::types::{Millis, Partition, TopicId};
+use kq_config::{excerpt, shell_quoted};
+use kq_share::SharePartitionKey;
 
 /// Maximum number of warnings of each kind, whose number clients choose.
 const SHARE_WARNINGS_MAX: usize = 20;

@@ -1,7 +1,7 @@
 //! [`InFlightRequests`]: the requests on one channel that wait for a response from another broker.
 
-use crate::collections::SmallMap;
-use crate::types::{Millis, NodeId};
+use kq_base::collections::SmallMap;
+use kq_base::types::{Millis, NodeId};
 use std::collections::VecDeque;
 
 /// A channel is reset when its oldest request has waited this long.
@@ -10,7 +10,7 @@ const RESPONSE_TIMEOUT_MS: Millis = 10_000;
 /// The correlation ids of a broker's calls. All channels draw from one sequence, as in Kafka's `NetworkClient`, so no
 /// two requests in flight have the same id.
 #[derive(Debug, Default)]
-pub struct CorrelationIds {
+pub(crate) struct CorrelationIds {
     last: i32,
 }
 
@@ -36,7 +36,7 @@ impl<R> SentRequest<R> {
 
 /// The requests in flight on one channel. `R` is the part of a request that is needed to handle its response.
 #[derive(Debug)]
-pub struct InFlightRequests<R> {
+pub(crate) struct InFlightRequests<R> {
     /// By broker, oldest first, which is the order of the responses. No queue is empty.
     requests: SmallMap<NodeId, VecDeque<SentRequest<R>>>,
 }
@@ -49,14 +49,14 @@ impl<R> Default for InFlightRequests<R> {
 
 impl<R> InFlightRequests<R> {
     /// Records a request that is being sent, and returns its correlation id.
-    pub fn push(&mut self, now: Millis, ids: &mut CorrelationIds, node: NodeId, contents: R) -> i32 {
+    pub(crate) fn push(&mut self, now: Millis, ids: &mut CorrelationIds, node: NodeId, contents: R) -> i32 {
         let correlation_id = ids.allocate();
         self.requests.get_or_insert_default(node).push_back(SentRequest { correlation_id, sent_at: now, contents });
         correlation_id
     }
 
     /// Removes the oldest request to a broker, whose response has arrived.
-    pub fn pop(&mut self, node: NodeId) -> Option<R> {
+    pub(crate) fn pop(&mut self, node: NodeId) -> Option<R> {
         let queue = self.requests.get_mut(&node)?;
         let oldest = queue.pop_front().expect("no queue is empty");
         if queue.is_empty() {
@@ -66,54 +66,54 @@ impl<R> InFlightRequests<R> {
     }
 
     /// Removes all requests to a broker, and returns them from the oldest to the newest.
-    pub fn remove_all(&mut self, node: NodeId) -> Vec<R> {
+    pub(crate) fn remove_all(&mut self, node: NodeId) -> Vec<R> {
         self.requests.remove(&node).into_iter().flatten().map(|request| request.contents).collect()
     }
 
     /// The correlation id of the response that is expected next from a broker.
-    pub fn expected(&self, node: NodeId) -> Option<i32> {
+    pub(crate) fn expected(&self, node: NodeId) -> Option<i32> {
         Some(self.requests.get(&node)?.front()?.correlation_id)
     }
 
     /// When the oldest request to a broker was sent.
-    pub fn oldest_sent_at(&self, node: NodeId) -> Option<Millis> {
+    pub(crate) fn oldest_sent_at(&self, node: NodeId) -> Option<Millis> {
         Some(self.requests.get(&node)?.front()?.sent_at)
     }
 
-    pub fn oldest(&self, node: NodeId) -> Option<&R> {
+    pub(crate) fn oldest(&self, node: NodeId) -> Option<&R> {
         Some(&self.requests.get(&node)?.front()?.contents)
     }
 
-    pub fn newest(&self, node: NodeId) -> Option<&R> {
+    pub(crate) fn newest(&self, node: NodeId) -> Option<&R> {
         Some(&self.requests.get(&node)?.back()?.contents)
     }
 
     /// The number of requests in flight to a broker.
-    pub fn count(&self, node: NodeId) -> usize {
+    pub(crate) fn count(&self, node: NodeId) -> usize {
         self.requests.get(&node).map_or(0, VecDeque::len)
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.requests.is_empty()
     }
 
     /// The brokers that have a request in flight, in ascending order.
-    pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = NodeId> {
         self.requests.keys().copied()
     }
 
     /// The requests to all brokers.
-    pub fn iter(&self) -> impl Iterator<Item = &R> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &R> {
         self.requests.values().flatten().map(|request| &request.contents)
     }
 
     /// The time at which the next request times out.
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.requests.values().filter_map(VecDeque::front).map(SentRequest::deadline).min()
     }
 
     /// Whether the oldest request to a broker has timed out.
-    pub fn is_overdue(&self, now: Millis, node: NodeId) -> bool {
+    pub(crate) fn is_overdue(&self, now: Millis, node: NodeId) -> bool {
         self.requests.get(&node).and_then(VecDeque::front).is_some_and(|oldest| oldest.deadline() <= now)
     }
 }

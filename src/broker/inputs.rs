@@ -5,12 +5,11 @@ use super::memory::StateKind;
 use super::purgatory::{Token, Waiting, WakeReason};
 use super::replica_manager::{checkpoints, cleanup, damage, log_dirs, log_start};
 use super::{Broker, META_LOG, cx};
-use crate::error::ErrorCode;
-use crate::event::DisconnectReason;
-use crate::planted::Flaw;
-use crate::security::principal::Principal;
-use crate::step::{Channel, ConnectionFact, Effect, FailedLogin, Input};
-use crate::types::{ConnId, Millis, NodeId};
+use kq_base::event::DisconnectReason;
+use kq_base::simulation::Flaw;
+use kq_base::types::{ConnId, ErrorCode, Millis, NodeId};
+use kq_security::principal::Principal;
+use kq_step::{Channel, ConnectionFact, Effect, FailedLogin, Input};
 
 impl Broker {
     /// Starts the broker by opening the metadata log, which drives the rest of startup.

@@ -1,7 +1,7 @@
 //! [`LogSizes`]: the latest measurement of the open logs.
 
 use super::Replicas;
-use crate::types::{LogId, Offset};
+use kq_base::types::{LogId, Offset};
 use std::ops::Range;
 
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub(crate) struct LogSize {
 pub(crate) struct LogSizes(Vec<LogSize>);
 
 impl LogSizes {
-    /// Takes the content of [`Input::LogSizes`](crate::step::Input::LogSizes).
+    /// Takes the content of [`Input::LogSizes`](kq_step::Input::LogSizes).
     pub(super) fn new(sizes: &[(LogId, u64)], replicas: &Replicas) -> LogSizes {
         let with_offsets = |&(log, bytes): &(LogId, u64)| {
             let open = replicas.hosted(log).and_then(|hosted| hosted.open_replica());
@@ -26,11 +26,11 @@ impl LogSizes {
         LogSizes(sizes.iter().map(with_offsets).collect())
     }
 
-    pub fn get(&self, log: LogId) -> Option<&LogSize> {
+    pub(crate) fn get(&self, log: LogId) -> Option<&LogSize> {
         self.0.get(self.0.binary_search_by_key(&log, |size| size.log).ok()?)
     }
 
-    pub fn all(&self) -> &[LogSize] {
+    pub(crate) fn all(&self) -> &[LogSize] {
         &self.0
     }
 }

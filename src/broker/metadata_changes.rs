@@ -3,12 +3,12 @@
 
 use super::context::NodeState;
 use super::metrics::Counters;
-use crate::change_log::Change;
-use crate::config::{group_config, table, topic};
-use crate::log_message::{LogMessage, list};
-use crate::meta::record::{BrokerRegistrationChangeRecord, ConfigRecord, PartitionChangeRecord};
-use crate::meta::{Image, LEADER_UNCHANGED, MetadataRecord, NO_LEADER, PartitionImage, ResourceType, directory};
-use crate::types::{NodeId, TopicId};
+use kq_base::monitoring::change_log::Change;
+use kq_base::monitoring::log_message::{LogMessage, list};
+use kq_base::types::{NodeId, TopicId};
+use kq_config::{group_config, table, topic};
+use kq_meta::record::{BrokerRegistrationChangeRecord, ConfigRecord, PartitionChangeRecord};
+use kq_meta::{Image, LEADER_UNCHANGED, MetadataRecord, NO_LEADER, PartitionImage, ResourceType, directory};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What a record's description needs from the rest of its batch.
@@ -23,7 +23,7 @@ pub(super) struct BatchChanges {
 }
 
 impl BatchChanges {
-    pub fn new(records: &[MetadataRecord], is_controller: bool) -> Self {
+    pub(crate) fn new(records: &[MetadataRecord], is_controller: bool) -> Self {
         let mut batch = BatchChanges { is_controller, ..BatchChanges::default() };
         for record in records {
             match record {
@@ -39,7 +39,7 @@ impl BatchChanges {
     }
 
     /// Reports the record that is replayed next.
-    pub fn report(&mut self, state: &NodeState, counters: &mut Counters, record: &MetadataRecord) {
+    pub(crate) fn report(&mut self, state: &NodeState, counters: &mut Counters, record: &MetadataRecord) {
         let image = &state.image;
         match record {
             MetadataRecord::Topic(r) => {
@@ -216,8 +216,8 @@ fn report_setting(state: &NodeState, r: &ConfigRecord<'_>) {
 mod tests {
     use super::*;
     use crate::broker::Broker;
-    use crate::config::{BrokerSettings, parse_properties};
-    use crate::types::Uuid;
+    use kq_base::types::Uuid;
+    use kq_config::{BrokerSettings, parse_properties};
     use std::sync::Arc;
 
     #[test]

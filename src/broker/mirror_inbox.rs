@@ -1,11 +1,11 @@
 //! The results and timers that the mirrors wait for. They speak the client protocol, and so are above the broker.
 
 use super::ReplyTo;
-use crate::record::BatchHeader;
-use crate::types::{LogId, Millis};
+use kq_base::record::BatchHeader;
+use kq_base::types::{LogId, Millis};
 
 #[derive(Debug)]
-pub enum MirrorInput {
+pub(crate) enum MirrorInput {
     /// A DescribeMirrors request.
     Describe { to: ReplyTo, names: Vec<String> },
     /// The body of a ReportMirrors request.
@@ -21,7 +21,7 @@ pub enum MirrorInput {
 }
 
 #[derive(Debug, Default)]
-pub struct MirrorInbox {
+pub(crate) struct MirrorInbox {
     inputs: Vec<MirrorInput>,
     /// The metadata or a local replica's role has changed.
     has_changed: bool,
@@ -32,54 +32,54 @@ pub struct MirrorInbox {
 }
 
 impl MirrorInbox {
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.wake_at
     }
 
     /// Whether the mirrors have something to do.
     #[inline]
-    pub fn is_due(&self, now: Millis) -> bool {
+    pub(crate) fn is_due(&self, now: Millis) -> bool {
         self.is_watching || self.wake_at.is_some_and(|at| at <= now) || !self.is_empty()
     }
 
-    pub fn wake_at(&mut self, at: Millis) {
+    pub(crate) fn wake_at(&mut self, at: Millis) {
         self.wake_at = Some(self.wake_at.map_or(at, |earlier| earlier.min(at)));
     }
 
-    pub fn watch_logs(&mut self, is_needed: bool) {
+    pub(crate) fn watch_logs(&mut self, is_needed: bool) {
         self.is_watching |= is_needed;
     }
 
     /// Each poll says again what it waits for.
-    pub fn clear_schedule(&mut self) {
+    pub(crate) fn clear_schedule(&mut self) {
         self.wake_at = None;
         self.is_watching = false;
     }
 
     /// A number that this process has not used before.
-    pub fn new_token(&mut self) -> u64 {
+    pub(crate) fn new_token(&mut self) -> u64 {
         self.last_token += 1;
         self.last_token
     }
 
-    pub fn push(&mut self, input: MirrorInput) {
+    pub(crate) fn push(&mut self, input: MirrorInput) {
         self.inputs.push(input);
     }
 
-    pub fn mark_changed(&mut self) {
+    pub(crate) fn mark_changed(&mut self) {
         self.has_changed = true;
     }
 
     #[inline]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.inputs.is_empty() && !self.has_changed
     }
 
-    pub fn take_inputs(&mut self) -> Vec<MirrorInput> {
+    pub(crate) fn take_inputs(&mut self) -> Vec<MirrorInput> {
         std::mem::take(&mut self.inputs)
     }
 
-    pub fn take_changed(&mut self) -> bool {
+    pub(crate) fn take_changed(&mut self) -> bool {
         std::mem::take(&mut self.has_changed)
     }
 }

@@ -45,17 +45,16 @@ mod timers;
 mod topic_creation;
 mod txn;
 
-pub use crate::step::{RemoteJob, RemoteResult};
-pub use crate::types::META_LOG;
-pub use cluster::{AfterRestart, BeforeRestart, LiveBroker, PartitionMetadata, PartitionSample};
-pub use connection::{DeferredRequest, OrderingClass};
-pub use fetch::{FetchPosition, SessionPart, diverging_epoch, is_prefix_of_leader, next_epoch};
-pub use metadata_log::VoterChange;
+pub(crate) use cluster::LiveBroker;
+pub use cluster::{AfterRestart, BeforeRestart, PartitionSample};
+pub(crate) use connection::{DeferredRequest, OrderingClass};
+pub(crate) use fetch::{FetchPosition, SessionPart, diverging_epoch, is_prefix_of_leader, next_epoch};
+use kq_base::types::META_LOG;
+pub(crate) use metadata_log::VoterChange;
 pub use metrics::MetricsCursor;
-pub use purgatory::{PARKED_REQUESTS_MAX, PartitionStatus, Token, WAIT_MS_MAX, WakeReason};
-pub use replica_manager::{Reader, RejectedSequences, SequenceRange, State, TopicRef};
+pub(crate) use purgatory::{PartitionStatus, Token, WAIT_MS_MAX, WakeReason};
+pub(crate) use replica_manager::{Reader, SequenceRange, State, TopicRef};
 
-pub(crate) use crate::step::Pool;
 pub(crate) use cluster::{
     ControllerChannel, ControllerRequest, EncodedTopic, LeadershipChecks, MetadataCache, RequestBody, ResponseMatch,
 };
@@ -63,8 +62,10 @@ pub(crate) use context::{Cx, NodeState, StartupState, cx};
 pub(crate) use continuation::to_mirrors;
 pub(crate) use coordinator::{GroupCoordinator, PartitionEnds, Tenure, Witnesses};
 pub(crate) use epoch_query::{EpochEnd, EpochQuery};
-pub(crate) use fetch::{Baseline, Offsets, PartitionKey, PartitionSet, ReadOptions, SessionRequest, SetRef};
-pub(crate) use fetch::{FetchPart, FollowerFetchRequest, PendingFetch, ResponseFreshness, SentFetch, SyncedPart};
+pub(crate) use fetch::{
+    Baseline, FetchPart, FollowerFetchRequest, Offsets, PartitionKey, PartitionSet, PendingFetch, ReadOptions,
+    ResponseFreshness, SentFetch, SessionRequest, SetRef, SyncedPart,
+};
 pub(crate) use metadata_log::MetadataLog;
 pub(crate) use mirror_inbox::{MirrorInbox, MirrorInput};
 pub(crate) use peer_queue::PeerQueue;
@@ -77,24 +78,25 @@ pub(crate) use replica_manager::{
 };
 pub(crate) use security::{Access, Caller};
 pub(crate) use share::dead_letter::{DEAD_LETTER_TIMEOUT_MS, DeadLetterBatch};
-pub(crate) use share::{FetchLimits, PartitionResult, Requester, ShareRequest, ShareResult};
-pub(crate) use share::{ShareCoordinator, StateCall};
+pub(crate) use share::{
+    FetchLimits, PartitionResult, Requester, ShareCoordinator, ShareRequest, ShareResult, StateCall,
+};
 pub(crate) use topic_creation::{
     CREATION_MS, create_internal_topic, create_missing_topics, internal_replication_factor, internal_topic_problem,
 };
 pub(crate) use txn::{MarkerWrite, TxnCoordinator, Verification, write_markers};
 
-use crate::config::BrokerSettings;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::meta::{Image, splitmix};
-use crate::metrics::Sink;
-use crate::step::Effect;
-use crate::types::{ConnId, Millis, Uuid};
-use crate::wire::{Chunk, Message, Writer, header};
 use cluster::Cluster;
 use connection::Connections;
 use context::{Event, Status};
+use kq_base::event::Level;
+use kq_base::monitoring::metrics::Sink;
+use kq_base::simulation::splitmix;
+use kq_base::types::{ConnId, ErrorCode, Millis, Uuid};
+use kq_base::wire::{Chunk, Message, Writer, header};
+use kq_config::BrokerSettings;
+use kq_meta::Image;
+use kq_step::Effect;
 use log_sizes::LogSizes;
 use metrics::{Counters, EndOffsets, Sources};
 use purgatory::Purgatory;
@@ -268,10 +270,10 @@ impl Broker {
                 dir_health: Default::default(),
                 log_sizes: LogSizes::default(),
                 memory: Default::default(),
-                tuning: crate::flow::Tuning::DEFAULT,
+                tuning: kq_flow::Tuning::DEFAULT,
                 failed_at: Default::default(),
                 departures: Default::default(),
-                default_group: crate::config::group_config::GroupConfig::in_force(&settings, &Default::default()),
+                default_group: kq_config::group_config::GroupConfig::in_force(&settings, &Default::default()),
                 parsed_groups: RefCell::default(),
                 file_settings: settings.clone(),
                 settings,

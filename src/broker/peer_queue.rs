@@ -3,8 +3,8 @@
 use super::Cx;
 use super::in_flight::{CorrelationIds, InFlightRequests};
 use super::purgatory::Callback;
-use crate::collections::SmallMap;
-use crate::types::{Millis, NodeId};
+use kq_base::collections::SmallMap;
+use kq_base::types::{Millis, NodeId};
 use std::collections::VecDeque;
 
 /// Requests in flight to one broker. Calls that arrive while it is reached share the next request.
@@ -15,7 +15,7 @@ const BATCH_CALLS_MAX: usize = 1_000;
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// A call to another broker. Several calls may share a request.
-pub trait PeerCall {
+pub(crate) trait PeerCall {
     type Output: Send + 'static;
     /// Whether a call may be sent before an earlier one that did not fit into the request.
     const ALLOWS_REORDERING: bool = false;
@@ -34,7 +34,7 @@ type Pending<T> = (T, Callback<<T as PeerCall>::Output>);
 
 /// The calls on one channel, by broker.
 #[derive(Debug)]
-pub struct PeerQueue<T: PeerCall> {
+pub(crate) struct PeerQueue<T: PeerCall> {
     /// The calls that have not been sent. No queue is empty.
     queued: SmallMap<NodeId, VecDeque<Pending<T>>>,
     in_flight: InFlightRequests<Vec<Pending<T>>>,
@@ -47,12 +47,12 @@ impl<T: PeerCall> Default for PeerQueue<T> {
 }
 
 impl<T: PeerCall> PeerQueue<T> {
-    pub fn push(&mut self, node: NodeId, call: T, operation: Callback<T::Output>) {
+    pub(crate) fn push(&mut self, node: NodeId, call: T, operation: Callback<T::Output>) {
         self.queued.get_or_insert_default(node).push_back((call, operation));
     }
 
     /// Takes the next request to send: its destination, correlation id and calls.
-    pub fn next_request(
+    pub(crate) fn next_request(
         &mut self,
         now: Millis,
         ids: &mut CorrelationIds,
@@ -69,29 +69,29 @@ impl<T: PeerCall> PeerQueue<T> {
     }
 
     /// The correlation id of the response that is expected next from a broker.
-    pub fn expected(&self, node: NodeId) -> Option<i32> {
+    pub(crate) fn expected(&self, node: NodeId) -> Option<i32> {
         self.in_flight.expected(node)
     }
 
     /// How long a broker's oldest request has been waiting for its response.
-    pub fn waited_ms(&self, now: Millis, node: NodeId) -> Millis {
+    pub(crate) fn waited_ms(&self, now: Millis, node: NodeId) -> Millis {
         self.in_flight.oldest_sent_at(node).map_or(0, |at| now - at)
     }
 
     /// The calls of the request whose response is expected next from a broker.
-    pub fn expected_calls(&self, node: NodeId) -> impl Iterator<Item = &T> {
+    pub(crate) fn expected_calls(&self, node: NodeId) -> impl Iterator<Item = &T> {
         self.in_flight.oldest(node).into_iter().flatten().map(|(call, _)| call)
     }
 
     /// Completes the oldest request to a broker. `result` is called for each of its calls, in order.
-    pub fn on_response(&mut self, cx: &mut Cx<'_, '_>, node: NodeId, mut result: impl FnMut(&T) -> T::Output) {
+    pub(crate) fn on_response(&mut self, cx: &mut Cx<'_, '_>, node: NodeId, mut result: impl FnMut(&T) -> T::Output) {
         for (call, operation) in self.in_flight.pop(node).into_iter().flatten() {
             cx.complete(operation, result(&call));
         }
     }
 
     /// Fails all calls to a broker.
-    pub fn on_disconnect(&mut self, cx: &mut Cx<'_, '_>, node: NodeId) {
+    pub(crate) fn on_disconnect(&mut self, cx: &mut Cx<'_, '_>, node: NodeId) {
         let sent = self.in_flight.remove_all(node).into_iter().flatten();
         let unsent = self.queued.remove(&node).into_iter().flatten();
         for (call, operation) in sent.chain(unsent) {
@@ -99,12 +99,12 @@ impl<T: PeerCall> PeerQueue<T> {
         }
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.in_flight.deadline()
     }
 
     /// The brokers whose answers are not worth waiting for: they are late, fenced or have no address.
-    pub fn stalled(&self, cx: &Cx<'_, '_>, has_address: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
+    pub(crate) fn stalled(&self, cx: &Cx<'_, '_>, has_address: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
         let is_stalled = |node: &NodeId| {
             self.in_flight.is_overdue(cx.now, *node)
                 || cx.image.broker(*node).is_none_or(|broker| broker.fenced)

@@ -2,22 +2,20 @@
 
 use super::Broker;
 use super::txn::TxnResult;
-use crate::error::ErrorCode;
-use crate::event::QueryResult;
-use crate::group::GroupReply;
-use crate::meta;
-use crate::record::job::RecordJobResult;
-use crate::share::StateResult;
-use crate::step::Effect;
-use crate::types::Millis;
+use kq_base::event::QueryResult;
+use kq_base::record::job::RecordJobResult;
+use kq_base::types::{ErrorCode, Millis};
+use kq_group::GroupReply;
+use kq_share::StateResult;
+use kq_step::Effect;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// Upper bound on any request's wait, in milliseconds, because its client may be gone.
-pub const WAIT_MS_MAX: Millis = 300_000;
+pub(crate) const WAIT_MS_MAX: Millis = 300_000;
 /// Number of delayed requests at which further coordinator requests are rejected.
-pub const PARKED_REQUESTS_MAX: usize = 1_000_000;
+pub(crate) const PARKED_REQUESTS_MAX: usize = 1_000_000;
 
 /// A request waits at least this long for the broker's own disk, in milliseconds.
 const LOCAL_WAIT_MS_MIN: Millis = 5_000;
@@ -32,10 +30,10 @@ pub(crate) fn wait_ms(timeout_ms: i32, is_local: bool) -> Millis {
 }
 
 /// Identifies a delayed request.
-pub type Token = u64;
+pub(crate) type Token = u64;
 
 /// An operation that continues when its result `T` is available: `DelayedProduce`, `DelayedFetch` and so on.
-pub trait Delayed<T>: Send {
+pub(crate) trait Delayed<T>: Send {
     fn complete(self: Box<Self>, broker: &mut Broker, result: T, out: &mut Vec<Effect<'_>>);
 
     /// Whether `complete` uses only replicas and fetch sessions, so that no other component needs a poll afterwards.
@@ -44,10 +42,10 @@ pub trait Delayed<T>: Send {
     }
 }
 
-pub type Callback<T> = Box<dyn Delayed<T>>;
+pub(crate) type Callback<T> = Box<dyn Delayed<T>>;
 
 /// An operation whose only remaining work is to send a response. It cannot change the broker.
-pub fn respond<T>(send: impl FnOnce(&Broker, T, &mut Vec<Effect<'_>>) + Send + 'static) -> Callback<T> {
+pub(crate) fn respond<T>(send: impl FnOnce(&Broker, T, &mut Vec<Effect<'_>>) + Send + 'static) -> Callback<T> {
     struct Respond<F>(F);
     impl<T, F: FnOnce(&Broker, T, &mut Vec<Effect<'_>>) + Send> Delayed<T> for Respond<F> {
         fn complete(self: Box<Self>, broker: &mut Broker, result: T, out: &mut Vec<Effect<'_>>) {
@@ -58,7 +56,7 @@ pub fn respond<T>(send: impl FnOnce(&Broker, T, &mut Vec<Effect<'_>>) + Send + '
 }
 
 /// An operation that continues with its next step.
-pub fn then<T>(next: impl FnOnce(&mut Broker, T, &mut Vec<Effect<'_>>) + Send + 'static) -> Callback<T> {
+pub(crate) fn then<T>(next: impl FnOnce(&mut Broker, T, &mut Vec<Effect<'_>>) + Send + 'static) -> Callback<T> {
     struct Then<F>(F);
     impl<T, F: FnOnce(&mut Broker, T, &mut Vec<Effect<'_>>) + Send> Delayed<T> for Then<F> {
         fn complete(self: Box<Self>, broker: &mut Broker, result: T, out: &mut Vec<Effect<'_>>) {
@@ -69,7 +67,7 @@ pub fn then<T>(next: impl FnOnce(&mut Broker, T, &mut Vec<Effect<'_>>) + Send + 
 }
 
 /// An operation that converts its result, and passes it on to `operation`.
-pub fn map<T, U: 'static>(operation: Callback<U>, convert: impl FnOnce(T) -> U + Send + 'static) -> Callback<T> {
+pub(crate) fn map<T, U: 'static>(operation: Callback<U>, convert: impl FnOnce(T) -> U + Send + 'static) -> Callback<T> {
     struct Map<U, F>(Callback<U>, F);
     impl<T, U, F: FnOnce(T) -> U + Send> Delayed<T> for Map<U, F> {
         fn complete(self: Box<Self>, broker: &mut Broker, result: T, out: &mut Vec<Effect<'_>>) {
@@ -80,7 +78,10 @@ pub fn map<T, U: 'static>(operation: Callback<U>, convert: impl FnOnce(T) -> U +
 }
 
 /// Splits an operation into `count` parts, at least one. It continues with all their results, in order.
-pub fn fan_out<T: Send + 'static>(count: usize, operation: Callback<Vec<T>>) -> impl Iterator<Item = Callback<T>> {
+pub(crate) fn fan_out<T: Send + 'static>(
+    count: usize,
+    operation: Callback<Vec<T>>,
+) -> impl Iterator<Item = Callback<T>> {
     struct Gather<T> {
         results: BTreeMap<usize, T>,
         count: usize,
@@ -104,10 +105,10 @@ pub fn fan_out<T: Send + 'static>(count: usize, operation: Callback<Vec<T>>) -> 
 
 /// An operation together with its result.
 #[derive(Debug)]
-pub struct Completion(Callback<()>);
+pub(crate) struct Completion(Callback<()>);
 
 impl Completion {
-    pub fn new<T: Send + 'static>(operation: Callback<T>, result: T) -> Self {
+    pub(crate) fn new<T: Send + 'static>(operation: Callback<T>, result: T) -> Self {
         struct Ready<T>(Callback<T>, T);
         impl<T: Send> Delayed<()> for Ready<T> {
             fn complete(self: Box<Self>, broker: &mut Broker, (): (), out: &mut Vec<Effect<'_>>) {
@@ -121,11 +122,11 @@ impl Completion {
         Completion(Box::new(Ready(operation, result)))
     }
 
-    pub fn is_on_record_path(&self) -> bool {
+    pub(crate) fn is_on_record_path(&self) -> bool {
         self.0.is_on_record_path()
     }
 
-    pub fn run(self, broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
+    pub(crate) fn run(self, broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
         self.0.complete(broker, (), out);
     }
 }
@@ -138,7 +139,7 @@ impl<T> fmt::Debug for dyn Delayed<T> {
 
 /// The status of one partition of a delayed request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PartitionStatus {
+pub(crate) enum PartitionStatus {
     /// Pending. In a callback, this means that the request timed out.
     Open,
     /// Completed successfully.
@@ -148,7 +149,7 @@ pub enum PartitionStatus {
 
 /// Why a delayed fetch is woken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WakeReason {
+pub(crate) enum WakeReason {
     /// One of its logs has grown.
     Grown,
     /// The wait is over: respond with the available data.
@@ -156,7 +157,7 @@ pub enum WakeReason {
 }
 
 /// The condition that a delayed request waits for.
-pub enum Waiting {
+pub(crate) enum Waiting {
     /// Waits for all partitions. `open` counts those that are not complete.
     Partitions {
         parts: Vec<PartitionStatus>,
@@ -173,12 +174,12 @@ pub enum Waiting {
     Txn(Callback<TxnResult>),
     ShareState(Callback<StateResult>),
     /// The result is `None` after a timeout, or if the metadata log is offline.
-    Controller(Callback<Option<meta::Reply>>),
+    Controller(Callback<Option<kq_meta::Reply>>),
 }
 
 /// All delayed requests.
 #[derive(Default)]
-pub struct Purgatory {
+pub(crate) struct Purgatory {
     next: Token,
     waiting: BTreeMap<Token, (Waiting, Option<Millis>)>,
     deadlines: BTreeSet<(Millis, Token)>,
@@ -200,11 +201,11 @@ struct Queued {
 
 impl Purgatory {
     /// Number of delayed requests.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.waiting.len() + self.queued
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
@@ -225,7 +226,7 @@ impl Purgatory {
     }
 
     /// Adds a delayed request.
-    pub fn put(&mut self, waiting: Waiting, deadline: Option<Millis>) -> Token {
+    pub(crate) fn put(&mut self, waiting: Waiting, deadline: Option<Millis>) -> Token {
         self.next += 1;
         if let Some(deadline) = deadline
             && matches!(waiting, Waiting::Partitions { .. })
@@ -251,12 +252,12 @@ impl Purgatory {
     }
 
     /// Whether a request is still waiting.
-    pub fn holds(&self, token: Token) -> bool {
+    pub(crate) fn holds(&self, token: Token) -> bool {
         self.waiting.contains_key(&token) || self.queue_index(token).is_some_and(|at| self.queue[at].waiting.is_some())
     }
 
     /// Removes a request.
-    pub fn take(&mut self, token: Token) -> Option<Waiting> {
+    pub(crate) fn take(&mut self, token: Token) -> Option<Waiting> {
         if let Some(at) = self.queue_index(token) {
             let waiting = self.queue[at].waiting.take()?;
             self.queued -= 1;
@@ -273,7 +274,7 @@ impl Purgatory {
     }
 
     /// Completes one part of a [`Waiting::Partitions`]. Removes and returns the request if that was the last.
-    pub fn complete_part(
+    pub(crate) fn complete_part(
         &mut self,
         token: Token,
         index: usize,
@@ -299,7 +300,7 @@ impl Purgatory {
     }
 
     /// The next deadline.
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.next_due().map(|(deadline, _)| deadline)
     }
 
@@ -309,7 +310,7 @@ impl Purgatory {
     }
 
     /// Removes and returns a request whose deadline has passed.
-    pub fn take_due(&mut self, now: Millis) -> Option<(Token, Waiting)> {
+    pub(crate) fn take_due(&mut self, now: Millis) -> Option<(Token, Waiting)> {
         let (deadline, token) = self.next_due()?;
         if deadline > now {
             return None;
@@ -318,7 +319,7 @@ impl Purgatory {
     }
 
     /// All delayed requests, oldest first.
-    pub fn all(&self) -> Vec<Token> {
+    pub(crate) fn all(&self) -> Vec<Token> {
         let queued = self.queue.iter().filter(|queued| queued.waiting.is_some()).map(|queued| queued.token);
         let mut tokens: Vec<Token> = self.waiting.keys().copied().chain(queued).collect();
         tokens.sort_unstable();
@@ -326,7 +327,7 @@ impl Purgatory {
     }
 
     /// Delayed fetches, oldest first.
-    pub fn fetches(&self) -> Vec<Token> {
+    pub(crate) fn fetches(&self) -> Vec<Token> {
         let any = self.waiting.iter().filter(|(_, (waiting, _))| matches!(waiting, Waiting::Fetch { .. }));
         any.map(|(token, _)| *token).collect()
     }

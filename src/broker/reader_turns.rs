@@ -3,7 +3,7 @@
 //! A commit may wake thousands of them. It only queues the work, and the driver serves one reader at a time, as its budget allows.
 
 use super::purgatory::{Callback, Token, WakeReason};
-use crate::types::LogId;
+use kq_base::types::LogId;
 use std::collections::VecDeque;
 
 #[derive(Debug)]
@@ -26,16 +26,16 @@ pub(crate) struct ReaderTurns {
 }
 
 impl ReaderTurns {
-    pub fn push(&mut self, task: ReaderTask) {
+    pub(crate) fn push(&mut self, task: ReaderTask) {
         self.queue.push_back(task);
     }
 
-    pub fn pop(&mut self) -> Option<ReaderTask> {
+    pub(crate) fn pop(&mut self) -> Option<ReaderTask> {
         self.queue.pop_front()
     }
 
     #[inline]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.queue.is_empty()
     }
 }

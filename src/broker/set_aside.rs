@@ -1,16 +1,16 @@
-//! [`SetAside`]: the records that this node has [set aside](crate::removal). It reports them, serves them, and discards
+//! [`SetAside`]: the records that this node has [set aside](kq_log::removal). It reports them, serves them, and discards
 //! those that the metadata or their grace period releases.
 
 use super::Callback;
 use super::context::{Cx, NodeState};
 use super::replica_manager::{HostedReplica, ReplicaManager, Replicas};
-use crate::collections::{SharedSort, SmallMap};
-use crate::event::{Level, StorageError};
-use crate::health::Problem;
-use crate::log::{Stray, StrayBatches, StrayCursor, is_stray_dir};
-use crate::removal::{Cause, FormerReplica, Removal};
-use crate::step::{Effect, SetAsideCommand, SetAsideEvent};
-use crate::types::Millis;
+use kq_base::collections::{SharedSort, SmallMap};
+use kq_base::event::{Level, StorageError};
+use kq_base::monitoring::health::Problem;
+use kq_base::types::Millis;
+use kq_log::removal::{Cause, FormerReplica, Removal};
+use kq_log::{Stray, StrayBatches, StrayCursor, is_stray_dir};
+use kq_step::{Effect, SetAsideCommand, SetAsideEvent};
 use std::collections::BTreeMap;
 
 /// Maximum number of reads that wait for storage.
@@ -32,22 +32,22 @@ pub(crate) struct SetAside {
 
 impl SetAside {
     /// Each with the index of its log directory.
-    pub fn all(&self) -> impl Iterator<Item = (usize, &Stray)> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = (usize, &Stray)> {
         self.strays.iter().flat_map(|(dir, strays)| strays.iter().map(move |stray| (*dir, stray)))
     }
 
     /// Whether every configured log directory is online and listed.
-    pub fn is_complete(&self, state: &NodeState, replicas: &ReplicaManager) -> bool {
+    pub(crate) fn is_complete(&self, state: &NodeState, replicas: &ReplicaManager) -> bool {
         let dirs = replicas.dirs();
         !dirs.is_incomplete() && dirs.offline().is_empty() && self.strays.len() == state.dir_health.len()
     }
 
-    pub fn expires_at(state: &NodeState, stray: &Stray) -> Option<Millis> {
+    pub(crate) fn expires_at(state: &NodeState, stray: &Stray) -> Option<Millis> {
         let at = stray.set_aside_at.filter(|_| stray.cause.has_grace_period() && !awaits_replacement(state, stray))?;
         Some(at.saturating_add(state.settings.healing.set_aside_grace_ms))
     }
 
-    pub fn on_event(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, event: SetAsideEvent) {
+    pub(crate) fn on_event(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, event: SetAsideEvent) {
         match event {
             SetAsideEvent::Listed { dir, strays } => self.on_listed(cx, replicas, dir, strays),
             SetAsideEvent::Read { token, result } => {
@@ -65,7 +65,7 @@ impl SetAside {
         }
     }
 
-    pub fn read(
+    pub(crate) fn read(
         &mut self,
         cx: &mut Cx<'_, '_>,
         (dir, folder): (usize, String),
@@ -80,7 +80,7 @@ impl SetAside {
         send(cx, SetAsideCommand::Read { token: self.last_token, dir, folder, from });
     }
 
-    pub fn discard(&mut self, cx: &mut Cx<'_, '_>, (dir, folder): (usize, String), removal: Removal) {
+    pub(crate) fn discard(&mut self, cx: &mut Cx<'_, '_>, (dir, folder): (usize, String), removal: Removal) {
         let is_recent = |at: &Millis| cx.now - *at < 3 * cx.state.settings.healing.probe_interval_ms();
         if !self.discarded_at.get(&(dir, folder.clone())).is_some_and(is_recent) {
             self.discarded_at.insert((dir, folder.clone()), cx.now);
@@ -89,13 +89,18 @@ impl SetAside {
     }
 
     /// Removes what is left of a topic's deleted records outside of segments and strays.
-    pub fn erase_remains(&mut self, cx: &mut Cx<'_, '_>, topic: String, operation: Callback<Result<(), StorageError>>) {
+    pub(crate) fn erase_remains(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        topic: String,
+        operation: Callback<Result<(), StorageError>>,
+    ) {
         self.last_token += 1;
         self.erasures.insert(self.last_token, (cx.state.dir_health.len(), operation));
         send(cx, SetAsideCommand::Erase { token: self.last_token, topic });
     }
 
-    pub fn problem(&self, state: &NodeState) -> Option<Problem> {
+    pub(crate) fn problem(&self, state: &NodeState) -> Option<Problem> {
         let mut strays = self.all().map(|(_, stray)| stray).filter(|stray| stray.bytes > 0);
         let name = strays.next()?.name.dir_name();
         let others = strays.count();

@@ -5,9 +5,9 @@ use super::context::Event;
 use super::fetch::{CONTACT_CHECKS, Fetch, contact_timeout_ms};
 use super::replica_manager::MetadataContact;
 use super::{Cx, MetadataLog, NodeState, ReplicaManager};
-use crate::event::CloseKind;
-use crate::step::Effect;
-use crate::types::{ConnId, Millis};
+use kq_base::event::CloseKind;
+use kq_base::types::{ConnId, Millis};
+use kq_step::Effect;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
@@ -25,16 +25,16 @@ pub(super) struct StepAside {
 }
 
 impl StepAside {
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.check_at
     }
 
-    pub fn disconnected(&mut self, conn: ConnId) {
+    pub(crate) fn disconnected(&mut self, conn: ConnId) {
         self.stale_since.remove(&conn);
     }
 
     /// Passes on to the metadata log whether its directory is stalled.
-    pub fn on_dir_health(&mut self, cx: &mut Cx<'_, '_>, metadata: &mut MetadataLog) {
+    pub(crate) fn on_dir_health(&mut self, cx: &mut Cx<'_, '_>, metadata: &mut MetadataLog) {
         let is_stalled = metadata.quorum().is_some()
             && cx.state.dir_health.values().any(|health| health.has_metadata && health.stalled_since.is_some());
         if std::mem::replace(&mut self.is_metadata_stalled, is_stalled) || is_stalled {
@@ -43,19 +43,19 @@ impl StepAside {
     }
 
     /// Whether a check of the contact may be due.
-    pub fn is_due(&self, now: Millis) -> bool {
+    pub(crate) fn is_due(&self, now: Millis) -> bool {
         self.check_at.is_none_or(|at| at <= now)
     }
 
     /// Schedules the next check if this broker serves clients. Returns whether so.
-    pub fn schedule_check(&mut self, cx: &Cx<'_, '_>) -> bool {
+    pub(crate) fn schedule_check(&mut self, cx: &Cx<'_, '_>) -> bool {
         let is_serving = cx.settings.cluster.roles.broker && cx.status.is_ready() && !cx.status.is_shut_down;
         self.check_at = is_serving.then(|| cx.now.saturating_add(contact_interval_ms(cx.state)));
         is_serving
     }
 
     /// Checks the contact with the controller, and suspends or resumes replicas accordingly.
-    pub fn check_contact(
+    pub(crate) fn check_contact(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -91,7 +91,7 @@ impl StepAside {
     /// Closes a connection that keeps asking for leaders or coordinators while the image may be stale, so that its
     /// client asks another broker. Returns whether so. The first requests are answered, because this broker may be the
     /// last one running.
-    pub fn close_if_stale(
+    pub(crate) fn close_if_stale(
         &mut self,
         state: &NodeState,
         replicas: &ReplicaManager,
@@ -109,7 +109,7 @@ impl StepAside {
         is_stuck
     }
 
-    pub fn may_mislead_clients(&self, state: &NodeState, replicas: &ReplicaManager) -> bool {
+    pub(crate) fn may_mislead_clients(&self, state: &NodeState, replicas: &ReplicaManager) -> bool {
         (self.is_metadata_stalled || self.is_metadata_behind || replicas.suspensions().is_cut_off())
             && state.image.brokers().any(|broker| broker.id != state.node)
     }

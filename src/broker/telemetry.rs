@@ -5,13 +5,12 @@
 //! connection limits therefore bound the instances, and no client can throttle or terminate another by using its id.
 
 use super::{NodeState, random_uuid};
-use crate::config::client_metrics::{INTERVAL_MS_DEFAULT, MATCH_NAMES, Selectors, Subscription};
-use crate::error::ErrorCode;
-use crate::meta::{Image, ResourceType};
-use crate::record::Codec;
-use crate::record::crc::crc32c;
-use crate::step::{Effect, TelemetryPush};
-use crate::types::{ConnId, Millis, Uuid};
+use kq_base::record::Codec;
+use kq_base::record::crc::crc32c;
+use kq_base::types::{ConnId, ErrorCode, Millis, Uuid};
+use kq_config::client_metrics::{INTERVAL_MS_DEFAULT, MATCH_NAMES, Selectors, Subscription};
+use kq_meta::{Image, ResourceType};
+use kq_step::{Effect, TelemetryPush};
 use std::collections::{BTreeMap, BTreeSet};
 
 const ALL_METRICS: &str = "*";
@@ -72,22 +71,22 @@ pub(crate) struct ClientMetricsManager {
 }
 
 impl ClientMetricsManager {
-    pub fn new(seed: [u64; 2]) -> Self {
+    pub(crate) fn new(seed: [u64; 2]) -> Self {
         ClientMetricsManager { subscriptions: None, connections: BTreeMap::new(), seed }
     }
 
-    pub fn subscriptions_changed(&mut self) {
+    pub(crate) fn subscriptions_changed(&mut self) {
         self.subscriptions = None;
     }
 
-    pub fn set_port(&mut self, state: &NodeState, conn: ConnId, port: u16) {
+    pub(crate) fn set_port(&mut self, state: &NodeState, conn: ConnId, port: u16) {
         if state.settings.otlp_endpoint.is_some() {
             self.connections.entry(conn).or_default().port = port;
         }
     }
 
     /// Records the software that a client has named in ApiVersions. Versions before 3 name none.
-    pub fn set_software(&mut self, state: &NodeState, conn: ConnId, name: &str, version: &str) {
+    pub(crate) fn set_software(&mut self, state: &NodeState, conn: ConnId, name: &str, version: &str) {
         if !name.is_empty() && state.settings.otlp_endpoint.is_some() {
             let connection = self.connections.entry(conn).or_default();
             connection.software_name = name.chars().take(SOFTWARE_CHARS_MAX).collect();
@@ -95,15 +94,15 @@ impl ClientMetricsManager {
         }
     }
 
-    pub fn disconnected(&mut self, conn: ConnId) {
+    pub(crate) fn disconnected(&mut self, conn: ConnId) {
         self.connections.remove(&conn);
     }
 
-    pub fn new_instance_id(&mut self) -> Uuid {
+    pub(crate) fn new_instance_id(&mut self) -> Uuid {
         random_uuid(&mut self.seed)
     }
 
-    pub fn subscribe(
+    pub(crate) fn subscribe(
         &mut self,
         state: &NodeState,
         client: TelemetryClient<'_>,
@@ -118,7 +117,7 @@ impl ClientMetricsManager {
         Ok(subscription)
     }
 
-    pub fn push(
+    pub(crate) fn push(
         &mut self,
         state: &NodeState,
         client: TelemetryClient<'_>,

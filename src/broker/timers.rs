@@ -2,8 +2,8 @@
 
 use super::cluster::NodeView;
 use super::{Broker, cx};
-use crate::step::{Channel, Effect};
-use crate::types::Millis;
+use kq_base::types::Millis;
+use kq_step::{Channel, Effect};
 
 /// The steps after which a stage is polled.
 #[derive(Clone, Copy, PartialEq, Eq)]

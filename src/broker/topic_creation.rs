@@ -2,12 +2,12 @@
 
 use super::continuation::ControllerCall;
 use super::{Callback, Cx, NodeState};
-use crate::event::Level;
-use crate::group::OFFSETS_TOPIC;
-use crate::meta::{Command, DryRun, NewTopic};
-use crate::share::SHARE_STATE_TOPIC;
-use crate::txn::STATE_TOPIC;
-use crate::types::Millis;
+use kq_base::event::Level;
+use kq_base::types::Millis;
+use kq_group::OFFSETS_TOPIC;
+use kq_meta::{Command, DryRun, NewTopic};
+use kq_share::SHARE_STATE_TOPIC;
+use kq_txn::STATE_TOPIC;
 
 /// The longest wait for a topic that is created automatically. It is short, because the client may also use existing topics.
 pub(crate) const CREATION_MS: Millis = 2_000;

@@ -1,9 +1,8 @@
 //! Client-side cache of cluster metadata: brokers, topics and leaders.
 
 use crate::api::metadata::MetadataResponse;
-use crate::collections::{CollectMap, SharedSort};
-use crate::error::ErrorCode;
-use crate::types::{Epoch, NodeId, TopicId};
+use kq_base::collections::{CollectMap, SharedSort};
+use kq_base::types::{Epoch, ErrorCode, NodeId, TopicId};
 use std::collections::BTreeMap;
 
 /// A broker and its advertised address.
@@ -126,11 +125,6 @@ impl Cluster {
             None if found.error.is_none() => Err(ErrorCode::LeaderNotAvailable),
             None => Err(found.error),
         }
-    }
-
-    /// Looks up a topic name by topic id.
-    pub fn name_of(&self, id: TopicId) -> Option<&str> {
-        self.topics.values().find(|topic| topic.id == id && !id.is_zero()).map(|topic| topic.name.as_str())
     }
 }
 

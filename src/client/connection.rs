@@ -6,10 +6,10 @@ use crate::api::list_offsets::ListOffsets;
 use crate::api::offset_commit::OffsetCommit;
 use crate::api::produce::Produce;
 use crate::api::{Api, read_throttle_time_ms};
-use crate::collections::CollectMap;
-use crate::error::ErrorCode;
-use crate::wire::header::{RequestHeader, decode_response};
-use crate::wire::{Message, Reader, WireError, Writer};
+use kq_base::collections::CollectMap;
+use kq_base::types::ErrorCode;
+use kq_base::wire::header::{RequestHeader, decode_response};
+use kq_base::wire::{Message, Reader, WireError, Writer};
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::marker::PhantomData;
@@ -90,7 +90,7 @@ impl<A: Api> Response<A> {
 
 impl Connection {
     /// Creates a connection. `software` is the client software name and version sent in ApiVersions (KIP-511). None of
-    /// these may exceed [`STRING_BYTES_MAX`](crate::wire::STRING_BYTES_MAX), or the first frame is empty.
+    /// these may exceed [`STRING_BYTES_MAX`](kq_base::wire::STRING_BYTES_MAX), or the first frame is empty.
     pub fn new(client_id: &str, software: (&str, &str)) -> Self {
         Connection {
             client_id: client_id.into(),

@@ -5,12 +5,11 @@ use crate::api::Api;
 use crate::api::api_versions::{ApiVersions, ApiVersionsRequest};
 use crate::api::sasl_authenticate::{SaslAuthenticate, SaslAuthenticateRequest};
 use crate::api::sasl_handshake::{SaslHandshake, SaslHandshakeRequest};
-use crate::config::excerpt;
-use crate::config::security::Mechanism;
-use crate::error::ErrorCode;
-use crate::security::sasl::{Client, GssContext};
-use crate::types::Millis;
-use crate::wire::{Message, Reader, WireError, Writer};
+use kq_base::types::{ErrorCode, Millis};
+use kq_base::wire::{Message, Reader, WireError, Writer};
+use kq_config::excerpt;
+use kq_config::security::Mechanism;
+use kq_security::sasl::{Client, GssContext};
 use std::fmt;
 
 /// The highest version of both APIs that is used. Kafka has served it since 2.2.

@@ -14,12 +14,12 @@ pub use connection::{Connection, Handshake, Response, Version};
 pub use login::{Login, LoginError, LoginStep};
 pub use retry::{Retry, Verdict, verdict};
 
-use crate::error::ErrorCode;
-use crate::wire::{STRING_BYTES_MAX, WireError};
+use kq_base::types::ErrorCode;
+use kq_base::wire::{STRING_BYTES_MAX, WireError};
 use std::fmt;
 
 /// Maximum response frame size in bytes. A larger length means that the port speaks another protocol.
-pub const FRAME_BYTES_MAX: usize = 512 << 20;
+pub(crate) const FRAME_BYTES_MAX: usize = 512 << 20;
 
 /// An error encoding a request or decoding a response.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,8 +1,7 @@
 //! Retry classification of error codes, and exponential backoff.
 
-use crate::error::ErrorCode;
-use crate::pacing::Backoff;
-use crate::types::Millis;
+use kq_base::limits::Backoff;
+use kq_base::types::{ErrorCode, Millis};
 
 const RETRY_BACKOFF: Backoff = Backoff::new(20, 1_000);
 

@@ -13,8 +13,8 @@ use crate::api::metadata::{
     MetadataResponsePartition, MetadataResponseTopic,
 };
 use crate::api::produce::Produce;
-use crate::wire::header::{RequestHeader, encode_response};
-use crate::wire::{Message, Writer};
+use kq_base::wire::header::{RequestHeader, encode_response};
+use kq_base::wire::{Message, Writer};
 
 fn answer<'a, A: Api>(correlation_id: i32, version: i16, body: &A::Response<'a>) -> Vec<u8> {
     let mut writer = Writer::new();

@@ -5,7 +5,6 @@
 //! alike.
 
 use super::cluster::{Addresses, ClusterSettings};
-use super::cordon;
 use super::error::ConfigError;
 use super::group::GroupSettings;
 use super::guard_rails::TopicLimits;
@@ -18,11 +17,11 @@ use super::roles::Roles;
 use super::security::{Secret, SecuritySettings, TokenSettings};
 use super::setting::list;
 use super::share::ShareSettings;
-use super::table;
 use super::topic::{self, TopicSettings};
 use super::transaction::TransactionSettings;
 use super::values::Values;
-use crate::memory::{MemoryLimit, Pool};
+use super::{cordon, table};
+use kq_base::limits::{MemoryLimit, Pool};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
@@ -144,7 +143,7 @@ pub struct BrokerSettings {
     /// `mirror.oauthbearer.allowed.urls`: the token endpoints that a mirror may use, or `*` for all.
     pub mirror_token_urls: Vec<String>,
     /// `None` if delegation tokens are disabled.
-    pub(crate) tokens: Option<TokenSettings>,
+    pub tokens: Option<TokenSettings>,
     pub healing: HealingSettings,
     pub topic_limits: TopicLimits,
     /// Quorum, inter-broker and replication settings.
@@ -283,7 +282,7 @@ impl BrokerSettings {
 
     /// Whether other brokers may use this client listener. An authorizer checks their rights, so then they may use any
     /// one, as they do while a rolling restart changes the inter-broker listener.
-    pub(crate) fn accepts_brokers(&self, listener: usize) -> bool {
+    pub fn accepts_brokers(&self, listener: usize) -> bool {
         listener == self.cluster.inter_broker_listener
             || (self.security.authorizer.is_some() && !self.is_controller_listener(listener))
     }

@@ -173,7 +173,7 @@ pub(super) fn check_dynamic(layer: Layer, name: &str, value: &str) -> Result<(),
 
 /// Checks the settings that result from setting `name`: each cleaner thread must have more than 1 MiB for its keys.
 /// Files and stored configs are exempt, because released versions accepted any size.
-pub(crate) fn check_cleaner_buffer(name: &str, settings: &BrokerSettings) -> Result<(), ConfigError> {
+pub fn check_cleaner_buffer(name: &str, settings: &BrokerSettings) -> Result<(), ConfigError> {
     let bytes = settings.log_cleaner_dedupe_buffer_size;
     let threads = settings.log_cleaner_threads.max(1);
     if !matches!(name, LOG_CLEANER_DEDUPE_BUFFER_SIZE | LOG_CLEANER_THREADS) || bytes / i64::from(threads) > 1 << 20 {

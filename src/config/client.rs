@@ -261,7 +261,7 @@ pub fn all() -> &'static [Setting] {
 }
 
 /// Looks up a client setting's definition.
-pub fn find(name: &str) -> Option<&'static Setting> {
+pub(crate) fn find(name: &str) -> Option<&'static Setting> {
     ROWS.binary_search_by(|row| row.name.cmp(name)).ok().and_then(|at| ROWS.get(at))
 }
 
@@ -460,7 +460,7 @@ impl Reader<'_> {
 #[cfg(test)]
 mod tests {
     use super::{ClientSettings, OffsetReset, ROWS, parse_servers};
-    use crate::config::{CompressionType, parse_properties};
+    use crate::{CompressionType, parse_properties};
 
     fn load(text: &str) -> Result<(ClientSettings, Vec<String>), String> {
         ClientSettings::load(&parse_properties(text).expect("properties")).map_err(|error| error.to_string())

@@ -8,7 +8,7 @@ use super::setting::{Kind, Rule, Setting, list};
 use std::collections::BTreeMap;
 
 /// The default push interval, and the longest one that a client is given.
-pub(crate) const INTERVAL_MS_DEFAULT: i32 = 300_000;
+pub const INTERVAL_MS_DEFAULT: i32 = 300_000;
 
 pub(super) const ROWS: &[Setting] = &[
     Setting::new(
@@ -22,7 +22,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("metrics", Kind::List, Some(""), Rule::Any, "Prefixes of metric names, or *."),
 ];
 
-pub(crate) const MATCH_NAMES: [&str; 6] = [
+pub const MATCH_NAMES: [&str; 6] = [
     "client_id",
     "client_instance_id",
     "client_software_name",
@@ -32,10 +32,10 @@ pub(crate) const MATCH_NAMES: [&str; 6] = [
 ];
 
 /// A client's values for [`MATCH_NAMES`], in that order.
-pub(crate) type Selectors = [String; MATCH_NAMES.len()];
+pub type Selectors = [String; MATCH_NAMES.len()];
 
 #[derive(Debug)]
-pub(crate) struct Subscription {
+pub struct Subscription {
     /// Prefixes of metric names.
     pub metrics: Vec<String>,
     pub interval_ms: i32,
@@ -95,7 +95,7 @@ fn compile_patterns(value: &str) -> Result<Vec<(usize, Regex)>, ConfigError> {
 }
 
 /// Describes every config of a subscription, given its overrides.
-pub(crate) fn describe(own: &BTreeMap<String, String>) -> Vec<Described> {
+pub fn describe(own: &BTreeMap<String, String>) -> Vec<Described> {
     let one = |row: &'static Setting| {
         let set = own.get(row.name).cloned();
         let synonym = |value| Synonym { name: row.name, value: Some(value), source: Source::DynamicClientMetrics };

@@ -7,8 +7,8 @@ use super::listener::{Listener, SecurityProtocol, is_loopback, split_host_port};
 use super::roles::{Roles, bootstrap_servers, own_address};
 use super::setting::list;
 use super::zookeeper::ZooKeeperSettings;
-use crate::collections::SharedSort;
-use crate::types::Uuid;
+use kq_base::collections::SharedSort;
+use kq_base::types::Uuid;
 use std::net::IpAddr;
 
 /// Maximum number of voters. A voter set of this size fits easily in one quorum message.

@@ -9,17 +9,17 @@ use super::setting::list;
 pub const CORDONED_LOG_DIRS: &str = declared!(Broker, "cordoned.log.dirs");
 
 /// The directories listed in a value of the setting, or `*` for all.
-pub(crate) fn entries(value: &str) -> impl Iterator<Item = &str> {
+pub fn entries(value: &str) -> impl Iterator<Item = &str> {
     list(value).filter(|entry| !entry.is_empty())
 }
 
 /// Whether `value` cordons `dir`, an entry of `log.dirs`.
-pub(crate) fn covers(value: &str, dir: &str) -> bool {
+pub fn covers(value: &str, dir: &str) -> bool {
     entries(value).any(|entry| entry == "*" || entry == dir)
 }
 
 /// Rejects a value that is neither `*` nor a list of entries of `log_dirs`.
-pub(crate) fn check(value: &str, log_dirs: &[&str]) -> Result<(), ConfigError> {
+pub fn check(value: &str, log_dirs: &[&str]) -> Result<(), ConfigError> {
     let Some(unknown) = entries(value).find(|entry| value.trim() != "*" && !log_dirs.contains(entry)) else {
         return Ok(());
     };

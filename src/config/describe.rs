@@ -1,10 +1,9 @@
 //! DescribeConfigs: every setting with its value, its source and its synonyms in Kafka's order (KIP-226).
 
-use super::CommitRule;
 use super::broker::BrokerSettings;
 use super::setting::{Dynamic, Setting};
-use super::{group_config, table, topic};
-use crate::collections::SharedSort;
+use super::{CommitRule, group_config, table, topic};
+use kq_base::collections::SharedSort;
 use std::collections::BTreeMap;
 
 /// The source of a value. The discriminants are Kafka's `ConfigSource` codes.
@@ -99,7 +98,7 @@ pub fn describe_topic(settings: &BrokerSettings, overrides: &BTreeMap<String, St
 }
 
 /// Describes `flush.replicas` for a topic that does not set it.
-pub(crate) fn describe_commit_rule(settings: &BrokerSettings, default: CommitRule) -> Described {
+pub fn describe_commit_rule(settings: &BrokerSettings, default: CommitRule) -> Described {
     let [of_topic, of_broker] = CommitRule::SETTINGS;
     let mut synonyms = broker_synonyms(settings, table::find(of_broker).expect("the setting is declared"));
     for synonym in synonyms.iter_mut().filter(|synonym| synonym.source == Source::Default) {
@@ -175,7 +174,7 @@ fn is_url_with_key(value: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::{Described, Source, describe_broker, describe_group, describe_topic};
-    use crate::config::{BrokerSettings, parse_properties};
+    use crate::{BrokerSettings, parse_properties};
     use std::collections::BTreeMap;
 
     fn broker(text: &str) -> BrokerSettings {

@@ -11,7 +11,7 @@ pub fn duration_ms(text: &str) -> Option<i64> {
 }
 
 /// The age in an offset reset strategy such as `by_duration:PT1H` (KIP-1106), which must not be negative.
-pub fn by_duration_ms(strategy: &str) -> Option<i64> {
+pub(crate) fn by_duration_ms(strategy: &str) -> Option<i64> {
     duration_ns(strategy.strip_prefix("by_duration:")?).filter(|nanos| *nanos >= 0).map(whole_ms)
 }
 

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The effective settings of one share group or streams group.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct GroupConfig {
+pub struct GroupConfig {
     pub share: ShareGroupSettings,
     pub streams: StreamsSettings,
 }
@@ -39,7 +39,7 @@ pub fn all() -> &'static [Setting] {
 }
 
 /// Kafka's error for an unknown group config name.
-pub fn unknown(name: &str) -> ConfigError {
+pub(crate) fn unknown(name: &str) -> ConfigError {
     table::unknown("group", GROUP, name)
 }
 
@@ -144,8 +144,9 @@ fn number(text: &str) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::{all, check, effective, find};
-    use crate::config::table::group::{BOUNDS, synonym};
-    use crate::config::{BrokerSettings, Dynamic, parse_properties, table};
+    use crate::setting::Dynamic;
+    use crate::table::group::{BOUNDS, synonym};
+    use crate::{BrokerSettings, parse_properties, table};
     use std::collections::BTreeMap;
 
     fn map(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {

@@ -6,7 +6,7 @@
 use super::key::declared;
 use super::setting::{list, parse_bool};
 use super::{BrokerSettings, table, topic};
-use crate::collections::CollectMap;
+use kq_base::collections::CollectMap;
 use std::collections::BTreeMap;
 
 const CLEANUP_POLICY: &str = declared!(Topic, "cleanup.policy");
@@ -17,9 +17,9 @@ const REMOTE_STORAGE_ENABLE: &str = declared!(Topic, "remote.storage.enable");
 const RETENTION_BYTES: &str = declared!(Topic, "retention.bytes");
 const RETENTION_MS: &str = declared!(Topic, "retention.ms");
 
-pub const MIN_REPLICATION_FACTOR: &str = declared!(Broker, "topic.policy.min.replication.factor");
-pub const MIN_INSYNC_REPLICAS: &str = declared!(Broker, "topic.policy.min.insync.replicas");
-pub const MAX_PARTITIONS: &str = declared!(Broker, "topic.policy.max.partitions");
+pub(crate) const MIN_REPLICATION_FACTOR: &str = declared!(Broker, "topic.policy.min.replication.factor");
+pub(crate) const MIN_INSYNC_REPLICAS: &str = declared!(Broker, "topic.policy.min.insync.replicas");
+pub(crate) const MAX_PARTITIONS: &str = declared!(Broker, "topic.policy.max.partitions");
 /// The broker settings.
 pub const LIMITS: [&str; 3] = [MAX_PARTITIONS, MIN_INSYNC_REPLICAS, MIN_REPLICATION_FACTOR];
 /// The topic config.
@@ -133,7 +133,7 @@ pub fn check_retention(topic: &str, before: &Configs, after: &Configs) -> Result
 }
 
 /// Whether a topic keeps fewer records with the value `new` than with `old`. An empty `old` keeps all.
-pub(crate) fn keeps_fewer(name: &str, old: &str, new: &str) -> bool {
+pub fn keeps_fewer(name: &str, old: &str, new: &str) -> bool {
     let limit =
         |value: &str| value.trim().parse::<i64>().map_or(u64::MAX, |limit| limit.try_into().unwrap_or(u64::MAX));
     let is_on = |value: &str| parse_bool(value.trim()) == Some(true);
@@ -146,7 +146,7 @@ pub(crate) fn keeps_fewer(name: &str, old: &str, new: &str) -> bool {
 }
 
 /// The defaults for retention that a broker's file changes, by topic config.
-pub(crate) fn retention_in_file(file: &BrokerSettings) -> Configs {
+pub fn retention_in_file(file: &BrokerSettings) -> Configs {
     let [_, _, in_file] = file.layers();
     let is_set = |name: &&str| table::topic::synonyms(name).iter().any(|(default, _)| in_file.get(default).is_some());
     RETENTION
@@ -158,7 +158,7 @@ pub(crate) fn retention_in_file(file: &BrokerSettings) -> Configs {
 
 /// The values for [`check_retention`] that a broker applies to a topic with `overrides`. `dynamic` has the broker's own
 /// dynamic configs and then the cluster's.
-pub(crate) fn retention_of(in_file: &Configs, dynamic: [&Configs; 2], overrides: &Configs) -> Configs {
+pub fn retention_of(in_file: &Configs, dynamic: [&Configs; 2], overrides: &Configs) -> Configs {
     let value = |name: &'static str| {
         let defaults = table::topic::synonyms(name);
         let set = dynamic.iter().find_map(|layer| defaults.iter().find_map(|(default, _)| layer.get(*default)));

@@ -3,7 +3,7 @@
 use super::error::ConfigError;
 use super::key::{declared, read};
 use super::table;
-use crate::types::Millis;
+use kq_base::types::Millis;
 
 /// Relief ends this many points below the limit, so that it does not start again at once.
 const RELIEF_POINTS: u64 = 10;
@@ -91,7 +91,7 @@ impl DiskLimit {
     }
 
     /// Relief ends here, and fills no other disk beyond it.
-    pub(crate) fn relieved_percent(self) -> u64 {
+    pub fn relieved_percent(self) -> u64 {
         self.0.saturating_sub(RELIEF_POINTS)
     }
 

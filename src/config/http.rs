@@ -16,7 +16,6 @@ const TOPIC_BYTES_MAX: usize = 249;
 
 /// The settings of a broker that serves the schema registry.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RegistrySettings {
     /// `schema.registry.listener`. An empty host means all interfaces.
     pub address: (String, u16),
@@ -92,7 +91,7 @@ fn check_otlp_endpoint(url: &str) -> Result<(), ConfigError> {
 
 #[cfg(test)]
 mod tests {
-    use crate::config::{BrokerSettings, parse_properties};
+    use crate::{BrokerSettings, parse_properties};
 
     fn load(text: &str) -> Result<BrokerSettings, String> {
         let entries = parse_properties(text).unwrap();

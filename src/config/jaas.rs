@@ -344,9 +344,9 @@ mod tests {
         }
 
         let text = format!("listeners=SASL_PLAINTEXT://:1\nsasl.enabled.mechanisms=PLAIN\n{FILE}=/j");
-        let mut entries = crate::config::parse_properties(&text).unwrap();
+        let mut entries = crate::parse_properties(&text).unwrap();
         load_file(&mut entries, &Empty, Path::new("")).unwrap();
-        let error = crate::config::BrokerSettings::load(&entries).unwrap_err();
+        let error = crate::BrokerSettings::load(&entries).unwrap_err();
         assert!(error.message.contains("has no PlainLoginModule with users"), "{error}");
     }
 

@@ -14,7 +14,7 @@ use std::marker::PhantomData;
 macro_rules! declared {
     ($table:ident, $name:literal) => {{
         // Unlike an inline constant, an item is always evaluated by `cargo check`.
-        const NAME: &str = $crate::config::key::Table::$table.name($name);
+        const NAME: &str = $crate::key::Table::$table.name($name);
         NAME
     }};
 }
@@ -24,7 +24,7 @@ pub(crate) use declared;
 /// that the context expects, unless it follows the name.
 macro_rules! read {
     ($raw:ident, $table:ident, $name:expr $(, $type:ty)?) => {
-        const { $crate::config::key::Key$(::<$type>)?::of($crate::config::key::Table::$table, $name) }.read(&$raw)
+        const { $crate::key::Key$(::<$type>)?::of($crate::key::Table::$table, $name) }.read(&$raw)
     };
 }
 pub(super) use read;
@@ -114,7 +114,7 @@ pub(super) struct Key<T> {
 }
 
 impl<T: Parse> Key<T> {
-    pub const fn of(table: Table, name: &str) -> Key<T> {
+    pub(crate) const fn of(table: Table, name: &str) -> Key<T> {
         let row = table.row(name);
         let suits = matches!(
             (T::KIND, row.kind),
@@ -126,11 +126,11 @@ impl<T: Parse> Key<T> {
         Key { row, value: PhantomData }
     }
 
-    pub const fn name(&self) -> &'static str {
+    pub(crate) const fn name(&self) -> &'static str {
         self.row.name
     }
 
-    pub fn read<S: AsRef<str>>(&self, raw: &dyn Fn(&'static str) -> S) -> Result<T, ConfigError> {
+    pub(crate) fn read<S: AsRef<str>>(&self, raw: &dyn Fn(&'static str) -> S) -> Result<T, ConfigError> {
         let text = raw(self.row.name);
         T::from_text(text.as_ref()).map_err(|why| ConfigError::invalid(self.row.name, text.as_ref(), why))
     }

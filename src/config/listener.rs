@@ -35,7 +35,7 @@ impl SecurityProtocol {
     }
 
     /// Whether clients log in with SASL.
-    pub fn has_sasl(self) -> bool {
+    pub(crate) fn has_sasl(self) -> bool {
         matches!(self, SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl)
     }
 
@@ -71,7 +71,7 @@ impl Listener {
 ///
 /// # Errors
 /// Fails on a pair without a colon or an unknown protocol.
-pub fn parse_protocol_map(setting: &str, text: &str) -> Result<Vec<(String, SecurityProtocol)>, ConfigError> {
+pub(crate) fn parse_protocol_map(setting: &str, text: &str) -> Result<Vec<(String, SecurityProtocol)>, ConfigError> {
     let mut map = Vec::new();
     for pair in list(text).filter(|pair| !pair.is_empty()) {
         let known = pair.split_once(':').and_then(|(name, protocol)| {
@@ -90,7 +90,7 @@ pub fn parse_protocol_map(setting: &str, text: &str) -> Result<Vec<(String, Secu
 ///
 /// # Errors
 /// Fails on an entry that is not `NAME://host:port`, a name without a protocol, or a duplicate name or bound address.
-pub fn parse_listeners(
+pub(crate) fn parse_listeners(
     setting: &str,
     text: &str,
     protocols: &[(String, SecurityProtocol)],

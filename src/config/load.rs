@@ -2,7 +2,6 @@
 
 use super::broker::BrokerSettings;
 use super::error::{ConfigError, excerpt, name_excerpt};
-use super::guard_rails;
 use super::key::declared;
 use super::listener::{is_loopback, split_host_port};
 use super::nearest::nearest;
@@ -12,8 +11,8 @@ use super::remote::check_store;
 use super::roles::Roles;
 use super::setting::{Use, list};
 use super::table::{self, KnownName};
-use super::topic;
 use super::values::Values;
+use super::{guard_rails, topic};
 use std::collections::BTreeMap;
 
 const ALLOW_EVERYONE_IF_NO_ACL_FOUND: &str = declared!(Broker, "allow.everyone.if.no.acl.found");
@@ -374,7 +373,7 @@ fn derive_state_log_replication(values: &mut Values, [factor, min_isr]: [&str; 2
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::parse_properties;
+    use crate::parse_properties;
 
     fn check(text: &str) -> Report {
         BrokerSettings::check(&parse_properties(text).unwrap(), |_| true)

@@ -5,7 +5,7 @@ use super::listener::split_host_port;
 use super::provider::Environment;
 use super::security::{ClientSecurity, Credentials, EndpointOptions, KeyStore, TlsSettings, TrustStore};
 use super::{BrokerSettings, ConfigError, Entry, excerpt, java_regex};
-use crate::types::Millis;
+use kq_base::types::Millis;
 use regex::Regex;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -43,12 +43,12 @@ pub(super) const NAMES: [&str; 13] = [
 ];
 
 /// The settings that decide what is copied. The mirrors of both directions must agree in them.
-pub(crate) const SELECTION: [&str; 8] =
+pub const SELECTION: [&str; 8] =
     [TOPICS_INCLUDE, TOPICS_EXCLUDE, GROUPS_INCLUDE, GROUPS_EXCLUDE, ACLS, QUOTAS, USERS, ROUTINE_TRIMS];
 
 /// Selects names by regular expressions, which must match a whole name.
 #[derive(Clone, Debug)]
-pub(crate) struct NameFilter {
+pub struct NameFilter {
     include: Option<Regex>,
     exclude: Option<Regex>,
 }
@@ -65,7 +65,7 @@ impl NameFilter {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct MirrorSettings {
+pub struct MirrorSettings {
     pub bootstrap: Vec<(String, u16)>,
     pub topics: NameFilter,
     pub groups: NameFilter,
@@ -140,9 +140,7 @@ impl Environment for Nothing {
 
 /// Reads the settings of a `client.properties`. They may name no file: whoever creates a mirror could otherwise make a
 /// broker present its own key, or send a file's contents, to a server of their choice.
-pub(crate) fn source_security(
-    values: &BTreeMap<String, String>,
-) -> Result<(ClientSecurity, EndpointOptions), ConfigError> {
+pub fn source_security(values: &BTreeMap<String, String>) -> Result<(ClientSecurity, EndpointOptions), ConfigError> {
     let names_file = |(name, value): &(&String, &String)| {
         let value = value.trim().to_ascii_lowercase();
         let is_url = name.ends_with(".url") && !value.starts_with("http://") && !value.starts_with("https://");
@@ -172,7 +170,7 @@ pub(crate) fn source_security(
 
 /// Refuses a token URL that the node's file does not list, because brokers would send requests to it. Stored mirrors are
 /// not checked, so those that are older than the list keep running. The error omits the URL, which may hold a key.
-pub(crate) fn check_token_url(client: &ClientSecurity, node: &BrokerSettings) -> Result<(), ConfigError> {
+pub fn check_token_url(client: &ClientSecurity, node: &BrokerSettings) -> Result<(), ConfigError> {
     let Some(Credentials::OAuth(login)) = &client.sasl else { return Ok(()) };
     if node.mirror_token_urls.iter().any(|url| url == "*" || *url == login.token_endpoint_url) {
         return Ok(());
@@ -182,7 +180,7 @@ pub(crate) fn check_token_url(client: &ClientSecurity, node: &BrokerSettings) ->
 }
 
 /// Refuses to use the stored credentials in `source` for a bootstrap server that they were not given for.
-pub(crate) fn check_kept_credentials(
+pub fn check_kept_credentials(
     source: &BTreeMap<String, String>,
     old: &BTreeMap<String, String>,
     new: &MirrorSettings,
@@ -279,7 +277,7 @@ mod tests {
             ("https://a.example, https://idp.example/token", true),
             ("*", true),
         ] {
-            let entries = crate::config::parse_properties(&format!("{ALLOWED_URLS}={list}")).unwrap();
+            let entries = crate::parse_properties(&format!("{ALLOWED_URLS}={list}")).unwrap();
             let (node, _) = BrokerSettings::load(&entries).unwrap();
             assert_eq!(check_token_url(&client, &node).is_ok(), is_allowed, "{list}");
         }

@@ -2,7 +2,7 @@
 
 use super::error::{ConfigError, excerpt, name_excerpt};
 use super::text::LineIndex;
-use crate::collections::SharedSort;
+use kq_base::collections::SharedSort;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 

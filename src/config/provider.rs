@@ -7,12 +7,12 @@ use super::key::declared;
 use super::parse::{Entry, parse_properties};
 use super::setting::list;
 use super::text::{Legacy, decode};
-use crate::collections::CollectMap;
+use kq_base::collections::CollectMap;
 use std::collections::BTreeMap;
 use std::path::{Component, Path};
 
 /// The setting that names the providers, and the prefix of their own settings.
-pub const PROVIDERS: &str = declared!(Broker, "config.providers");
+pub(crate) const PROVIDERS: &str = declared!(Broker, "config.providers");
 /// Maximum number of references in one configuration.
 const REFERENCES_MAX: usize = 1_000;
 /// Maximum total size of the expanded references in one configuration.
@@ -31,7 +31,7 @@ pub trait Environment {
 }
 
 /// Whether `name` configures the providers themselves.
-pub fn is_provider_setting(name: &str) -> bool {
+pub(crate) fn is_provider_setting(name: &str) -> bool {
     name.strip_prefix(PROVIDERS).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 

@@ -21,7 +21,6 @@ const REGISTERED: [&str; 3] = [MIN_ISR, declared!(Broker, "log.flush.interval.me
 
 /// The names of the settings that a new configuration file changes, sorted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Reload {
     /// Settings whose static value is replaced.
     pub applied: Vec<String>,
@@ -36,7 +35,7 @@ impl BrokerSettings {
     }
 
     /// Like [`BrokerSettings::reloaded`]. The settings that `needs_restart` selects keep their value too.
-    pub(crate) fn reloaded_except(
+    pub fn reloaded_except(
         &self,
         file: &BrokerSettings,
         needs_restart: impl Fn(&str) -> bool,
@@ -104,7 +103,7 @@ fn can_follow(node_id: i32, old: &[Voter], new: &[Voter]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::parse_properties;
+    use crate::parse_properties;
 
     /// Reloads `new` over `old`, checks the names that are applied and that need a restart, and returns the settings.
     #[track_caller]

@@ -8,7 +8,7 @@ use super::setting::parse_bool;
 use super::table;
 use super::table::remote::{AIVEN, OPTION_PREFIX};
 use super::topic::{self, TopicSettings};
-use crate::collections::CollectMap;
+use kq_base::collections::CollectMap;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -28,7 +28,6 @@ const STATIC_PREFIXES: [&str; 3] = ["remote.log.storage.", "remote.log.cache.", 
 
 /// The type of an object store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum StoreKind {
     S3,
     Gcs,
@@ -41,7 +40,6 @@ const SCHEMES: [(&str, StoreKind); 4] =
 
 /// Where the store is and how it is reached. These settings need a restart. `Debug` shows only the URL.
 #[derive(Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct StoreSettings {
     pub kind: StoreKind,
     /// The bucket or container. For a directory, its absolute path.
@@ -76,7 +74,6 @@ pub struct StoreSettings {
 
 /// A broker's settings for its store. Times are in ms.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RemoteSettings {
     pub store: StoreSettings,
     /// `remote.log.manager.task.interval.ms`.
@@ -279,10 +276,7 @@ impl TopicRemoteSettings {
 }
 
 /// Refuses a change of a topic's configs that turns tiering off without agreeing to delete its remote data (KIP-950).
-pub(crate) fn check_disabling(
-    before: &BTreeMap<String, String>,
-    after: &BTreeMap<String, String>,
-) -> Result<(), ConfigError> {
+pub fn check_disabling(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> Result<(), ConfigError> {
     let is_set = |configs: &BTreeMap<String, String>, name: &str| {
         configs.get(name).and_then(|value| parse_bool(value.trim())) == Some(true)
     };

@@ -14,7 +14,7 @@ const HEAD: &str = "\
 ";
 
 /// `config/server.toml`: every setting with its default, commented out. Effective settings come first.
-pub fn server_toml() -> String {
+pub(crate) fn server_toml() -> String {
     let mut text = HEAD.to_owned();
     for (title, rows) in table::themes() {
         let effective: Vec<&Setting> = rows.iter().filter(|row| row.listed && row.usage == Use::Effective).collect();
@@ -47,7 +47,7 @@ pub fn server_toml() -> String {
 }
 
 /// `config/producer.properties`: the settings of `kq console-producer` and kq's other producers.
-pub fn producer_properties() -> String {
+pub(crate) fn producer_properties() -> String {
     const NAMES: [&str; 14] = [
         declared!(Client, "bootstrap.servers"),
         declared!(Client, "client.id"),
@@ -68,7 +68,7 @@ pub fn producer_properties() -> String {
 }
 
 /// `config/consumer.properties`: the settings of `kq console-consumer` and kq's other consumers.
-pub fn consumer_properties() -> String {
+pub(crate) fn consumer_properties() -> String {
     const NAMES: [&str; 9] = [
         declared!(Client, "bootstrap.servers"),
         declared!(Client, "client.id"),
@@ -135,10 +135,10 @@ fn toml_value(kind: Kind, text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::{consumer_properties, producer_properties, server_toml};
-    use crate::config::{BrokerSettings, ClientSettings, parse_properties, parse_toml, table};
+    use crate::{BrokerSettings, ClientSettings, parse_properties, parse_toml, table};
     use expect_test::expect_file;
 
-    /// After changing the tables, regenerate the files with `UPDATE_EXPECT=1 cargo test -p kq sample`.
+    /// After changing the tables, regenerate the files with `UPDATE_EXPECT=1 cargo test -p kq-config sample`.
     #[test]
     fn the_files_in_config_are_fresh() {
         expect_file!["../../config/server.toml"].assert_eq(&server_toml());

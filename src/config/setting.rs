@@ -123,13 +123,13 @@ impl Setting {
     }
 
     /// Allows dynamic updates for one broker or the whole cluster.
-    pub const fn cluster_wide(mut self) -> Setting {
+    pub(crate) const fn cluster_wide(mut self) -> Setting {
         self.dynamic = Dynamic::ClusterWide;
         self
     }
 
     /// Allows dynamic updates for one broker.
-    pub const fn per_broker(mut self) -> Setting {
+    pub(crate) const fn per_broker(mut self) -> Setting {
         self.dynamic = Dynamic::PerBroker;
         self
     }

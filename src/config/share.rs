@@ -5,13 +5,13 @@ use super::duration::by_duration_ms;
 use super::error::ConfigError;
 use super::key::{Key, Table, declared, read};
 use super::share_waits::{ORDERING, WaitTimes};
-use crate::types::Millis;
+use kq_base::types::Millis;
 use std::collections::BTreeMap;
 
 /// The group config that names the dead-letter topic.
 pub(crate) const DEAD_LETTER_TOPIC: &str = declared!(Group, "errors.deadletterqueue.topic.name");
 /// The topic config that allows share groups to write dead letters to the topic.
-pub(crate) const DEAD_LETTERS_ENABLE: &str = declared!(Topic, "errors.deadletterqueue.group.enable");
+pub const DEAD_LETTERS_ENABLE: &str = declared!(Topic, "errors.deadletterqueue.group.enable");
 const MAX_SIZE: &str = declared!(Broker, "group.share.max.size");
 const MAX_SESSIONS: &str = declared!(Broker, "group.share.max.share.sessions");
 
@@ -75,7 +75,6 @@ pub enum ShareOffsetReset {
 
 /// The effective settings of one share group.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ShareGroupSettings {
     /// `share.session.timeout.ms`.
     pub session_timeout_ms: i32,
@@ -176,7 +175,7 @@ impl ShareSettings {
     }
 
     /// Checks the name of a group's dead-letter topic.
-    pub(crate) fn check_dead_letter_topic(&self, topic: &str) -> Result<(), ConfigError> {
+    pub fn check_dead_letter_topic(&self, topic: &str) -> Result<(), ConfigError> {
         let invalid = |why: &str| Err(ConfigError::invalid(DEAD_LETTER_TOPIC, topic, why));
         let prefix = &self.dead_letter_prefix;
         if topic.starts_with("__") {
@@ -235,7 +234,7 @@ impl ShareGroupSettings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{group_config, parse_properties};
+    use crate::{group_config, parse_properties};
 
     fn load(text: &str) -> Result<BrokerSettings, ConfigError> {
         Ok(BrokerSettings::load(&parse_properties(text)?)?.0)

@@ -2,15 +2,15 @@
 
 use super::key::declared;
 use super::{ConfigError, ShareGroupSettings, TimestampType, TopicSettings, excerpt, setting};
-use crate::pacing::Backoff;
-use crate::types::Millis;
+use kq_base::limits::Backoff;
+use kq_base::types::Millis;
 use std::collections::BTreeMap;
 
 const BACKOFF: &str = declared!(Group, "share.retry.backoff.ms");
 const BACKOFF_MAX: &str = declared!(Group, "share.retry.backoff.max.ms");
 const DELAY: &str = declared!(Group, "share.delivery.delay.ms");
 pub(super) const ORDERING: &str = declared!(Group, "share.ordering");
-pub(crate) const NAMES: [&str; 4] = [BACKOFF, BACKOFF_MAX, DELAY, ORDERING];
+pub const NAMES: [&str; 4] = [BACKOFF, BACKOFF_MAX, DELAY, ORDERING];
 
 /// A year. The limit catches a point in time that is given as a duration, and keeps sums from overflowing.
 pub(super) const WAIT_MS_MAX: Millis = 365 * 86_400_000;
@@ -27,7 +27,7 @@ pub(super) struct WaitTimes {
 }
 
 impl WaitTimes {
-    pub fn read(group: &Configs) -> WaitTimes {
+    pub(crate) fn read(group: &Configs) -> WaitTimes {
         let millis = |name: &str, default: Millis| number(group, name).unwrap_or(default).clamp(0, WAIT_MS_MAX);
         let backoff = millis(BACKOFF, 0);
         let backoff_max = millis(BACKOFF_MAX, DEFAULT_BACKOFF_MAX_MS).max(backoff);
@@ -82,7 +82,7 @@ impl WaitTimes {
 
 impl ShareGroupSettings {
     /// As [`share_wait_warnings`], for typed settings.
-    pub(crate) fn wait_warnings(&self, topic_name: &str, topic: &TopicSettings) -> Vec<String> {
+    pub fn wait_warnings(&self, topic_name: &str, topic: &TopicSettings) -> Vec<String> {
         let backoff = self.retry_backoff_ms;
         let backoff_max = self.retry_backoff_max_ms;
         let delay = self.delivery_delay_ms;
@@ -121,7 +121,7 @@ fn retention(topic: &Configs) -> Option<(Millis, i64)> {
 
 /// Whether a group overrides one of these configs. Any value counts, because a release that does not know a stored
 /// name also refuses changes to the group's other configs.
-pub(crate) fn are_set(group: &Configs) -> bool {
+pub fn are_set(group: &Configs) -> bool {
     NAMES.iter().any(|name| group.contains_key(*name))
 }
 
@@ -142,7 +142,7 @@ fn number(configs: &Configs, name: &str) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{BrokerSettings, group_config};
+    use crate::{BrokerSettings, group_config};
 
     fn configs(text: &str) -> Configs {
         let pairs = text.split(' ').filter_map(|pair| pair.split_once('='));

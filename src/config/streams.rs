@@ -4,7 +4,7 @@ use super::broker::BrokerSettings;
 use super::group_config::{bounded, value};
 use super::key::declared;
 use super::setting::list;
-use crate::types::Millis;
+use kq_base::types::Millis;
 use std::collections::BTreeMap;
 
 /// The effective settings of one streams group.
@@ -53,7 +53,7 @@ impl StreamsSettings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Use, group_config, parse_properties, table};
+    use crate::{Use, group_config, parse_properties, table};
 
     fn broker(text: &str) -> BrokerSettings {
         BrokerSettings::load(&parse_properties(text).unwrap()).unwrap().0

@@ -83,7 +83,7 @@ pub(super) fn find_invisible(text: &str) -> Option<String> {
 
 /// Names a character that looks like an ordinary space or like nothing, such as `a no-break space (U+00A0)`. Text that
 /// is copied from web pages and documents has them.
-pub fn invisible_name(c: char) -> Option<String> {
+pub(crate) fn invisible_name(c: char) -> Option<String> {
     let name = match c {
         '\u{feff}' => "a byte order mark",
         '\u{a0}' | '\u{2007}' | '\u{202f}' => "a no-break space",

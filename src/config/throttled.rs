@@ -2,7 +2,7 @@
 //! `follower.replication.throttled.replicas` (KIP-73).
 
 use super::setting::list;
-use crate::types::{NodeId, Partition};
+use kq_base::types::{NodeId, Partition};
 
 /// The throttled replicas of one topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

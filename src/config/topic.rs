@@ -235,7 +235,8 @@ pub(super) fn value(broker: &BrokerSettings, overrides: &BTreeMap<String, String
 #[cfg(test)]
 mod tests {
     use super::{CompressionType, TimestampType, TopicSettings, all};
-    use crate::config::{BrokerSettings, Dynamic, parse_properties};
+    use crate::setting::Dynamic;
+    use crate::{BrokerSettings, parse_properties};
     use std::collections::BTreeMap;
 
     fn map(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {

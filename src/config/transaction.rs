@@ -2,7 +2,7 @@
 
 use super::error::ConfigError;
 use super::key::read;
-use crate::types::Millis;
+use kq_base::types::Millis;
 
 /// Settings of the transaction coordinator and of transactional writes.
 #[derive(Clone, Debug, PartialEq)]

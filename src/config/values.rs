@@ -26,7 +26,7 @@ impl Values {
     }
 
     /// The underlying map.
-    pub fn as_map(&self) -> &BTreeMap<String, String> {
+    pub(crate) fn as_map(&self) -> &BTreeMap<String, String> {
         &self.0
     }
 }

@@ -69,7 +69,7 @@ impl ZooKeeperSettings {
 #[cfg(test)]
 mod tests {
     use super::ZooKeeperSettings;
-    use crate::config::{BrokerSettings, parse_properties};
+    use crate::{BrokerSettings, parse_properties};
 
     fn load(text: &str) -> Result<(BrokerSettings, Vec<String>), String> {
         BrokerSettings::load(&parse_properties(text).expect("properties")).map_err(|error| error.to_string())

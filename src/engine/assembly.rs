@@ -1,9 +1,9 @@
 //! Puts a node together. kqd and the simulator both use it, so that the simulated node is the one that ships.
 
 use super::{Engine, EngineConfig};
-use crate::config::BrokerSettings;
-use crate::log::Disk;
-use crate::storage::{LogDir, StorageManager};
+use kq_config::BrokerSettings;
+use kq_log::Disk;
+use kq_storage::{LogDir, StorageManager};
 use std::path::PathBuf;
 
 /// What the driver has found on its machine.

@@ -1,14 +1,14 @@
 //! What a node knows when it starts.
 
 use crate::broker::{Broker, Endpoint};
-use crate::config::BrokerSettings;
-use crate::event::Level;
-use crate::flow::Tuning;
-use crate::log::DirEpoch;
-use crate::memory::{MemoryLimit, Pool};
-use crate::meta::{InitialCredential, InitialFeatures, NewTopic};
-use crate::security::sasl::{GssAcceptor, TokenValidator};
-use crate::types::Uuid;
+use kq_base::event::Level;
+use kq_base::limits::{MemoryLimit, Pool};
+use kq_base::types::Uuid;
+use kq_config::BrokerSettings;
+use kq_flow::Tuning;
+use kq_log::DirEpoch;
+use kq_meta::{InitialCredential, InitialFeatures, NewTopic};
+use kq_security::sasl::{GssAcceptor, TokenValidator};
 use std::sync::Arc;
 
 /// Startup parameters of an [`Engine`](super::Engine).

@@ -8,20 +8,17 @@ mod startup_topics;
 mod status;
 
 pub use crate::broker::MetricsCursor;
-pub use crate::planted::*;
-pub use crate::step::{
-    Channel, ConnectionFact, Effect, FailedLogin, Input, RemoteJob, RemoteResult, ScrubEvent, TelemetryPush,
-};
 pub use assembly::{Machine, assemble, has_peers};
 pub use config::{EngineConfig, LogDirFacts};
+use kq_step::{Channel, ConnectionFact, Effect, Input};
 pub use status::{AutomaticAction, Commits, Status};
 
 use crate::api;
 use crate::broker::{Broker, Cx, StartupState, cx};
-use crate::event::QueryResult;
-use crate::metrics::Sink;
 use crate::mirror::{self, Mirrors};
-use crate::types::{META_LOG, Millis};
+use kq_base::event::QueryResult;
+use kq_base::monitoring::metrics::Sink;
+use kq_base::types::{META_LOG, Millis};
 use shutdown::ShutdownPhase;
 use startup_topics::StartupTopics;
 

@@ -2,14 +2,14 @@
 
 use super::Status;
 use crate::broker::{Access, Caller, internal_replication_factor};
-use crate::config::security::Mechanism;
-use crate::meta::Image;
-use crate::meta::backup::{RestoredTopic, TopicBackup};
-use crate::meta::mirror::{MirroredTopic, State, read_only_message};
-use crate::security::acl::{Operation, ResourceKind};
-use crate::security::principal::Principal;
-use crate::security::sasl::scram::ScramCredential;
-use crate::types::{Epoch, Offset, PROMOTED_EPOCH, next_epoch_range};
+use kq_base::types::{Epoch, Offset, PROMOTED_EPOCH, next_epoch_range};
+use kq_config::security::Mechanism;
+use kq_meta::Image;
+use kq_meta::backup::{RestoredTopic, TopicBackup};
+use kq_meta::mirror::{MirroredTopic, State, read_only_message};
+use kq_security::acl::{Operation, ResourceKind};
+use kq_security::principal::Principal;
+use kq_security::sasl::scram::ScramCredential;
 
 impl Status<'_> {
     /// The stored credential of a SCRAM user.

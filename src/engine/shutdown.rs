@@ -2,8 +2,8 @@
 
 use super::Engine;
 use crate::broker::cx;
-use crate::step::Effect;
-use crate::types::Millis;
+use kq_base::types::Millis;
+use kq_step::Effect;
 
 /// How long pending requests may wait for other nodes during shutdown, in milliseconds. Those nodes may be down, and
 /// clients retry elsewhere.

@@ -2,9 +2,9 @@
 //! need brokers that start later.
 
 use crate::broker::{Cx, create_missing_topics};
-use crate::meta::NewTopic;
-use crate::pacing::Backoff;
-use crate::types::Millis;
+use kq_base::limits::Backoff;
+use kq_base::types::Millis;
+use kq_meta::NewTopic;
 
 const RETRY_BACKOFF: Backoff = Backoff::new(250, 30_000);
 
@@ -17,20 +17,20 @@ pub(super) struct StartupTopics {
 }
 
 impl StartupTopics {
-    pub fn new(missing: Vec<NewTopic>) -> Self {
+    pub(crate) fn new(missing: Vec<NewTopic>) -> Self {
         StartupTopics { missing, ..StartupTopics::default() }
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.retry_at
     }
 
     #[inline]
-    pub fn is_due(&self, now: Millis) -> bool {
+    pub(crate) fn is_due(&self, now: Millis) -> bool {
         !self.missing.is_empty() && self.retry_at.is_none_or(|at| at <= now)
     }
 
-    pub fn create(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn create(&mut self, cx: &mut Cx<'_, '_>) {
         create_missing_topics(cx, &mut self.missing);
         self.backoff_ms = RETRY_BACKOFF.next_ms(self.backoff_ms);
         self.retry_at = (!self.missing.is_empty()).then_some(cx.now + self.backoff_ms);

@@ -3,14 +3,14 @@
 use crate::broker::replica_manager::{crash, handover};
 use crate::broker::security::Quotas;
 use crate::broker::{AfterRestart, BeforeRestart, Broker, ShareCoordinator, internal_topic_problem};
-use crate::config::{BrokerSettings, Reload};
-use crate::event::Level;
-use crate::group::CoordinatorStats;
-use crate::health::Problem;
-use crate::meta::feature;
-use crate::replica::Durability;
-use crate::share::SHARE_STATE_TOPIC;
-use crate::types::{ConnId, Epoch, NodeId, Offset, Partition, TopicId};
+use kq_base::event::Level;
+use kq_base::monitoring::health::Problem;
+use kq_base::types::{ConnId, Epoch, NodeId, Offset, Partition, TopicId};
+use kq_config::{BrokerSettings, Reload};
+use kq_group::CoordinatorStats;
+use kq_meta::feature;
+use kq_replica::Durability;
+use kq_share::SHARE_STATE_TOPIC;
 
 /// A read-only view of an [`Engine`](super::Engine).
 #[derive(Clone, Copy)]

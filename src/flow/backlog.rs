@@ -1,12 +1,12 @@
 //! Counts the bytes that logs have appended and that are not committed or synced yet.
 
 use super::Tuning;
-use crate::types::{Millis, Offset};
+use kq_base::types::{Millis, Offset};
 
 /// The pending bytes of one log, with the offset range that they occupy. They are released in proportion as the high
 /// watermark or the synced offset advances through that range, so no list of batches is needed.
 #[derive(Debug, Default)]
-pub(crate) struct Ledger {
+pub struct Ledger {
     bytes: u64,
     start: Offset,
     end: Offset,
@@ -46,7 +46,7 @@ impl Ledger {
 /// The unsynced bytes of a directory's replicated logs. Commits may proceed without the local sync, so the congestion
 /// window does not bound them, and they have their own limits on size and age.
 #[derive(Debug, Default)]
-pub(crate) struct Backlog {
+pub struct Backlog {
     bytes: u64,
     /// The rest of the bytes that were pending at `since`. Once they are synced, timing restarts with the bytes pending
     /// then, so the age is a lower bound.

@@ -8,7 +8,7 @@ use super::BypassTuning;
 
 /// The appends of one or more rounds.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Load {
+pub struct Load {
     pub appends: u64,
     pub bytes: u64,
 }
@@ -60,7 +60,7 @@ impl Period {
 /// A cumulative sum (CUSUM) of the time lost against that baseline ends a bypass that is slower, and a fixed back-off
 /// follows. A bypass also ends when the load no longer needs it.
 #[derive(Debug, Default)]
-pub(crate) struct Bypass {
+pub struct Bypass {
     /// The current run of consecutive costly periods.
     costly: Vec<Period>,
     /// During a bypass, the median of the periods that began it.
@@ -175,7 +175,7 @@ impl Bypass {
 mod tests {
     use super::*;
 
-    const TUNING: &BypassTuning = &crate::flow::Tuning::DEFAULT.bypass;
+    const TUNING: &BypassTuning = &crate::Tuning::DEFAULT.bypass;
     const ROUND: Load = Load { appends: 3, bytes: 240_000 };
 
     /// The state for a disk whose smallest sync takes this long.

@@ -1,12 +1,12 @@
 //! [`DirFlow`]: admission control for the appends to one log directory.
 
 use super::{Backlog, CongestionWindow, Tuning, Turns};
-use crate::types::{ConnId, Millis};
+use kq_base::types::{ConnId, Millis};
 
 /// The flow control state of one log directory. While its congestion window or its backlog is full, produce requests
 /// wait in its fair queue.
 #[derive(Debug, Default)]
-pub(crate) struct DirFlow {
+pub struct DirFlow {
     /// The bytes appended since the process started.
     pub appended_bytes: u64,
     pub backlog: Backlog,

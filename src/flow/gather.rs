@@ -4,7 +4,7 @@
 //! of the file system's journal. So syncs wait until the producers have sent all that they keep in flight.
 
 use super::tuning::GatherTuning;
-use crate::types::{LogId, Millis};
+use kq_base::types::{LogId, Millis};
 use std::collections::BTreeSet;
 
 /// The syncs of one directory that linger for a larger round, as a producer's batch does with `linger.ms`.
@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 /// A decaying maximum estimates the bytes that producers keep in flight. The round starts when nearly that much is
 /// appended, when it is large enough anyway, when the producers go quiet, or after a maximum wait.
 #[derive(Debug, Default)]
-pub(crate) struct Gathering {
+pub struct Gathering {
     is_on: bool,
     /// Logs with their generations.
     syncs: Vec<(LogId, u32)>,
@@ -100,7 +100,7 @@ fn nearly(bytes: u64) -> u64 {
 mod tests {
     use super::*;
 
-    const TUNING: &GatherTuning = &crate::flow::Tuning::DEFAULT.gather;
+    const TUNING: &GatherTuning = &crate::Tuning::DEFAULT.gather;
     const LOG: LogId = LogId(1);
 
     /// The state at time 100, after one round of 5,000 bytes.

@@ -14,11 +14,11 @@
 
 use super::rate::Rate;
 use super::{Tuning, Turns};
-use crate::types::{ConnId, Millis};
+use kq_base::types::{ConnId, Millis};
 
 /// One broker's replication progress since the last scan, summed over the partitions that the local broker leads.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Replicated {
+pub struct Replicated {
     /// The bytes that have left the congestion window since the last scan.
     pub released: u64,
     /// The bytes that the broker has synced since the last scan.
@@ -40,7 +40,7 @@ impl Replicated {
 
 /// The partitions whose producers a pace throttles.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Scope {
+pub enum Scope {
     #[default]
     None,
     /// Those whose commits are overdue and wait for this broker.
@@ -53,7 +53,7 @@ pub(crate) enum Scope {
 /// producers' rate and the broker's. In credit mode the rate is zero, and each scan sets the tokens to the unused
 /// credit.
 #[derive(Debug, Default)]
-pub(crate) struct Pace {
+pub struct Pace {
     pub turns: Turns,
     /// The estimated rate of the producers if they were not throttled. Throttling does not lower it.
     offered: Rate,

@@ -1,6 +1,6 @@
 //! Every size and time of flow control, and of the rule that distinguishes a slow broker from a busy one.
 
-use crate::types::Millis;
+use kq_base::types::Millis;
 
 /// The constants of flow control. No setting changes them. They form a value so that the simulator can scale them down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! [`Turns`]: the queue of produce requests that wait for a congestion window or a pace.
 
-use crate::types::{ConnId, LogId};
+use kq_base::types::{ConnId, LogId};
 use std::collections::BTreeMap;
 
 /// Fair queueing by bytes: requests are served in the order of their virtual finish times.
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 /// Each connection also has a small allowance with which it skips the queue, like a sparse flow in FQ-CoDel. So only
 /// the clients that cause the queue wait in it.
 #[derive(Debug, Default)]
-pub(crate) struct Turns {
+pub struct Turns {
     /// The bytes that each connection has asked to append ahead of the queue since the allowances were reset.
     excess_bytes: BTreeMap<ConnId, u64>,
     /// The requests by virtual finish time and purgatory token. That is the order in which they would finish if all
@@ -31,14 +31,14 @@ impl Turns {
 
     /// Charges a request to its connection's allowance, and returns whether it may skip the queue. The allowance is
     /// `light_bytes`, or an equal share of `total_bytes` if that is less.
-    pub fn may_pass(&mut self, conn: ConnId, bytes: u64, light_bytes: u64, total_bytes: u64) -> bool {
+    pub(crate) fn may_pass(&mut self, conn: ConnId, bytes: u64, light_bytes: u64, total_bytes: u64) -> bool {
         let share = total_bytes / (self.excess_bytes.len() as u64 + 1);
         let excess = self.excess_bytes.entry(conn).or_default();
         *excess += bytes;
         *excess <= light_bytes.min(share)
     }
 
-    pub fn renew_allowances(&mut self) {
+    pub(crate) fn renew_allowances(&mut self) {
         self.excess_bytes.clear();
     }
 

@@ -1,7 +1,7 @@
 //! [`CongestionWindow`]: limits the bytes queued for a disk or a follower to what it completes in a short time.
 
 use super::Tuning;
-use crate::types::Millis;
+use kq_base::types::Millis;
 
 /// A delay-based congestion window, modelled as in TCP BBR: the limit is the measured delivery rate times a target
 /// delay.
@@ -11,7 +11,7 @@ use crate::types::Millis;
 /// measurement, and only if half of it was in use. It restarts at the floor after an idle period, and every `memory_ms`
 /// to measure the minimum delay again.
 #[derive(Debug, Default)]
-pub(crate) struct CongestionWindow {
+pub struct CongestionWindow {
     queued_bytes: u64,
     /// The measured limit. `Tuning::floor_bytes` applies if it is higher.
     limit_bytes: u64,
@@ -31,7 +31,7 @@ struct Measurement {
 }
 
 impl CongestionWindow {
-    pub fn limit_bytes(&self, tuning: &Tuning) -> u64 {
+    pub(crate) fn limit_bytes(&self, tuning: &Tuning) -> u64 {
         self.limit_bytes.max(tuning.floor_bytes)
     }
 

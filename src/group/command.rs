@@ -1,7 +1,6 @@
 //! The contents of commands to classic groups and consumer groups, and of their replies.
 
-use crate::error::ErrorCode;
-use crate::types::{Epoch, Millis, Offset, Partition, TopicId};
+use kq_base::types::{Epoch, ErrorCode, Millis, Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Identifies a request that is waiting for a reply.

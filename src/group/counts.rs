@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) type Counts = BTreeMap<String, usize>;
+pub(crate) type Counts = BTreeMap<String, usize>;
 
 pub(super) fn add(counts: &mut Counts, key: &str) {
     match counts.get_mut(key) {

@@ -2,8 +2,8 @@
 //! corrupt record does not make all groups of the partition unavailable.
 
 use super::{GroupRecord, Shard};
-use crate::record::{self, Marker, RecordError};
-use crate::types::Offset;
+use kq_base::record::{self, Marker, RecordError};
+use kq_base::types::Offset;
 
 /// Maximum decoded size of a batch in the coordinator's log.
 const BATCH_BYTES_MAX: usize = 256 << 20;

@@ -6,7 +6,7 @@ use super::GroupId;
 use super::command::Committed;
 use super::pending::PendingOffsets;
 use super::record::{GroupRecord, OffsetCommitKey, OffsetCommitValue, expires_at};
-use crate::types::{Epoch, Millis, Offset, Partition, ProducerId, TopicId};
+use kq_base::types::{Epoch, Millis, Offset, Partition, ProducerId, TopicId};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ const GROUP_BYTES: usize = 600;
 
 /// The author of a mirrored topic's committed offset. The stored leader epoch records it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum CommitAuthor {
+pub enum CommitAuthor {
     Mirror,
     /// A client of this cluster.
     Client,
@@ -76,12 +76,12 @@ impl Stored {
     }
 
     /// Whether a client has committed this offset of a mirrored topic.
-    pub(crate) fn is_local(&self) -> bool {
+    pub fn is_local(&self) -> bool {
         CommitAuthor::parse(self.leader_epoch, self.expires_at) == CommitAuthor::Client
     }
 
     /// The offset as returned by OffsetFetch.
-    pub fn to_committed(&self) -> Committed {
+    pub(crate) fn to_committed(&self) -> Committed {
         let leader_epoch = if self.leader_epoch == CommitAuthor::Client.epoch() { -1 } else { self.leader_epoch };
         Committed { offset: self.offset, leader_epoch, metadata: self.metadata.to_string() }
     }
@@ -92,7 +92,7 @@ type ByTopic = BTreeMap<Arc<str>, ByPartition>;
 
 /// Which offsets of a group may expire (KIP-211).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Expiry {
+pub(crate) enum Expiry {
     /// No offsets expire: the group is active and its subscription is unknown.
     Never,
     /// Retention counts from when the group became empty, or from its latest commit if that time is unknown.

@@ -4,8 +4,7 @@ use super::command::{
     Commit, CommitTopic, Described, FetchOffsets, Identity, Join, Joined, Leaver, Listed, Sync, Synced, TopicOffsets,
 };
 use super::{Alarm, GroupRecord, Refusal, Token, consumer, share, streams};
-use crate::error::ErrorCode;
-use crate::types::{Millis, Partition, ProducerId};
+use kq_base::types::{ErrorCode, Millis, Partition, ProducerId};
 
 /// A request to one group.
 #[derive(Clone, Debug)]
@@ -44,7 +43,7 @@ pub enum GroupCommand {
 
 impl GroupCommand {
     /// Whether it creates its group if that is missing. A transactional commit does too, but its transaction must go on.
-    pub(crate) fn may_create_group(&self) -> bool {
+    pub fn may_create_group(&self) -> bool {
         match self {
             GroupCommand::Join(request) => request.member_id.is_empty(),
             GroupCommand::Commit(request) => request.who.generation < 0,
@@ -57,7 +56,7 @@ impl GroupCommand {
     }
 
     /// The offsets that it commits.
-    pub(crate) fn offsets(&self) -> &[CommitTopic] {
+    pub fn offsets(&self) -> &[CommitTopic] {
         match self {
             GroupCommand::Commit(request) | GroupCommand::CommitTransactional(_, request) => &request.topics,
             GroupCommand::CommitMirrored(topics) => topics,
@@ -105,7 +104,7 @@ impl From<ErrorCode> for GroupReply {
 
 impl GroupReply {
     /// The reply to a JoinGroup that has failed.
-    pub fn join_refused(code: ErrorCode, member_id: &str) -> GroupReply {
+    pub(crate) fn join_refused(code: ErrorCode, member_id: &str) -> GroupReply {
         GroupReply::Join(Box::new(Joined {
             code,
             member_id: member_id.to_owned(),

@@ -4,11 +4,11 @@
 //! record, so any other order would change the result of a reload.
 
 use super::offsets::Stored;
-use crate::types::{Partition, ProducerId};
+use kq_base::types::{Partition, ProducerId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Group, topic and partition.
-pub type Key = (String, String, Partition);
+pub(crate) type Key = (String, String, Partition);
 
 /// One producer's latest offset for a partition.
 #[derive(Debug)]
@@ -23,7 +23,7 @@ type ByPartition = BTreeMap<Partition, Vec<Write>>;
 
 /// The pending offsets of a shard.
 #[derive(Debug, Default)]
-pub struct PendingOffsets {
+pub(crate) struct PendingOffsets {
     groups: BTreeMap<String, BTreeMap<String, ByPartition>>,
     /// The keys that each open transaction wrote, including those that a tombstone has removed since.
     producers: BTreeMap<ProducerId, BTreeSet<Key>>,
@@ -31,7 +31,7 @@ pub struct PendingOffsets {
 
 impl PendingOffsets {
     /// Adds an offset to the producer's transaction.
-    pub fn put(&mut self, producer_id: ProducerId, key: Key, offset: Stored) {
+    pub(crate) fn put(&mut self, producer_id: ProducerId, key: Key, offset: Stored) {
         let (group, topic, partition) = key.clone();
         let writes = self.groups.entry(group).or_default().entry(topic).or_default().entry(partition).or_default();
         writes.retain(|write| write.producer_id != producer_id);
@@ -40,14 +40,14 @@ impl PendingOffsets {
     }
 
     /// Keeps a partition's pending offsets from taking effect, because a plain commit follows them.
-    pub fn supersede(&mut self, group: &str, topic: &str, partition: Partition) {
+    pub(crate) fn supersede(&mut self, group: &str, topic: &str, partition: Partition) {
         for write in self.writes_mut(group, topic, partition).into_iter().flatten() {
             write.offset = None;
         }
     }
 
     /// Drops a partition's pending offsets.
-    pub fn remove(&mut self, group: &str, topic: &str, partition: Partition) {
+    pub(crate) fn remove(&mut self, group: &str, topic: &str, partition: Partition) {
         let Some(topics) = self.groups.get_mut(group) else { return };
         let Some(partitions) = topics.get_mut(topic) else { return };
         partitions.remove(&partition);
@@ -60,7 +60,7 @@ impl PendingOffsets {
     }
 
     /// Ends the producer's transaction, and returns the offsets that take effect.
-    pub fn end(&mut self, producer_id: ProducerId, commit: bool) -> Vec<(Key, Stored)> {
+    pub(crate) fn end(&mut self, producer_id: ProducerId, commit: bool) -> Vec<(Key, Stored)> {
         let mut committed = Vec::new();
         for (group, topic, partition) in self.producers.remove(&producer_id).unwrap_or_default() {
             let Some(writes) = self.writes_mut(&group, &topic, partition) else { continue };
@@ -77,27 +77,27 @@ impl PendingOffsets {
         committed
     }
 
-    pub fn contains(&self, group: &str, topic: &str, partition: Partition) -> bool {
+    pub(crate) fn contains(&self, group: &str, topic: &str, partition: Partition) -> bool {
         self.writes(group, topic, partition).is_some()
     }
 
-    pub fn has_group(&self, group: &str) -> bool {
+    pub(crate) fn has_group(&self, group: &str) -> bool {
         self.groups.contains_key(group)
     }
 
     /// Whether a partition has a pending offset that is newer than its committed one.
-    pub fn has_newer(&self, group: &str, topic: &str, partition: Partition) -> bool {
+    pub(crate) fn has_newer(&self, group: &str, topic: &str, partition: Partition) -> bool {
         self.writes(group, topic, partition).and_then(newest).is_some()
     }
 
     /// The topics and partitions for which a group has pending offsets.
-    pub fn of_group(&self, group: &str) -> impl Iterator<Item = (&str, Partition)> {
+    pub(crate) fn of_group(&self, group: &str) -> impl Iterator<Item = (&str, Partition)> {
         let topics = self.groups.get(group).into_iter().flatten();
         topics.flat_map(|(topic, partitions)| partitions.keys().map(move |partition| (topic.as_str(), *partition)))
     }
 
     /// The keys whose newest offset is pending and satisfies `matches`, which also gets the topic name.
-    pub fn keys_where(&self, matches: impl Fn(&str, &Stored) -> bool) -> Vec<Key> {
+    pub(crate) fn keys_where(&self, matches: impl Fn(&str, &Stored) -> bool) -> Vec<Key> {
         let mut keys = Vec::new();
         for (group, topics) in &self.groups {
             for (topic, partitions) in topics {

@@ -4,7 +4,7 @@ use super::GroupId;
 
 /// Why a group rebalances.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Cause {
+pub struct Cause {
     pub reason: &'static str,
     /// The member that the reason is about.
     pub member: Option<String>,
@@ -24,7 +24,7 @@ impl Cause {
 
 /// A new generation of a classic group, or a new epoch of a group of another type.
 #[derive(Debug)]
-pub(crate) struct Rebalance {
+pub struct Rebalance {
     pub group: GroupId,
     pub protocol: &'static str,
     pub generation: i32,

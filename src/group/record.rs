@@ -2,9 +2,9 @@
 //! two-byte version. A null value is a tombstone. Unknown types are skipped.
 
 use super::{GroupId, consumer, share, streams};
-use crate::message;
-use crate::types::{Millis, Uuid};
-use crate::wire::{Bytes, Message, Reader, Str, WireError, Writer};
+use kq_base::message;
+use kq_base::types::{Millis, Uuid};
+use kq_base::wire::{Bytes, Message, Reader, Str, WireError, Writer};
 use std::fmt;
 
 message! {
@@ -144,7 +144,7 @@ impl<'a> GroupRecord<'a> {
 }
 
 /// Serializes a key, prefixed with its type.
-pub fn encode_key<'m, M: Message<'m>>(key: &M) -> Vec<u8> {
+pub(crate) fn encode_key<'m, M: Message<'m>>(key: &M) -> Vec<u8> {
     let mut w = Writer::with_capacity(64);
     w.i16(M::KEY);
     key.write(&mut w, 0);
@@ -152,7 +152,7 @@ pub fn encode_key<'m, M: Message<'m>>(key: &M) -> Vec<u8> {
 }
 
 /// Serializes a value, prefixed with its version.
-pub fn encode_value<'m, M: Message<'m>>(value: &M, version: i16) -> Vec<u8> {
+pub(crate) fn encode_value<'m, M: Message<'m>>(value: &M, version: i16) -> Vec<u8> {
     let mut w = Writer::with_capacity(64);
     w.i16(version);
     value.write(&mut w, version);
@@ -163,7 +163,7 @@ pub fn encode_value<'m, M: Message<'m>>(value: &M, version: i16) -> Vec<u8> {
 ///
 /// # Errors
 /// [`BadRecord`] if the version is unknown or the value is malformed.
-pub fn decode_value<'m, M: Message<'m>>(bytes: &'m [u8]) -> Result<M, BadRecord> {
+pub(crate) fn decode_value<'m, M: Message<'m>>(bytes: &'m [u8]) -> Result<M, BadRecord> {
     let mut reader = Reader::new(bytes);
     let version = reader.i16()?;
     if !(M::VERSIONS.0..=M::VERSIONS.1).contains(&version) {
@@ -176,6 +176,6 @@ pub fn decode_value<'m, M: Message<'m>>(bytes: &'m [u8]) -> Result<M, BadRecord>
 }
 
 /// The offset's expiry time, if the client set one.
-pub fn expires_at(value: &OffsetCommitValue<'_>) -> Option<Millis> {
+pub(crate) fn expires_at(value: &OffsetCommitValue<'_>) -> Option<Millis> {
     (value.expire_timestamp != -1).then_some(value.expire_timestamp)
 }

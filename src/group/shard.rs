@@ -10,8 +10,7 @@ use super::streams::StreamsGroup;
 use super::{
     Alarm, CoordinatorStats, Cx, GroupCommand, GroupId, GroupOutcome, GroupRecord, GroupReply, Rebalance, Refusal,
 };
-use crate::error::ErrorCode;
-use crate::types::{Millis, TopicId};
+use kq_base::types::{ErrorCode, Millis, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -101,7 +100,7 @@ impl Shard {
     }
 
     /// Extends all sessions after this node was paused, because heartbeats sent meanwhile have not been read yet.
-    pub(crate) fn extend_sessions(&mut self, cx: &Cx<'_>) -> GroupOutcome {
+    pub fn extend_sessions(&mut self, cx: &Cx<'_>) -> GroupOutcome {
         self.begin_sessions(cx, ClassicGroup::renew_sessions)
     }
 
@@ -128,7 +127,7 @@ impl Shard {
 
     /// Deletes the offsets of deleted topics, which a crash may have left behind. Call this only with up-to-date
     /// metadata: right after startup, the newest topics may still be missing.
-    pub(crate) fn remove_deleted_topics(&mut self, cx: &Cx<'_>) -> GroupOutcome {
+    pub fn remove_deleted_topics(&mut self, cx: &Cx<'_>) -> GroupOutcome {
         let mut out = GroupOutcome::default();
         let mut all = GroupOutcome::default();
         self.offsets.delete_dead_topics(|id| cx.topics.name_of(id).is_some(), &mut out.records);
@@ -314,7 +313,7 @@ impl Shard {
     }
 
     /// Deletes the offsets of a deleted topic.
-    pub(crate) fn remove_topic(&mut self, topic: &str, id: TopicId) -> GroupOutcome {
+    pub fn remove_topic(&mut self, topic: &str, id: TopicId) -> GroupOutcome {
         let mut out = GroupOutcome::default();
         let mut all = GroupOutcome::default();
         self.offsets.delete_topic(topic, id, &mut out.records);
@@ -348,13 +347,13 @@ impl Shard {
     }
 
     /// Estimates the memory of the groups and their offsets. Members are left out, because they end with their clients.
-    pub(crate) fn memory_bytes(&self) -> usize {
+    pub fn memory_bytes(&self) -> usize {
         let id_bytes = self.groups.first_key_value().map_or(0, |(id, _)| id.len());
         self.groups.len() * (GROUP_BYTES + id_bytes) + self.offsets.memory_bytes()
     }
 
     /// Whether a commit has a new partition, or much longer metadata for one.
-    pub(crate) fn would_grow(&self, group: &str, topics: &[CommitTopic]) -> bool {
+    pub fn would_grow(&self, group: &str, topics: &[CommitTopic]) -> bool {
         topics.iter().any(|topic| {
             topic.partitions.iter().any(|(partition, _, _, metadata)| {
                 let stored = self.offsets.get(group, &topic.name, *partition);

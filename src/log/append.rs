@@ -2,7 +2,7 @@
 
 use super::disk::{DiskFile, DiskResult};
 use super::scanner::{BatchSummary, HEADER_BYTES};
-use crate::types::{Epoch, Offset};
+use kq_base::types::{Epoch, Offset};
 
 /// Maximum number of batches in an append that needs no heap allocation.
 const BATCHES_INLINE: usize = 16;
@@ -31,7 +31,7 @@ impl AppendBatch<'_> {
 }
 
 /// A write at the end of the active segment.
-pub(crate) struct SegmentWrite<F> {
+pub struct SegmentWrite<F> {
     file: F,
     position: u64,
 }
@@ -42,7 +42,7 @@ impl<F: DiskFile> SegmentWrite<F> {
     }
 
     /// Writes the batches with one call, filling in their base offset and leader epoch. May block.
-    pub(crate) fn perform(self, batches: &[AppendBatch<'_>]) -> DiskResult<()> {
+    pub fn perform(self, batches: &[AppendBatch<'_>]) -> DiskResult<()> {
         let written = match batches.len() {
             0..=BATCHES_INLINE => {
                 let mut heads = [[0; PATCHED_BYTES]; BATCHES_INLINE];
@@ -69,14 +69,14 @@ impl<F: DiskFile> SegmentWrite<F> {
 }
 
 /// What the log has to know of written batches, so that their buffers can be released before the commit.
-pub(crate) struct WrittenBatches {
+pub struct WrittenBatches {
     heads: Vec<BatchSummary>,
     /// The first [`tracked_bytes`] of each batch.
     tracked: Vec<u8>,
 }
 
 impl WrittenBatches {
-    pub(crate) fn of(batches: &[AppendBatch<'_>]) -> WrittenBatches {
+    pub fn of(batches: &[AppendBatch<'_>]) -> WrittenBatches {
         let heads: Vec<BatchSummary> = batches.iter().map(head_of).collect();
         let mut tracked = Vec::new();
         for (head, batch) in heads.iter().zip(batches) {
@@ -85,7 +85,7 @@ impl WrittenBatches {
         WrittenBatches { heads, tracked }
     }
 
-    pub(crate) fn count(&self) -> usize {
+    pub fn count(&self) -> usize {
         self.heads.len()
     }
 

@@ -7,8 +7,8 @@ use super::names::{
     remove_optional, replace_file,
 };
 use super::recover::Opening;
-use crate::event::LogName;
-use crate::types::{Offset, TopicId};
+use kq_base::event::LogName;
+use kq_base::types::{Offset, TopicId};
 
 /// File in a set-aside log's directory that holds its checkpointed offsets.
 const KNOWN_FILE: &str = "known";
@@ -69,7 +69,7 @@ pub fn quarantine<D: Disk>(disk: &D, dir: &str, stray: &str) -> DiskResult<Optio
     Ok(kept)
 }
 
-pub(crate) fn has_records<D: Disk>(disk: &D, dir: &str) -> DiskResult<bool> {
+pub fn has_records<D: Disk>(disk: &D, dir: &str) -> DiskResult<bool> {
     for name in disk.list(dir)? {
         if parse_file_name(&name).is_some_and(|(_, extension)| extension.starts_with(LOG))
             && !disk.open(&format!("{dir}/{name}"))?.is_empty()?

@@ -3,7 +3,7 @@
 
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{read_optional, replace_file};
-use crate::types::{Epoch, NodeId, Offset, Partition, Uuid};
+use kq_base::types::{Epoch, NodeId, Offset, Partition, Uuid};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
@@ -37,7 +37,7 @@ const META_BYTES_MAX: usize = 64 << 10;
 pub type Offsets = BTreeMap<(String, Partition), Offset>;
 
 /// Formats an offset checkpoint: version, entry count, then one `topic partition offset` per line.
-pub fn format_offsets(offsets: &Offsets) -> String {
+pub(crate) fn format_offsets(offsets: &Offsets) -> String {
     let mut text = format!("0\n{}\n", offsets.len());
     for ((topic, partition), offset) in offsets {
         let _ = writeln!(text, "{topic} {partition} {offset}");
@@ -46,7 +46,7 @@ pub fn format_offsets(offsets: &Offsets) -> String {
 }
 
 /// Parses an offset checkpoint. Returns `None` if it is malformed.
-pub fn parse_offsets(text: &str) -> Option<Offsets> {
+pub(crate) fn parse_offsets(text: &str) -> Option<Offsets> {
     let lines = body(text)?;
     let mut offsets = Offsets::new();
     for line in lines {
@@ -63,7 +63,7 @@ pub fn parse_offsets(text: &str) -> Option<Offsets> {
 }
 
 /// Formats a `leader-epoch-checkpoint`: version, entry count, then one `epoch offset` per line.
-pub fn format_epochs(epochs: &[(Epoch, Offset)]) -> String {
+pub(crate) fn format_epochs(epochs: &[(Epoch, Offset)]) -> String {
     let mut text = format!("0\n{}\n", epochs.len());
     for (epoch, offset) in epochs {
         let _ = writeln!(text, "{epoch} {offset}");
@@ -72,7 +72,7 @@ pub fn format_epochs(epochs: &[(Epoch, Offset)]) -> String {
 }
 
 /// Parses a `leader-epoch-checkpoint`. Returns `None` if it is malformed.
-pub fn parse_epochs(text: &str) -> Option<Vec<(Epoch, Offset)>> {
+pub(crate) fn parse_epochs(text: &str) -> Option<Vec<(Epoch, Offset)>> {
     let mut epochs: Vec<(Epoch, Offset)> = Vec::new();
     for line in body(text)? {
         let (epoch, offset) = line.split_once(' ')?;
@@ -123,7 +123,7 @@ pub fn write_offsets<D: Disk>(disk: &D, name: &str, offsets: &Offsets) -> DiskRe
 ///
 /// # Errors
 /// Any disk error.
-pub fn take_clean_shutdown<D: Disk>(disk: &D) -> DiskResult<bool> {
+pub(crate) fn take_clean_shutdown<D: Disk>(disk: &D) -> DiskResult<bool> {
     let clean = remove_clean_shutdown(disk)?;
     disk.sync_dir("")?;
     Ok(clean)
@@ -144,7 +144,7 @@ pub fn remove_clean_shutdown<D: Disk>(disk: &D) -> DiskResult<bool> {
 
 /// What the clean shutdown marker says of the process that wrote it. Release 0.4.0 records nothing.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct LastRun {
+pub struct LastRun {
     pub broker_epoch: Option<i64>,
     /// Clients have used topics, and the controller has not recorded that.
     pub has_lost_usage: bool,
@@ -153,13 +153,13 @@ pub(crate) struct LastRun {
 const LOST_USAGE_FIELD: &str = "\"kqLostUsage\":true,";
 
 /// Writes the clean shutdown marker. Call only after closing every log in the directory and writing the checkpoints.
-pub(crate) fn write_clean_shutdown<D: Disk>(disk: &D, run: LastRun) -> DiskResult<()> {
+pub fn write_clean_shutdown<D: Disk>(disk: &D, run: LastRun) -> DiskResult<()> {
     let usage = if run.has_lost_usage { LOST_USAGE_FIELD } else { "" };
     let epoch = run.broker_epoch.unwrap_or(-1);
     replace_file(disk, "", CLEAN_SHUTDOWN, format!("{{\"version\":0,{usage}\"brokerEpoch\":{epoch}}}").as_bytes())
 }
 
-pub(crate) fn read_last_run<D: Disk>(disk: &D) -> LastRun {
+pub fn read_last_run<D: Disk>(disk: &D) -> LastRun {
     let bytes = read_optional(disk, CLEAN_SHUTDOWN, META_BYTES_MAX).ok().flatten().unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
     let epoch =
@@ -238,18 +238,18 @@ fn meta_text<D: Disk>(disk: &D) -> DiskResult<Option<String>> {
     Ok(read_optional(disk, META_PROPERTIES, META_BYTES_MAX)?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
 }
 
-pub(crate) fn has_write_ahead_marker<D: Disk>(disk: &D) -> DiskResult<bool> {
+pub fn has_write_ahead_marker<D: Disk>(disk: &D) -> DiskResult<bool> {
     Ok(meta_text(disk)?.is_some_and(|text| text.contains(WRITE_AHEAD_LINE.trim())))
 }
 
 /// Makes earlier releases refuse the directory.
-pub(crate) fn add_write_ahead_marker<D: Disk>(disk: &D) -> DiskResult<()> {
+pub fn add_write_ahead_marker<D: Disk>(disk: &D) -> DiskResult<()> {
     let Some(text) = meta_text(disk)? else { return Ok(()) };
     let marked = format!("{}\n{WRITE_AHEAD_LINE}", text.replace(WRITE_AHEAD_LINE, "").trim_end());
     replace_file(disk, "", META_PROPERTIES, marked.as_bytes())
 }
 
-pub(crate) fn remove_write_ahead_marker<D: Disk>(disk: &D) -> DiskResult<()> {
+pub fn remove_write_ahead_marker<D: Disk>(disk: &D) -> DiskResult<()> {
     let Some(text) = meta_text(disk)? else { return Ok(()) };
     if !text.contains(WRITE_AHEAD_LINE.trim()) {
         // An earlier process may have removed it only in the page cache.
@@ -298,7 +298,7 @@ mod tests {
     fn the_write_ahead_marker_is_removed_by_a_replacement_or_else_in_place() {
         let meta = MetaProperties { cluster_id: "c".to_owned(), node_id: 1, directory_id: Uuid([1; 16]) };
         for is_full in [false, true] {
-            let disk = crate::log::memory::MemoryDisk::new();
+            let disk = crate::memory::MemoryDisk::new();
             meta.write(&disk).unwrap();
             add_write_ahead_marker(&disk).unwrap();
             let marked = disk.open(META_PROPERTIES).unwrap();

@@ -23,29 +23,29 @@ mod key_map;
 mod round;
 mod swap;
 
-pub(crate) use round::Round;
-pub(crate) use swap::PendingSwap;
+pub use round::Round;
+pub use swap::PendingSwap;
 
 use super::config::LogConfig;
 use super::disk::{Disk, DiskResult};
 use super::segment::Segment;
 use super::segments::Segments;
 use super::txn_index::TxnIndex;
-use crate::collections::CollectMap;
-use crate::event::Tombstones;
 use crate::removal::EarlyRoll;
-use crate::types::{Millis, Offset, ProducerId};
+use kq_base::collections::CollectMap;
+use kq_base::event::Tombstones;
+use kq_base::types::{Millis, Offset, ProducerId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use swap::UnfinishedSwap;
 
 /// Default memory limit for the key map of one round. Keys that do not fit are left for the next round.
-pub const KEYS_BYTES_MAX: usize = 128 << 20;
+pub(crate) const KEYS_BYTES_MAX: usize = 128 << 20;
 
 /// How far a log is compacted, and the round that is in progress. It plans a round, and keeps the file operations of
 /// its result until all of them have run.
 #[derive(Default)]
-pub(crate) struct Compactor {
+pub struct Compactor {
     /// All lower offsets are compacted.
     cleaned_to: Offset,
     early_roll: Option<EarlyRoll>,
@@ -127,12 +127,12 @@ pub(super) struct Output {
 
 impl Compactor {
     /// The offset up to which the log is compacted, for `cleaner-offset-checkpoint`.
-    pub(crate) fn cleaned_to(&self) -> Offset {
+    pub fn cleaned_to(&self) -> Offset {
         self.cleaned_to
     }
 
     /// Restores the offset from `cleaner-offset-checkpoint` after opening the log.
-    pub(crate) fn set_cleaned_to(&mut self, offset: Offset) {
+    pub fn set_cleaned_to(&mut self, offset: Offset) {
         self.cleaned_to = offset;
     }
 
@@ -141,7 +141,7 @@ impl Compactor {
     }
 
     /// Returns whether the active segment is due by this rule. Compaction then takes a log with that much of it dirty.
-    pub(crate) fn plan_early_roll<D: Disk>(&mut self, segments: &Segments<D>, rule: Option<EarlyRoll>) -> bool {
+    pub fn plan_early_roll<D: Disk>(&mut self, segments: &Segments<D>, rule: Option<EarlyRoll>) -> bool {
         self.early_roll = rule;
         let active = u64::from(segments.active().size);
         let closed = segments.size_bytes() - active;
@@ -247,7 +247,7 @@ impl<D: Disk> CompactionPlan<D> {
     }
 
     /// Keeps the tombstones and markers from `offset` on, whatever the policy.
-    pub(crate) fn with_tombstones_upto(mut self, offset: Offset) -> Self {
+    pub fn with_tombstones_upto(mut self, offset: Offset) -> Self {
         self.tombstones_upto = offset;
         self
     }

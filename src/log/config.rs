@@ -1,6 +1,6 @@
 //! `LogConfig`: typed settings of one log, with Kafka's defaults. Fields are named after the topic settings.
 
-use crate::types::Millis;
+use kq_base::types::Millis;
 
 /// A log's settings. Times are in milliseconds and sizes in bytes. As in Kafka, -1 means unlimited where allowed.
 #[derive(Clone, Debug, PartialEq)]

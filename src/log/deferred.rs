@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 type Work<T> = Box<dyn FnOnce() -> T + Send>;
 
 /// Blocking work that runs once, on the first thread that needs its result.
-pub(crate) struct Deferred<T>(Mutex<LazyCell<T, Work<T>>>);
+pub struct Deferred<T>(Mutex<LazyCell<T, Work<T>>>);
 
 impl<T: Clone> Deferred<T> {
     pub(super) fn shared(work: impl FnOnce() -> T + Send + 'static) -> Arc<Self> {
@@ -17,24 +17,24 @@ impl<T: Clone> Deferred<T> {
     }
 
     /// Does the work, or waits for the thread that is doing it.
-    pub(crate) fn run(&self) -> T {
+    pub fn run(&self) -> T {
         let cell = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         LazyCell::force(&cell).clone()
     }
 }
 
 /// Work that returns the files it wrote, unsynced.
-pub(super) type DeferredWrite<D> = Deferred<DiskResult<Vec<<D as Disk>::File>>>;
+pub(crate) type DeferredWrite<D> = Deferred<DiskResult<Vec<<D as Disk>::File>>>;
 
 /// A change to a log's directory. The caller runs a log's changes in order, then syncs their files and the directory.
-pub(crate) struct DeferredIo<D: Disk> {
+pub struct DeferredIo<D: Disk> {
     pub dir: String,
     pub work: Arc<DeferredWrite<D>>,
 }
 
 /// The changes to a log's directory that were handed to the flusher, oldest first. The log runs those that are left
 /// before it is closed, moved or reopened.
-pub(crate) struct DeferredQueue<D: Disk> {
+pub struct DeferredQueue<D: Disk> {
     writes: Vec<Weak<DeferredWrite<D>>>,
 }
 

@@ -7,7 +7,7 @@
 use super::checkpoint::CHECKPOINT_BYTES_MAX;
 use super::disk::{Disk, DiskResult};
 use super::names::{read_optional, replace_file};
-use crate::types::{Partition, TopicId};
+use kq_base::types::{Partition, TopicId};
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
@@ -21,7 +21,7 @@ pub struct DirEpoch {
 }
 
 /// What the two files of a directory say.
-pub(crate) struct StoredEpoch {
+pub struct StoredEpoch {
     /// `None` if both are missing or malformed, which is no evidence of the directory's age.
     pub latest: Option<DirEpoch>,
     /// The other files have served in an epoch that the directory's dot files have missed.
@@ -29,7 +29,7 @@ pub(crate) struct StoredEpoch {
 }
 
 impl DirEpoch {
-    pub(crate) fn read<D: Disk>(disk: &D) -> DiskResult<StoredEpoch> {
+    pub fn read<D: Disk>(disk: &D) -> DiskResult<StoredEpoch> {
         let dot = DirEpoch::read_file(disk, DOT_FILE)?;
         let plain = DirEpoch::read_file(disk, PLAIN_FILE)?;
         let epoch_of = |stored: &Option<DirEpoch>| stored.as_ref().map(|stored| stored.epoch);
@@ -45,7 +45,7 @@ impl DirEpoch {
         Ok(epoch.map(|epoch| DirEpoch { epoch, outdated_logs: lines.filter_map(parse_log).collect() }))
     }
 
-    pub(crate) fn write<D: Disk>(&self, disk: &D) -> DiskResult<()> {
+    pub fn write<D: Disk>(&self, disk: &D) -> DiskResult<()> {
         let mut text = format!("{}\n", self.epoch);
         for (topic, partition) in &self.outdated_logs {
             let _ = writeln!(text, "{topic} {partition}");

@@ -1,7 +1,7 @@
 //! `Disk`: the file system interface of the log. The daemon implements it with real files, and the simulator with
 //! memory that loses unsynced writes.
 
-use crate::types::Millis;
+use kq_base::types::{DiskSpace, Millis};
 use std::fmt;
 
 /// The category of a disk error.
@@ -115,20 +115,6 @@ pub trait Disk: Clone + Send + 'static {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DiskSpace {
-    pub total_bytes: u64,
-    /// Free space that this process may use.
-    pub usable_bytes: u64,
-}
-
-impl DiskSpace {
-    /// Leaves out [`Disk::privileged_bytes`], so that the used fraction is the one that `df` shows.
-    pub(crate) fn without(self, privileged_bytes: u64) -> DiskSpace {
-        DiskSpace { total_bytes: self.total_bytes.saturating_sub(privileged_bytes).max(self.usable_bytes), ..self }
-    }
-}
-
 /// An open file.
 pub trait DiskFile: Clone + Send + 'static {
     /// Length in bytes.
@@ -190,7 +176,7 @@ const PAGE_BYTES: u64 = 4096;
 /// Like [`DiskFile::read_at`], but unreadable pages come back as zeros. They then fail the checks of any other damage, so
 /// a bad sector costs only the batches that it holds.
 #[inline]
-pub(crate) fn read_or_zeros<F: DiskFile>(file: &F, buffer: &mut [u8], position: u64) -> DiskResult<usize> {
+pub fn read_or_zeros<F: DiskFile>(file: &F, buffer: &mut [u8], position: u64) -> DiskResult<usize> {
     read_around_damage(file, buffer, position, F::read_at)
 }
 

@@ -6,7 +6,7 @@ use super::deferred::{DeferredIo, DeferredQueue};
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{EPOCHS_FILE, read_optional, remove_optional};
 use super::segments::Segments;
-use crate::types::{Epoch, Offset};
+use kq_base::types::{Epoch, Offset};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -28,7 +28,7 @@ pub struct SavedEpochs {
 }
 
 impl SavedEpochs {
-    pub(crate) fn entries(&self) -> &[(Epoch, Offset)] {
+    pub fn entries(&self) -> &[(Epoch, Offset)] {
         &self.entries
     }
 

@@ -2,8 +2,8 @@
 
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use super::segments::Segments;
-use crate::record::batch;
-use crate::types::{Millis, Offset};
+use kq_base::record::batch;
+use kq_base::types::{Millis, Offset};
 use std::ops::Range;
 
 /// The size of one read.
@@ -11,13 +11,13 @@ const CHUNK_BYTES: u64 = 1 << 20;
 
 /// The end offset and the size of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SegmentSpan {
+pub struct SegmentSpan {
     pub end: Offset,
     pub bytes: u64,
 }
 
 /// See the [module documentation](self). Segments are numbered as in [`LocalLog::spans`].
-pub(crate) trait LocalLog: Send {
+pub trait LocalLog: Send {
     /// The first offset on this disk.
     fn start(&self) -> Offset;
     /// All lower offsets are compacted.
@@ -37,7 +37,7 @@ pub(crate) trait LocalLog: Send {
 }
 
 /// Batches in an open file.
-pub(crate) trait BatchSource {
+pub trait BatchSource {
     /// The next whole batches, whose checksums are not verified. Empty at the end.
     fn next_chunk(&mut self) -> DiskResult<Vec<u8>>;
 }

@@ -3,8 +3,8 @@
 use super::disk::{Disk, DiskResult};
 use super::scanner::{BatchScanner, HEADER_SCAN_BYTES};
 use super::segments::{DECODED_BYTES_MAX, LogSnapshot};
-use crate::record::{BatchHeader, TimestampType, records};
-use crate::types::{Millis, Offset, ProducerId};
+use kq_base::record::{BatchHeader, TimestampType, records};
+use kq_base::types::{Millis, Offset, ProducerId};
 use std::ops::Range;
 
 /// After this many batches without such a record, the last one's time is taken.
@@ -35,7 +35,7 @@ impl RecordSearch {
 impl<D: Disk> LogSnapshot<D> {
     /// Passes over transaction markers, aborted records and what compaction has removed. A batch is read only if its
     /// header does not have the answer.
-    pub(crate) fn first_record(&mut self, search: &RecordSearch) -> DiskResult<Option<FoundRecord>> {
+    pub fn first_record(&mut self, search: &RecordSearch) -> DiskResult<Option<FoundRecord>> {
         let segments = &mut self.segments;
         let from = search.offsets.start.max(segments.start());
         let upto = search.offsets.end;

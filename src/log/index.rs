@@ -2,10 +2,9 @@
 //! KiB per roughly 2 MB of log and keeps no file open. After an unclean shutdown, an index file is trusted only as far
 //! as a [checkpoint](super::resume) covers it.
 
-use super::disk::read_or_zeros;
-use super::disk::{DiskFile, DiskResult};
-use crate::types::{Millis, Offset};
-use crate::wire::{Reader, Writer};
+use super::disk::{DiskFile, DiskResult, read_or_zeros};
+use kq_base::types::{Millis, Offset};
+use kq_base::wire::{Reader, Writer};
 
 /// Size at which buffered entries are written to the file.
 const TAIL_BYTES_MAX: usize = 4080;

@@ -2,9 +2,10 @@
 //! power failure keeps, loses, tears or reorders the rest. It can also freeze at the n-th sync or change, fill up, and
 //! fail writes and syncs. It is deterministic, because the caller supplies the randomness.
 
-use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
+use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use super::sync_guard::SyncGuard;
-use crate::collections::resize_with_zeros;
+use kq_base::collections::resize_with_zeros;
+use kq_base::types::DiskSpace;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 

@@ -1,14 +1,13 @@
 //! File and directory names, following Kafka's conventions.
 
-use super::disk::read_or_zeros;
-use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
-use crate::event::LogName;
-use crate::types::{Offset, TopicId};
+use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, read_or_zeros};
+use kq_base::event::LogName;
+use kq_base::types::{Offset, TopicId};
 
 /// The file in a partition directory that holds the topic id.
 pub const METADATA_FILE: &str = "partition.metadata";
 /// The file in a partition directory that holds the leader epochs.
-pub const EPOCHS_FILE: &str = "leader-epoch-checkpoint";
+pub(crate) const EPOCHS_FILE: &str = "leader-epoch-checkpoint";
 /// The file in a partition directory that holds the checksums of the transaction indexes.
 pub(super) const TXN_CHECKPOINT_FILE: &str = "txnindex-checkpoint";
 
@@ -62,7 +61,7 @@ pub fn is_deleted_dir(name: &str) -> bool {
 }
 
 /// The directory name of a log pending deletion. The topic id makes it unique without randomness.
-pub(crate) fn deleted_dir_name(name: &LogName) -> String {
+pub fn deleted_dir_name(name: &LogName) -> String {
     unique_dir_name(name, DELETE)
 }
 
@@ -129,14 +128,14 @@ pub fn topic_id_of<D: Disk>(disk: &D, dir: &str) -> DiskResult<Option<TopicId>> 
 }
 
 /// Whether two IDs differ by at most one corrupt character in a file. The IDs of two topics differ in dozens of bits.
-pub(crate) fn is_same_topic(id: TopicId, other: TopicId) -> bool {
+pub fn is_same_topic(id: TopicId, other: TopicId) -> bool {
     id.0.iter().zip(other.0).map(|(a, b)| (a ^ b).count_ones()).sum::<u32>() <= 6
 }
 
 pub(super) const METADATA_BYTES_MAX: usize = 4 << 10;
 
 /// Reads a whole file of at most `max` bytes. Returns `None` if it does not exist.
-pub(crate) fn read_optional<D: Disk>(disk: &D, path: &str, max: usize) -> DiskResult<Option<Vec<u8>>> {
+pub fn read_optional<D: Disk>(disk: &D, path: &str, max: usize) -> DiskResult<Option<Vec<u8>>> {
     let file = match disk.open(path) {
         Ok(file) => file,
         Err(error) if error.kind == DiskErrorKind::NotFound => return Ok(None),
@@ -157,7 +156,7 @@ pub(crate) fn read_optional<D: Disk>(disk: &D, path: &str, max: usize) -> DiskRe
 }
 
 /// Removes a file if it exists.
-pub(crate) fn remove_optional<D: Disk>(disk: &D, path: &str) -> DiskResult<()> {
+pub fn remove_optional<D: Disk>(disk: &D, path: &str) -> DiskResult<()> {
     match disk.remove(path) {
         Err(error) if error.kind != DiskErrorKind::NotFound => Err(error),
         _ => Ok(()),

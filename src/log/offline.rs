@@ -3,14 +3,14 @@
 use super::checkpoint::{LOG_STARTS, RECOVERY_POINTS, read_offsets, take_clean_shutdown, write_offsets};
 use super::names::{LOG, parse_file_name, read_optional};
 use super::{AppendBatch, Disk, DiskResult, Log, LogConfig, Opening, exists};
-use crate::event::LogName;
-use crate::record::batch::{batches, check};
-use crate::types::Millis;
+use kq_base::event::LogName;
+use kq_base::record::batch::{batches, check};
+use kq_base::types::Millis;
 use std::sync::Arc;
 
 /// Reads a log's batches from its start offset up to the first invalid one. It changes nothing, so a node may be
 /// writing to the log. A missing log is empty.
-pub(crate) fn read_valid_batches<D: Disk>(disk: &D, name: &LogName) -> DiskResult<Vec<u8>> {
+pub fn read_valid_batches<D: Disk>(disk: &D, name: &LogName) -> DiskResult<Vec<u8>> {
     let dir = name.dir_name();
     let mut content = Vec::new();
     if !disk.is_dir(&dir) {
@@ -36,13 +36,7 @@ pub(crate) fn read_valid_batches<D: Disk>(disk: &D, name: &LogName) -> DiskResul
 
 /// Appends `batch` to a log, which is created if it is missing, and moves the log start offset to it. A crash leaves the
 /// log with or without the batch. Records that the log had lost before are not reported at the next start.
-pub(crate) fn restart_with<D: Disk>(
-    disk: &D,
-    name: &LogName,
-    config: LogConfig,
-    batch: &[u8],
-    now: Millis,
-) -> DiskResult<()> {
+pub fn restart_with<D: Disk>(disk: &D, name: &LogName, config: LogConfig, batch: &[u8], now: Millis) -> DiskResult<()> {
     take_clean_shutdown(disk)?;
     let key = (name.topic.clone(), name.partition);
     let mut points = read_offsets(disk, RECOVERY_POINTS)?;

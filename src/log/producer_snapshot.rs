@@ -3,7 +3,7 @@
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{SNAPSHOT, parse_file_name, read_optional, remove_optional, segment_path};
 use super::segments::Segments;
-use crate::types::Offset;
+use kq_base::types::Offset;
 
 /// Maximum size of a producer snapshot that is read.
 pub(super) const SNAPSHOT_BYTES_MAX: usize = 16 << 30;

@@ -8,13 +8,13 @@ use super::disk::{Disk, DiskErrorKind, DiskResult};
 use super::names::{LOG, SNAPSHOT, START, TXN_INDEX, parse_file_name, remove_optional, segment_path};
 use super::segment::{LastBatches, Segment, remove_segment};
 use super::segments::Segments;
-use crate::planted::Flaw;
-use crate::types::{Millis, Offset};
+use kq_base::simulation::Flaw;
+use kq_base::types::{Millis, Offset};
 use std::collections::BTreeSet;
 
 /// The segments that have left the log and whose files await deletion, oldest first. They remain readable until then.
 #[derive(Default)]
-pub(crate) struct DeletedSegments {
+pub struct DeletedSegments {
     pending: Vec<PendingDelete>,
 }
 
@@ -44,7 +44,7 @@ impl DeletedSegments {
     }
 
     /// When the next sweep is due.
-    pub(crate) fn sweep_due<D: Disk>(&self, segments: &Segments<D>) -> Option<Millis> {
+    pub fn sweep_due<D: Disk>(&self, segments: &Segments<D>) -> Option<Millis> {
         self.pending.first().map(|pending| pending.since.saturating_add(segments.config().file_delete_delay_ms))
     }
 
@@ -141,7 +141,7 @@ pub(super) fn deletable<D: Disk>(
 }
 
 /// The first segment whose timestamps retention or compaction needs at `clock`, and whose indexes are not loaded.
-pub(crate) fn unindexed_for_cleanup<D: Disk>(segments: &Segments<D>, clock: Millis) -> Option<usize> {
+pub fn unindexed_for_cleanup<D: Disk>(segments: &Segments<D>, clock: Millis) -> Option<usize> {
     let config = segments.config();
     let retention_ms = if config.delete && config.retention_ms >= 0 { Some(config.retention_ms) } else { None };
     let lag_ms =

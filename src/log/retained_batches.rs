@@ -1,9 +1,9 @@
 //! `RetainedBatches`: the batches that compaction must keep for producer state, and the markers that it may remove.
 
 use super::scanner::BatchSummary;
-use crate::record::BatchHeader;
-use crate::record::producer::BATCHES_KEPT_MAX;
-use crate::types::{Offset, ProducerId};
+use kq_base::record::BatchHeader;
+use kq_base::record::producer::BATCHES_KEPT_MAX;
+use kq_base::types::{Offset, ProducerId};
 use std::collections::{BTreeMap, VecDeque};
 
 /// One producer's batches so far.

@@ -11,15 +11,16 @@ use super::names::{INDEX, TIME_INDEX, segment_path};
 use super::segment::{Pending, create_segment, open_or_create};
 use super::segments::Segments;
 use super::tail::UnsyncedTail;
-use crate::types::Millis;
+use kq_base::types::Millis;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::SeqCst;
 
 /// Minimum time since a segment was created or opened before the periodic check rolls it for record age.
 const SEGMENT_AGE_MS_MIN: Millis = 3_600_000;
 
 /// The blocking part of a roll. A postponed roll has no files.
-pub(crate) type PendingRoll<D> = Arc<Deferred<DiskResult<Option<RollFiles<<D as Disk>::File>>>>>;
+pub type PendingRoll<D> = Arc<Deferred<DiskResult<Option<RollFiles<<D as Disk>::File>>>>>;
 
 /// The state that the log and the worker share during a roll.
 #[derive(Debug, Default)]
@@ -30,7 +31,7 @@ struct RollRace {
 }
 
 #[derive(Clone)]
-pub(crate) struct RollFiles<F> {
+pub struct RollFiles<F> {
     /// The old segment's offset index and time index.
     pub(super) indexes: [F; 2],
     /// The new segment's file.
@@ -38,7 +39,7 @@ pub(crate) struct RollFiles<F> {
     is_preallocated: bool,
 }
 
-pub(crate) struct Roller<D: Disk> {
+pub struct Roller<D: Disk> {
     is_preallocated: bool,
     has_begun: bool,
     /// The roll whose files a worker is creating.
@@ -52,7 +53,7 @@ impl<D: Disk> Roller<D> {
     }
 
     /// Whether the active segment's file may end in unused space (`preallocate`).
-    pub(crate) fn is_preallocated(&self) -> bool {
+    pub fn is_preallocated(&self) -> bool {
         self.is_preallocated
     }
 
@@ -66,12 +67,12 @@ impl<D: Disk> Roller<D> {
     }
 
     /// Whether a roll would still have to wait for the sync that has made the last one too slow.
-    pub(crate) fn is_postponed(&self) -> bool {
+    pub fn is_postponed(&self) -> bool {
         self.pending.is_none() && self.race.as_ref().is_some_and(|race| !race.has_synced.load(SeqCst))
     }
 
     /// The number of leading batches that fit into the active segment. The log must roll if there is none.
-    pub(crate) fn run_length<'a>(
+    pub fn run_length<'a>(
         &self,
         segments: &Segments<D>,
         now: Millis,
@@ -150,7 +151,7 @@ impl<D: Disk> Roller<D> {
     }
 
     /// Cancels the pending roll, unless its files are being created. Returns whether it was cancelled.
-    pub(crate) fn postpone(&mut self) -> bool {
+    pub fn postpone(&mut self) -> bool {
         let is_postponed =
             self.pending.is_some() && self.race.as_ref().is_some_and(|race| !race.is_decided.swap(true, SeqCst));
         if is_postponed {

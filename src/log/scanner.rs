@@ -1,11 +1,10 @@
 //! `BatchScanner`: iterates over the batch headers of a segment file with minimal reads.
 
 use super::damage::DamagedRegion;
-use super::disk::read_or_zeros;
-use super::disk::{DiskFile, DiskResult};
-use crate::collections::resize_with_zeros;
-use crate::record::{BatchHeader, check};
-use crate::types::{Epoch, Millis, Offset, ProducerId};
+use super::disk::{DiskFile, DiskResult, read_or_zeros};
+use kq_base::collections::resize_with_zeros;
+use kq_base::record::{BatchHeader, check};
+use kq_base::types::{Epoch, Millis, Offset, ProducerId};
 
 /// Size of a batch header.
 pub(super) const HEADER_BYTES: usize = 61;

@@ -5,7 +5,7 @@ use super::disk::{Disk, DiskFile, DiskResult};
 use super::index::{OffsetIndex, TimeIndex, offset_entry, read_offset_entry, read_time_entry, time_entry};
 use super::names::{CLEANED, INDEX, LOG, SWAP, TIME_INDEX, remove_optional, segment_path};
 use super::scanner::{BatchScanner, BatchSummary, HEADER_BYTES, HEADER_SCAN_BYTES};
-use crate::types::{Millis, Offset};
+use kq_base::types::{Millis, Offset};
 
 /// Maximum segment size, because index positions are signed 32-bit integers.
 pub(super) const SEGMENT_BYTES_MAX: u64 = i32::MAX as u64;

@@ -11,8 +11,8 @@ use super::names::{INDEX, TIME_INDEX, TXN_INDEX, parse_file_name, read_optional,
 use super::segment::{Segment, open_or_create};
 use super::segments::Segments;
 use super::txn_index::FILE_BYTES_MAX;
-use crate::record::transactions::AbortedTxn;
-use crate::types::Offset;
+use kq_base::record::transactions::AbortedTxn;
+use kq_base::types::Offset;
 
 pub(super) enum SideWrite<F> {
     /// Writes entries of the offset or the time index, whichever has the extension `ext`.
@@ -49,19 +49,19 @@ pub(super) enum Change<F> {
 }
 
 /// The writes that no thread has taken yet.
-pub(crate) struct SideWriteQueue<F> {
+pub struct SideWriteQueue<F> {
     writes: Vec<SideWrite<F>>,
 }
 
 /// The writes that a log had queued.
-pub(crate) struct SideWrites<D: Disk> {
+pub struct SideWrites<D: Disk> {
     disk: D,
     dir: String,
     writes: Vec<SideWrite<D::File>>,
 }
 
 /// For [`Log::commit_side_writes`](super::Log::commit_side_writes).
-pub(crate) struct SideResult<F> {
+pub struct SideResult<F> {
     pub(super) changes: Vec<Change<F>>,
     pub(super) is_full: bool,
     pub result: DiskResult<()>,
@@ -72,7 +72,7 @@ impl<F: DiskFile> SideWriteQueue<F> {
         SideWriteQueue { writes: Vec::new() }
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.writes.is_empty()
     }
 
@@ -89,7 +89,7 @@ impl<F: DiskFile> SideWriteQueue<F> {
     }
 
     /// Takes the queued writes. Their result must be committed before any more are taken.
-    pub(crate) fn take<D: Disk<File = F>>(&mut self, segments: &Segments<D>) -> Option<SideWrites<D>> {
+    pub fn take<D: Disk<File = F>>(&mut self, segments: &Segments<D>) -> Option<SideWrites<D>> {
         if self.is_empty() {
             return None;
         }
@@ -100,7 +100,7 @@ impl<F: DiskFile> SideWriteQueue<F> {
 
 impl<D: Disk> SideWrites<D> {
     /// May block.
-    pub(crate) fn perform(self) -> SideResult<D::File> {
+    pub fn perform(self) -> SideResult<D::File> {
         let mut done = SideResult { changes: Vec::new(), is_full: false, result: Ok(()) };
         for write in self.writes {
             let is_removal = matches!(write, SideWrite::KeepTxnIndexes(_));

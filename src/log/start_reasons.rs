@@ -6,20 +6,20 @@
 use super::checkpoint::{CHECKPOINT_BYTES_MAX, Offsets};
 use super::disk::{Disk, DiskResult};
 use super::names::{read_optional, replace_file};
-use crate::collections::CollectMap;
 use crate::removal::{LogStart, StartReason};
-use crate::types::Partition;
+use kq_base::collections::CollectMap;
+use kq_base::types::Partition;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-pub(crate) const FILE: &str = ".kq_start_reasons";
+pub const FILE: &str = ".kq_start_reasons";
 const KEPT: &str = " kept";
 
 /// By topic and partition. A log that starts at offset 0 needs no entry.
-pub(crate) type StartReasons = BTreeMap<(String, Partition), LogStart>;
+pub type StartReasons = BTreeMap<(String, Partition), LogStart>;
 
 /// With `lacks_reasons`, `log_starts` come from an earlier release, or were moved here without this file.
-pub(crate) fn read<D: Disk>(disk: &D, log_starts: &Offsets, lacks_reasons: bool) -> DiskResult<StartReasons> {
+pub fn read<D: Disk>(disk: &D, log_starts: &Offsets, lacks_reasons: bool) -> DiskResult<StartReasons> {
     let bytes = read_optional(disk, FILE, CHECKPOINT_BYTES_MAX)?;
 
     let mut reasons = String::from_utf8_lossy(&bytes.unwrap_or_default()).lines().filter_map(parse_line).collect_map();
@@ -31,7 +31,7 @@ pub(crate) fn read<D: Disk>(disk: &D, log_starts: &Offsets, lacks_reasons: bool)
     Ok(reasons)
 }
 
-pub(crate) fn write<D: Disk>(disk: &D, reasons: &StartReasons) -> DiskResult<()> {
+pub fn write<D: Disk>(disk: &D, reasons: &StartReasons) -> DiskResult<()> {
     let mut text = String::new();
     for ((topic, partition), start) in reasons {
         let kept = if start.is_before_leader() { KEPT } else { "" };
@@ -53,7 +53,7 @@ fn parse_line(line: &str) -> Option<((String, Partition), LogStart)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::memory::MemoryDisk;
+    use crate::memory::MemoryDisk;
 
     #[test]
     fn only_a_directory_of_an_earlier_release_is_trusted_without_reasons() {

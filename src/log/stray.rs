@@ -14,9 +14,9 @@ use super::names::{
 };
 use super::segment::Segment;
 use super::segments::{Indexer, Segments};
-use crate::event::LogName;
 use crate::removal::Cause;
-use crate::types::{Epoch, Millis, Offset, TopicId};
+use kq_base::event::LogName;
+use kq_base::types::{Epoch, Millis, Offset, TopicId};
 use std::ops::Range;
 
 const NOTE_FILE: &str = ".kq_set_aside";
@@ -45,7 +45,7 @@ pub struct Stray {
 
 /// An order to set a whole log aside, before its directory is emptied or deleted.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct WholeLog {
+pub struct WholeLog {
     pub cause: Cause,
     /// The log start offset.
     pub start: Offset,
@@ -76,14 +76,14 @@ fn segment_bases<D: Disk>(disk: &D, folder: &str) -> DiskResult<Vec<Offset>> {
 
 impl Stray {
     /// Records that an operator has put the directory there. If that fails, only this process knows. Blocks.
-    pub(crate) fn record_put_back<D: Disk>(&mut self, disk: &D) {
+    pub fn record_put_back<D: Disk>(&mut self, disk: &D) {
         if self.bytes > 0 && !std::mem::replace(&mut self.is_put_back, true) {
             let _ = disk.create(&format!("{}/{PUT_BACK_FILE}", self.folder)).and_then(|_| disk.sync_dir(&self.folder));
         }
     }
 
     /// Describes a stray directory, or a partition directory that is not open. Blocks.
-    pub(crate) fn describe<D: Disk>(disk: &D, folder: &str) -> DiskResult<Stray> {
+    pub fn describe<D: Disk>(disk: &D, folder: &str) -> DiskResult<Stray> {
         let note = read_optional(disk, &format!("{folder}/{NOTE_FILE}"), METADATA_BYTES_MAX)?.unwrap_or_default();
         let note = String::from_utf8_lossy(&note);
         let field = |key: &str| note.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
@@ -123,12 +123,7 @@ impl Stray {
     }
 
     /// Reads about `bytes_max`, from one segment. Blocks.
-    pub(crate) fn read<D: Disk>(
-        disk: &D,
-        folder: &str,
-        from: StrayCursor,
-        bytes_max: usize,
-    ) -> DiskResult<StrayBatches> {
+    pub fn read<D: Disk>(disk: &D, folder: &str, from: StrayCursor, bytes_max: usize) -> DiskResult<StrayBatches> {
         let mut bases = segment_bases(disk, folder)?.into_iter().filter(|base| *base >= from.segment);
         let Some(segment) = bases.next() else { return Ok(StrayBatches::default()) };
         let file = disk.open(&segment_path(folder, segment, LOG))?;
@@ -190,7 +185,7 @@ fn end_of_segment<D: Disk>(disk: &D, folder: &str, base: Offset, size: u64) -> D
 }
 
 /// A stray directory that is being written. Dropping it before [`StrayWriter::finish`] removes it.
-pub(crate) struct StrayWriter<D: Disk> {
+pub struct StrayWriter<D: Disk> {
     disk: D,
     name: LogName,
     staged: String,

@@ -6,7 +6,7 @@
 use super::disk::{Disk, DiskFile, DiskResult};
 use super::names::{METADATA_BYTES_MAX, read_optional, remove_optional};
 use super::segment::open_or_create;
-use crate::types::Offset;
+use kq_base::types::Offset;
 
 fn path(dir: &str) -> String {
     format!("{dir}/.kq_synced")
@@ -17,13 +17,13 @@ fn text(end: Offset) -> String {
     format!("{end:020} {end:020}\n")
 }
 
-pub(crate) fn read<D: Disk>(disk: &D, dir: &str) -> DiskResult<Option<Offset>> {
+pub fn read<D: Disk>(disk: &D, dir: &str) -> DiskResult<Option<Offset>> {
     let bytes = read_optional(disk, &path(dir), METADATA_BYTES_MAX)?.unwrap_or_default();
     let stored = String::from_utf8_lossy(&bytes);
     Ok(stored.split(' ').next().and_then(|end| end.parse().ok()).filter(|end| text(*end) == stored))
 }
 
-pub(crate) fn write<D: Disk>(disk: &D, dir: &str, end: Offset) -> DiskResult<()> {
+pub fn write<D: Disk>(disk: &D, dir: &str, end: Offset) -> DiskResult<()> {
     let file = open_or_create(disk, &path(dir))?;
     let is_new = file.is_empty()?;
     file.write_at(&[text(end).as_bytes()], 0)?;

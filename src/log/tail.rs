@@ -6,15 +6,15 @@
 
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{LOG, parse_file_name, segment_path, topic_id_of};
-use crate::types::{Offset, TopicId};
+use kq_base::types::{Offset, TopicId};
 use std::ops::Range;
 use std::sync::atomic::AtomicI64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-pub(crate) const NO_ENTRY: i64 = -1;
+pub const NO_ENTRY: i64 = -1;
 
 /// The part of a log's active segment that was handed to the write-ahead log and is not synced in the segment yet.
-pub(crate) struct UnsyncedTail<F> {
+pub struct UnsyncedTail<F> {
     /// The name of the log's directory.
     pub dir: String,
     pub topic_id: TopicId,
@@ -76,7 +76,7 @@ impl<F: DiskFile> UnsyncedTail<F> {
 }
 
 /// The batches that a log has gained since its last sync.
-pub(crate) struct TailAppend<F> {
+pub struct TailAppend<F> {
     pub tail: Arc<UnsyncedTail<F>>,
     pub file: F,
     /// The segment's base offset.
@@ -89,7 +89,7 @@ pub(crate) struct TailAppend<F> {
 }
 
 /// Opens segment `base` of a log that is not open, if it is still the active segment of that topic's log.
-pub(crate) fn open_if_active<D: Disk>(disk: &D, dir: &str, id: TopicId, base: Offset) -> DiskResult<Option<D::File>> {
+pub fn open_if_active<D: Disk>(disk: &D, dir: &str, id: TopicId, base: Offset) -> DiskResult<Option<D::File>> {
     let names = match disk.list(dir) {
         Err(error) if error.kind == DiskErrorKind::NotFound => return Ok(None),
         names => names?,
@@ -102,7 +102,7 @@ pub(crate) fn open_if_active<D: Disk>(disk: &D, dir: &str, id: TopicId, base: Of
 }
 
 /// Whether the log has a segment after `base`. The roll has then synced that one.
-pub(crate) fn is_superseded<D: Disk>(disk: &D, dir: &str, id: TopicId, base: Offset) -> DiskResult<bool> {
+pub fn is_superseded<D: Disk>(disk: &D, dir: &str, id: TopicId, base: Offset) -> DiskResult<bool> {
     let names = match disk.list(dir) {
         Err(error) if error.kind == DiskErrorKind::NotFound => return Ok(false),
         names => names?,

@@ -6,9 +6,9 @@
 
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{EPOCHS_FILE, LOG, METADATA_FILE, SNAPSHOT, future_dir_name, is_txn_file, parse_file_name};
-use crate::event::LogName;
-use crate::planted::Flaw;
-use crate::types::Offset;
+use kq_base::event::LogName;
+use kq_base::simulation::Flaw;
+use kq_base::types::Offset;
 use std::collections::BTreeMap;
 
 /// Size of the copy buffer.
@@ -54,7 +54,7 @@ impl<D: Disk> Transfer<D> {
 
     /// Sets the base offset and size of the active segment of a log that preallocates. Preallocated space is written
     /// in place, so the last segment is copied only that far until [`Transfer::finish`].
-    pub(crate) fn with_preallocation(self, preallocated: Option<(Offset, u32)>) -> Self {
+    pub fn with_preallocation(self, preallocated: Option<(Offset, u32)>) -> Self {
         Transfer { preallocated, ..self }
     }
 
@@ -67,7 +67,7 @@ impl<D: Disk> Transfer<D> {
     }
 
     /// Like [`Transfer::catch_up`], but copies at most `bytes_max`, and syncs them.
-    pub(crate) fn step(&mut self, bytes_max: u64) -> DiskResult<u64> {
+    pub fn step(&mut self, bytes_max: u64) -> DiskResult<u64> {
         self.copy_files(Some(bytes_max))
     }
 

@@ -13,13 +13,13 @@ use super::scanner::BatchSummary;
 use super::segment::open_optional;
 use super::segments::Segments;
 use super::side_writes::{SideWrite, SideWriteQueue};
-use crate::collections::CollectMap;
-use crate::record::BatchHeader;
-use crate::record::crc::crc32c;
-use crate::record::producer::Producers;
-use crate::record::transactions::{AbortedTxn, Transactions};
-use crate::types::Offset;
-use crate::wire::{Reader, Writer};
+use kq_base::collections::CollectMap;
+use kq_base::record::BatchHeader;
+use kq_base::record::crc::crc32c;
+use kq_base::record::producer::Producers;
+use kq_base::record::transactions::{AbortedTxn, Transactions};
+use kq_base::types::Offset;
+use kq_base::wire::{Reader, Writer};
 use std::collections::BTreeMap;
 
 /// Maximum size of a file that is read. An index is less than half as large as its segment.
@@ -30,7 +30,7 @@ const CHECKPOINT_CRC_FROM: usize = 6;
 
 /// A log's transactions in memory, from which the files are written.
 #[derive(Default)]
-pub(crate) struct TxnIndex {
+pub struct TxnIndex {
     /// `None` until the log has seen a transaction.
     transactions: Option<Box<Transactions>>,
     /// The base offset of the index that was last extended, and its number of entries once the queued writes are done.
@@ -82,7 +82,7 @@ impl TxnCheckpoint {
 /// The state.
 impl TxnIndex {
     /// Whether the log has ever held a transaction.
-    pub(crate) fn has_transactions(&self) -> bool {
+    pub fn has_transactions(&self) -> bool {
         self.transactions.is_some()
     }
 

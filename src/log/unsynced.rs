@@ -8,10 +8,10 @@ use super::disk::{Disk, DiskError, DiskFile, DiskResult};
 use super::epochs::StagedEpochs;
 use super::segments::Segments;
 use super::tail::{TailAppend, UnsyncedTail};
-use crate::types::Offset;
+use kq_base::types::Offset;
 use std::sync::Arc;
 
-pub(crate) struct Unsynced<F> {
+pub struct Unsynced<F> {
     /// All lower offsets are synced.
     recovery_point: Offset,
     is_active_dirty: bool,
@@ -96,16 +96,16 @@ impl<F: DiskFile> Unsynced<F> {
     }
 
     /// The bytes that the active segment has gained since its last sync was queued. 0 if that is unknown.
-    pub(crate) fn unqueued_bytes<D: Disk>(&self, segments: &Segments<D>) -> u64 {
+    pub fn unqueued_bytes<D: Disk>(&self, segments: &Segments<D>) -> u64 {
         self.tail_position.map_or(0, |position| u64::from(segments.active().size.saturating_sub(position)))
     }
 
-    pub(crate) fn tail(&self) -> Option<Arc<UnsyncedTail<F>>> {
+    pub fn tail(&self) -> Option<Arc<UnsyncedTail<F>>> {
         self.tail.clone()
     }
 
     /// Afterwards, no other thread syncs the active segment until the next tail is taken.
-    pub(crate) fn sync_tail(&self) -> DiskResult<()> {
+    pub fn sync_tail(&self) -> DiskResult<()> {
         self.tail.as_ref().map_or(Ok(()), |tail| tail.sync())
     }
 }

@@ -6,8 +6,8 @@
 
 use super::quorum::{Index, NotLeader, Quorum, QuorumStatus, Ready, Term, Write};
 use super::zookeeper::ZkMetadataLog;
-use crate::event::Level;
-use crate::types::{Millis, NodeId};
+use kq_base::event::Level;
+use kq_base::types::{Millis, NodeId};
 
 /// The metadata log.
 #[derive(Debug)]

@@ -8,12 +8,11 @@ use super::image::{Image, Overrides, ResourceType, TopicImage};
 use super::kind::Kind;
 use super::rows::TableRow;
 use super::security::SecurityChange;
-use crate::collections::CollectMap;
-use crate::config::key::declared;
-use crate::config::remote::check_disabling;
-use crate::config::{BrokerSettings, ConfigError, TopicSettings};
-use crate::record::transactions::Cut;
-use crate::types::{Millis, Offset, Partition, TopicId};
+use kq_base::collections::CollectMap;
+use kq_base::record::transactions::Cut;
+use kq_base::types::{Millis, Offset, Partition, TopicId};
+use kq_config::remote::check_disabling;
+use kq_config::{BrokerSettings, ConfigError, TopicSettings, declared};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -21,7 +20,7 @@ use std::ops::Range;
 const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
 
 /// Checks a topic's new configs against its old ones, which a new topic does not have.
-pub(crate) fn check_tiering(topic: &str, before: &Overrides, after: &Overrides) -> Result<(), ConfigError> {
+pub fn check_tiering(topic: &str, before: &Overrides, after: &Overrides) -> Result<(), ConfigError> {
     let is_tiered = after
         .get(declared!(Topic, "remote.storage.enable"))
         .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
@@ -32,7 +31,7 @@ pub(crate) fn check_tiering(topic: &str, before: &Overrides, after: &Overrides) 
 }
 
 /// The settings that decide which records a topic keeps, and where.
-pub(crate) fn retention_configs(settings: &TopicSettings) -> Overrides {
+pub fn retention_configs(settings: &TopicSettings) -> Overrides {
     let policies = [(settings.compact, "compact"), (settings.delete, "delete")];
     let policies: Vec<&str> = policies.into_iter().filter_map(|(is_set, name)| is_set.then_some(name)).collect();
     Overrides::from([
@@ -152,7 +151,7 @@ impl Image {
 
 /// The origin of a restored topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct RestoredTopic {
+pub struct RestoredTopic {
     /// The topic whose objects hold the records.
     pub source: TopicId,
     /// The topic is its own source.
@@ -233,12 +232,12 @@ impl RestoredTopic {
 
 impl Image {
     /// The configs that a restore takes from a backup, apart from those of topics.
-    pub(crate) fn portable_configs(&self) -> impl Iterator<Item = (ResourceType, &str, &Overrides)> {
+    pub fn portable_configs(&self) -> impl Iterator<Item = (ResourceType, &str, &Overrides)> {
         self.configs().filter(|(resource, name, _)| Kind::of_config(*resource, name).is_restored())
     }
 
     /// The changes that restore the image's ACLs, quotas and SCRAM credentials.
-    pub(crate) fn security_changes(&self) -> Vec<SecurityChange> {
+    pub fn security_changes(&self) -> Vec<SecurityChange> {
         let mut changes = self.security().changes();
         changes.retain(|change| Kind::of_security(change).is_restored());
         changes
@@ -246,7 +245,7 @@ impl Image {
 
     /// The records of a metadata backup, as [`Kind::handling`] selects them. They name no broker, so any cluster can
     /// restore them.
-    pub(crate) fn backup_records(&self, broker: &BrokerSettings) -> Vec<MetadataRecord> {
+    pub fn backup_records(&self, broker: &BrokerSettings) -> Vec<MetadataRecord> {
         let is_kept = |record: &MetadataRecord| Kind::of(record).is_backed_up_unchanged();
         let mut records = vec![MetadataRecord::producer_ids(-1, self.next_producer_id())];
         records.retain(is_kept);

@@ -5,9 +5,8 @@ use super::backup::{RestoredTopicField, RestoredTopicRow, TopicBackup, TopicBack
 use super::codec::fields::{Text, row};
 use super::image::{Image, Overrides};
 use super::rows::TableRow;
-use crate::config::BrokerSettings;
-use crate::config::key::declared;
-use crate::types::{Millis, NodeId, TopicId, Uuid};
+use kq_base::types::{Millis, NodeId, TopicId, Uuid};
+use kq_config::{BrokerSettings, declared};
 use std::collections::BTreeSet;
 
 row! {
@@ -42,7 +41,7 @@ row! {
 
 /// The key of the only [`BackupState`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ClusterKey;
+pub struct ClusterKey;
 
 impl Text for ClusterKey {
     const EXPECTED: &'static str = "cluster";
@@ -58,7 +57,7 @@ impl Text for ClusterKey {
 
 /// A time during which objects are kept, by the event that began it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum GracePeriod {
+pub enum GracePeriod {
     Recovery,
     Deletion(TopicId),
     Restore(TopicId),
@@ -85,12 +84,12 @@ impl GracePeriod {
 }
 
 /// The record that sets or removes a field.
-pub(crate) fn set(field: BackupField) -> MetadataRecord {
+pub fn set(field: BackupField) -> MetadataRecord {
     BackupState::record(ClusterKey, field)
 }
 
 /// Changes `kept` to retention defaults that delete no record that it or `other` would keep.
-pub(crate) fn keep_longer(kept: &mut Overrides, other: &Overrides) {
+pub fn keep_longer(kept: &mut Overrides, other: &Overrides) {
     let limit = |value: &str| value.parse::<u64>().unwrap_or(u64::MAX);
     for (name, value) in kept {
         let Some(other) = other.get(name) else { continue };
@@ -103,12 +102,12 @@ pub(crate) fn keep_longer(kept: &mut Overrides, other: &Overrides) {
 }
 
 impl Image {
-    pub(crate) fn backup_state(&self) -> &BackupState {
+    pub fn backup_state(&self) -> &BackupState {
         self.tables().backup_state.get_or_default(&ClusterKey)
     }
 
     /// The running grace periods and those of topics that are being purged, with the time that is recorded as passed.
-    pub(crate) fn grace_periods(&self) -> impl Iterator<Item = (GracePeriod, Millis)> {
+    pub fn grace_periods(&self) -> impl Iterator<Item = (GracePeriod, Millis)> {
         let state = self.backup_state();
         let tables = self.tables();
         let deleted = tables.remote_topics.in_stored_order().filter(|(_, row)| !row.is_lost);
@@ -122,41 +121,41 @@ impl Image {
 
     /// Names this cluster's backup in the bucket. Unlike the cluster id, it cannot be chosen, so a cluster that is
     /// deployed again never overwrites the backup of its predecessor.
-    pub(crate) fn backup_id(&self) -> Option<Uuid> {
+    pub fn backup_id(&self) -> Option<Uuid> {
         self.backup_state().id
     }
 
     /// `None` in a backup that release 0.3.0 wrote.
-    pub(crate) fn backup_writes(&self) -> Option<i64> {
+    pub fn backup_writes(&self) -> Option<i64> {
         self.backup_state().writes
     }
 
     /// Identifies this cluster as the owner of manifests. A rebuilt cluster may have the id of its predecessor.
-    pub(crate) fn manifest_owner(&self, cluster_id: &str) -> String {
+    pub fn manifest_owner(&self, cluster_id: &str) -> String {
         self.backup_id().map_or_else(|| cluster_id.to_owned(), |id| format!("{cluster_id}/{}", id.to_text()))
     }
 
-    pub(crate) fn takes_backup_reports(&self, controller: NodeId) -> bool {
+    pub fn takes_backup_reports(&self, controller: NodeId) -> bool {
         self.backup_state().reports_to == Some((controller, self.backup_writes().unwrap_or(0)))
     }
 
     /// The bucket may have newer settings than this metadata, so nothing may be deleted yet.
-    pub(crate) fn awaits_backup_merge(&self) -> bool {
+    pub fn awaits_backup_merge(&self) -> bool {
         self.backup_state().recovered.is_some()
     }
 
     /// Whether a topic is in the grace period after its restore, or after a recovery.
-    pub(crate) fn keeps_objects(&self, topic: TopicId) -> bool {
+    pub fn keeps_objects(&self, topic: TopicId) -> bool {
         self.backup_state().is_held || self.tables().restored_topics.get_or_default(&topic).is_held
     }
 
     /// The commands that continue the unfinished restores.
-    pub(crate) fn unfinished_restores(&self) -> impl Iterator<Item = &str> {
+    pub fn unfinished_restores(&self) -> impl Iterator<Item = &str> {
         self.backup_state().restores.iter().map(String::as_str)
     }
 
     /// The longest retention defaults among the brokers. Until they have reported, there is no limit.
-    pub(crate) fn retention_defaults(&self, own: &BrokerSettings) -> Overrides {
+    pub fn retention_defaults(&self, own: &BrokerSettings) -> Overrides {
         let is_only_broker = own.cluster.roles.broker && self.brokers().count() <= 1;
         let mut defaults = retention_configs(&own.topic);
         for (name, value) in defaults.iter_mut().filter(|_| !is_only_broker) {

@@ -5,7 +5,7 @@
 //! features that it knows.
 
 use super::{Image, MetadataRecord};
-use crate::types::Uuid;
+use kq_base::types::Uuid;
 
 const CLUSTER_ID: &str = "kq.cluster.id.";
 const FIRST_FORMATION: &str = "kq.first.formation.";
@@ -28,7 +28,7 @@ impl Image {
 
     /// The recorded cluster id. A quorum that was formed before 0.3.0 has none, nor has a single node. ZooKeeper
     /// has one only after a recovery from an export.
-    pub(crate) fn cluster_id(&self) -> Option<Uuid> {
+    pub fn cluster_id(&self) -> Option<Uuid> {
         self.feature_levels().find_map(|(name, _)| Uuid::from_text(name.strip_prefix(CLUSTER_ID)?))
     }
 }

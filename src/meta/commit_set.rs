@@ -9,8 +9,8 @@ use super::codec::fields::{Text, row};
 use super::comparison::ReportedStart;
 use super::rows::TableRow;
 use super::{Image, MetadataRecord};
-use crate::config::CommitRule;
-use crate::types::{Epoch, NodeId, Offset, Partition, TopicId};
+use kq_base::types::{Epoch, NodeId, Offset, Partition, TopicId};
+use kq_config::CommitRule;
 use std::collections::BTreeMap;
 
 /// A broker that registers this keeps commit sets as a leader, and respects them as the controller.
@@ -34,7 +34,7 @@ row! {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Members(Vec<NodeId>);
+pub struct Members(Vec<NodeId>);
 
 impl Text for Members {
     const EXPECTED: &'static str = "a list of broker ids";
@@ -50,7 +50,7 @@ impl Text for Members {
 
 /// A leader's request to replace the commit set. It holds until the partition epoch changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct CommitSetChange {
+pub struct CommitSetChange {
     pub topic: TopicId,
     pub partition: Partition,
     pub partition_epoch: Epoch,
@@ -60,14 +60,14 @@ pub(crate) struct CommitSetChange {
 
 /// Where the log of a replica ends while its partition has no leader. It cannot change in that leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct FinalEnd {
+pub struct FinalEnd {
     pub leader_epoch: Epoch,
     /// The epoch of the last record, and the log end offset.
     pub end: (Epoch, Offset),
     pub start: Option<ReportedStart>,
 }
 
-pub(crate) type FinalEnds = BTreeMap<(TopicId, Partition), FinalEnd>;
+pub type FinalEnds = BTreeMap<(TopicId, Partition), FinalEnd>;
 
 impl Image {
     /// Empty if every member of the ISR has synced all committed records.
@@ -85,7 +85,7 @@ impl Image {
     }
 
     /// The number of partitions that have a commit set.
-    pub fn commit_set_count(&self) -> usize {
+    pub(crate) fn commit_set_count(&self) -> usize {
         self.tables().commit_sets.iter().map(|(_, row)| row.members.len()).sum()
     }
 
@@ -93,12 +93,12 @@ impl Image {
         self.tables().commit_defaults.get_or_default(&ClusterKey)
     }
 
-    pub(crate) fn supports_commit_sets(&self) -> bool {
+    pub fn supports_commit_sets(&self) -> bool {
         self.commit_defaults().have_voters_support && self.all_brokers_support(COMMIT_SETS_FEATURE)
     }
 
     /// The rule of a topic for which no setting chooses one.
-    pub(crate) fn default_commit_rule(&self) -> CommitRule {
+    pub fn default_commit_rule(&self) -> CommitRule {
         if self.commit_defaults().is_all_but_one { CommitRule::AllButOne } else { CommitRule::All }
     }
 }
@@ -108,7 +108,7 @@ pub fn commit_set_record(topic: TopicId, partition: Partition, members: &[NodeId
     CommitSets::record(topic, CommitSetField::Members((partition, members)))
 }
 
-pub(crate) fn default_rule_record(rule: CommitRule) -> MetadataRecord {
+pub fn default_rule_record(rule: CommitRule) -> MetadataRecord {
     CommitDefaults::record(ClusterKey, CommitDefaultsField::AllButOne(rule == CommitRule::AllButOne))
 }
 

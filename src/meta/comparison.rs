@@ -3,8 +3,8 @@
 //! Any of those replicas may have lost the end of its log, so the longest log leads. The controller and the model in
 //! `tests/sim/model` both call [`compare`], so the model checks the rule that ships.
 
-use crate::planted::Flaw;
-use crate::types::{Epoch, NodeId, Offset, changes_producers};
+use kq_base::simulation::Flaw;
+use kq_base::types::{Epoch, NodeId, Offset, changes_producers};
 
 /// A replica whose log still exists, as far as the controller knows.
 #[derive(Clone, Copy, Debug)]
@@ -89,7 +89,7 @@ impl Replica {
 
 impl Partition {
     /// Whether a replica is among those that have had every committed record. A set of one leaves nothing to compare.
-    pub fn is_member(self, replica: &Replica) -> bool {
+    pub(crate) fn is_member(self, replica: &Replica) -> bool {
         if self.commit_set_size > 1 { replica.is_in_commit_set } else { replica.is_eligible }
     }
 
@@ -206,7 +206,7 @@ mod tests {
         let replicas = [replica(1, false, 47), replica(2, true, 38)];
         let partition = Partition { commit_set_size: 0, ..SET_OF_THREE };
         assert_eq!(compare(partition, &replicas), Outcome::Complete(1));
-        let promoted = Partition { leader_epoch: crate::types::PROMOTED_EPOCH, ..partition };
+        let promoted = Partition { leader_epoch: kq_base::types::PROMOTED_EPOCH, ..partition };
         assert_eq!(compare(promoted, &replicas), Outcome::Complete(2));
     }
 

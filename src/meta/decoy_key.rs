@@ -1,4 +1,4 @@
-//! The cluster's key for the [made-up credentials](crate::security::sasl::Decoys) of unknown SCRAM users. It protects only
+//! The cluster's key for the [made-up credentials](kq_security::sasl::Decoys) of unknown SCRAM users. It protects only
 //! the names of the users, and no login depends on it.
 
 use super::backup_state::ClusterKey;
@@ -14,7 +14,7 @@ row! {
 
 impl Image {
     /// The controller creates the key with the first SCRAM credential.
-    pub(crate) fn decoy_key(&self) -> Option<&str> {
+    pub fn decoy_key(&self) -> Option<&str> {
         self.tables().decoy_key.get_or_default(&ClusterKey).key.as_deref()
     }
 }

@@ -6,21 +6,20 @@
 use super::codec::fields::{Text, row};
 use super::rows::TableRow;
 use super::{Image, MetadataRecord};
-use crate::collections::CollectMap;
-use crate::config::security::TokenSettings;
-use crate::error::ErrorCode;
-use crate::security::principal::Principal;
-use crate::types::Millis;
 use aws_lc_rs::{digest, hmac};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use kq_base::collections::CollectMap;
+use kq_base::types::{ErrorCode, Millis};
+use kq_config::security::TokenSettings;
+use kq_security::principal::Principal;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of tokens, which every node keeps in memory.
-pub(crate) const TOKENS_MAX: usize = 20_000;
+pub const TOKENS_MAX: usize = 20_000;
 /// Maximum number of tokens of one owner. Creating one's own needs no ACL, so no user may take all of [`TOKENS_MAX`].
 const OWNER_TOKENS_MAX: usize = 5_000;
-pub(crate) const RENEWERS_MAX: usize = 32;
+pub const RENEWERS_MAX: usize = 32;
 /// Maximum total size of the names of a token's owner, requester and renewers.
 const NAME_BYTES_MAX: usize = 2048;
 
@@ -46,7 +45,7 @@ row! {
 
 /// Stored as two digits, which keep the renewers' fields in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct RenewerIndex(usize);
+pub struct RenewerIndex(usize);
 
 impl Text for RenewerIndex {
     const EXPECTED: &'static str = "two digits";
@@ -62,7 +61,7 @@ impl Text for RenewerIndex {
 
 /// A token without its HMAC. All principals have the type `User`, and times are by the wall clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct DelegationToken {
+pub struct DelegationToken {
     key: String,
     pub id: String,
     pub owner: Principal,
@@ -75,7 +74,7 @@ pub(crate) struct DelegationToken {
 }
 
 /// A request for a token.
-pub(crate) struct NewToken {
+pub struct NewToken {
     /// Random.
     pub id: String,
     pub owner: Principal,
@@ -85,10 +84,10 @@ pub(crate) struct NewToken {
 }
 
 /// The token after a change, and the records of that change.
-pub(crate) type TokenDecision = Result<(DelegationToken, Vec<MetadataRecord>), ErrorCode>;
+pub type TokenDecision = Result<(DelegationToken, Vec<MetadataRecord>), ErrorCode>;
 
 /// The tokens of an image at one time.
-pub(crate) struct Tokens<'a> {
+pub struct Tokens<'a> {
     pub image: &'a Image,
     pub settings: &'a TokenSettings,
     pub now: Millis,
@@ -230,7 +229,7 @@ impl Tokens<'_> {
 }
 
 /// The secret of the token with this id. In base64, it is the SCRAM password.
-pub(crate) fn hmac_of(settings: &TokenSettings, id: &str) -> Vec<u8> {
+pub fn hmac_of(settings: &TokenSettings, id: &str) -> Vec<u8> {
     let key = hmac::Key::new(hmac::HMAC_SHA512, settings.secret_key.expose().as_bytes());
     hmac::sign(&key, id.as_bytes()).as_ref().to_vec()
 }
@@ -246,7 +245,7 @@ fn capped(requested_ms: Millis, max_ms: Millis) -> Millis {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::security::Secret;
+    use kq_config::security::Secret;
 
     fn settings(key: &str) -> TokenSettings {
         TokenSettings { secret_key: Secret::new(key), lifetime_ms_max: 700, renewal_ms_max: 100, check_interval_ms: 1 }

@@ -5,7 +5,7 @@ use super::codec::fields::row;
 use super::healing::DirReport;
 use super::rows::TableRow;
 use super::{Image, MetadataRecord, directory};
-use crate::types::{NodeId, Uuid};
+use kq_base::types::{NodeId, Uuid};
 use std::collections::BTreeMap;
 
 row! {
@@ -18,7 +18,7 @@ row! {
 }
 
 impl Image {
-    pub(crate) fn dir_epochs(&self, node: NodeId) -> &DirEpochs {
+    pub fn dir_epochs(&self, node: NodeId) -> &DirEpochs {
         self.tables().dir_epochs.get_or_default(&node)
     }
 

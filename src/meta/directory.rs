@@ -1,6 +1,6 @@
 //! Log directory ids of replicas (KIP-858), including Kafka's three reserved values.
 
-use crate::types::Uuid;
+use kq_base::types::Uuid;
 
 /// The replica's directory was chosen before assignments were recorded.
 pub const MIGRATING: Uuid = Uuid::ZERO;

@@ -3,7 +3,7 @@
 
 use super::image::PartitionImage;
 use super::{Image, NO_LEADER, directory};
-use crate::types::{NodeId, Partition, TopicId};
+use kq_base::types::{NodeId, Partition, TopicId};
 use std::collections::BTreeMap;
 
 /// The description of the partitions that wait for the same brokers.
@@ -20,7 +20,7 @@ impl Image {
     }
 
     /// The brokers whose return, with their disks, can give a partition a leader without a loss. Empty if it has a leader.
-    pub(crate) fn awaited_brokers(&self, topic: TopicId, index: Partition) -> Vec<NodeId> {
+    pub fn awaited_brokers(&self, topic: TopicId, index: Partition) -> Vec<NodeId> {
         let Some(partition) = self.partition(topic, index).filter(|known| self.lacks_leader(known)) else {
             return Vec::new();
         };

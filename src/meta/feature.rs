@@ -18,7 +18,8 @@ pub struct Feature {
 }
 
 /// Replicas that left the ISR while it was below the minimum stay eligible to lead (KIP-966).
-pub const ELIGIBLE_LEADER_REPLICAS: Feature = Feature { name: "eligible.leader.replicas.version", min: 1, max: 1 };
+pub(crate) const ELIGIBLE_LEADER_REPLICAS: Feature =
+    Feature { name: "eligible.leader.replicas.version", min: 1, max: 1 };
 /// The consumer group protocol with server-side assignment (KIP-848). Level 0 disables it.
 pub const GROUP: Feature = Feature { name: "group.version", min: 0, max: 1 };
 
@@ -26,7 +27,7 @@ pub const GROUP: Feature = Feature { name: "group.version", min: 0, max: 1 };
 const KRAFT: Feature = Feature { name: "kraft.version", min: 1, max: 1 };
 
 /// A Kafka release from 3.3-IV3 to 4.4-IV2. Tools read and set it; nothing in kqd depends on it.
-pub const METADATA: Feature = Feature { name: "metadata.version", min: 7, max: 33 };
+pub(crate) const METADATA: Feature = Feature { name: "metadata.version", min: 7, max: 33 };
 
 /// Share groups (KIP-932). Level 0 disables them. Kafka needs level 2 for dead letters (KIP-1191), which kqd also
 /// serves at level 1. The level is recorded when share groups are first used.
@@ -36,7 +37,7 @@ pub const SHARE: Feature = Feature { name: "share.version", min: 0, max: 2 };
 const SHARE_FULL_LEVEL: &str = "kq.share.level";
 
 /// The features that every broker registers. A node of release 0.8.0 uses each only if all brokers have its name.
-pub(crate) const REGISTERED: [&str; 16] = [
+pub const REGISTERED: [&str; 16] = [
     "kq.security.records",
     "kq.table.records",
     "kq.mirror.reversal",
@@ -87,7 +88,7 @@ impl Feature {
     }
 
     /// This feature without the levels that a registered broker lacks. Brokers without the feature do not count.
-    pub(crate) fn limited_to_brokers(self, image: &Image) -> Feature {
+    pub fn limited_to_brokers(self, image: &Image) -> Feature {
         let ranges = image.brokers().flat_map(|broker| &broker.features).filter(|(name, ..)| name == self.name);
         Feature { max: ranges.map(|(_, _, max)| *max).fold(self.max, i16::min), ..self }
     }

@@ -2,7 +2,7 @@
 
 use super::feature::Feature;
 use super::{Command, DryRun, FeatureUpdate, LevelChange, Reply};
-use crate::error::ErrorCode;
+use kq_base::types::ErrorCode;
 
 /// Kafka's reason for refusing a downgrade to a higher level. UpdateFeatures has one error code for all reasons, so
 /// only this text tells them apart in the response of a remote controller. It must not change.
@@ -10,7 +10,7 @@ pub(super) const NOT_A_DOWNGRADE: &str = "Can't downgrade to a newer version.";
 
 /// The result of [`FirstUse::command`].
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum FirstUse {
+pub enum FirstUse {
     Recorded,
     /// An operator has set a lower level, which this broker's image does not show yet.
     LowerLevelSet,
@@ -46,7 +46,7 @@ impl FirstUse {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::meta::Refusal;
+    use crate::Refusal;
 
     #[test]
     fn errors_from_released_controllers_are_classified() {

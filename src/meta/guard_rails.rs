@@ -1,14 +1,11 @@
-//! Applies the [guard rails](crate::config::guard_rails) to clients' changes. Restores, mirrors and self-healing do not
+//! Applies the [guard rails](kq_config::guard_rails) to clients' changes. Restores, mirrors and self-healing do not
 //! come this way.
 
 use super::{Image, Overrides, Refusal, ResourceType};
-use crate::config::guard_rails::{
-    LIMITS, PROTECTION, TopicLimits, is_protected, is_retention_default, protection_message,
-};
-use crate::config::key::declared;
-use crate::config::{BrokerSettings, Reload, TopicSettings};
-use crate::error::ErrorCode;
-use crate::security::authorizer::SAVED_TOPIC_SUFFIX;
+use kq_base::types::ErrorCode;
+use kq_config::guard_rails::{LIMITS, PROTECTION, TopicLimits, is_protected, is_retention_default, protection_message};
+use kq_config::{BrokerSettings, Reload, TopicSettings, declared};
+use kq_security::authorizer::SAVED_TOPIC_SUFFIX;
 
 /// A broker that registers this enforces the guard rails.
 pub(crate) const GUARD_RAILS_FEATURE: &str = "kq.guard.rails";
@@ -20,14 +17,14 @@ pub(crate) fn violation(message: String) -> Refusal {
 impl Image {
     /// The limits that apply to a topic. The topics that kq creates for itself have none.
     pub(crate) fn limits_for(&self, settings: &BrokerSettings, topic: &str) -> TopicLimits {
-        let is_own = crate::types::is_coordinator_topic(topic)
+        let is_own = kq_base::types::is_coordinator_topic(topic)
             || settings.registry_topic == topic
             || topic.strip_suffix(SAVED_TOPIC_SUFFIX).is_some_and(|copied| self.mirrored_row(copied).is_some());
         if is_own { TopicLimits::default() } else { settings.topic_limits }
     }
 
     /// Refuses `action` if the topic is protected.
-    pub(crate) fn check_unprotected(&self, topic: &str, action: &str) -> Result<(), Refusal> {
+    pub fn check_unprotected(&self, topic: &str, action: &str) -> Result<(), Refusal> {
         match is_protected(self.overrides(ResourceType::Topic, topic)) {
             true => Err(violation(protection_message(topic, action))),
             false => Ok(()),
@@ -36,7 +33,7 @@ impl Image {
 
     /// What a node that runs with `running` takes from a reloaded file. While a topic is protected, the defaults for
     /// retention need a restart, so that the controller sees them before they apply.
-    pub(crate) fn reload(&self, running: &BrokerSettings, file: &BrokerSettings) -> (BrokerSettings, Reload) {
+    pub fn reload(&self, running: &BrokerSettings, file: &BrokerSettings) -> (BrokerSettings, Reload) {
         running.reloaded_except(file, |name| is_retention_default(name) && self.protected_topics().next().is_some())
     }
 
@@ -55,12 +52,7 @@ impl Image {
     }
 
     /// Checks that a topic's overrides may become `after`. A topic that is below a limit may move towards it.
-    pub(crate) fn check_topic_change(
-        &self,
-        settings: &BrokerSettings,
-        topic: &str,
-        after: &Overrides,
-    ) -> Result<(), Refusal> {
+    pub fn check_topic_change(&self, settings: &BrokerSettings, topic: &str, after: &Overrides) -> Result<(), Refusal> {
         let before = self.overrides(ResourceType::Topic, topic);
         if is_protected(before) {
             self.check_topic_retention(topic, after).map_err(violation)?;
@@ -73,7 +65,7 @@ impl Image {
 
     /// Checks a change of the brokers' defaults against the topics that inherit them. `overrides` are the new dynamic
     /// configs of the broker `name`, or of the cluster.
-    pub(crate) fn check_default_change(
+    pub fn check_default_change(
         &self,
         (before, after): (&BrokerSettings, &BrokerSettings),
         name: &str,
@@ -87,7 +79,7 @@ impl Image {
     }
 
     /// The lowest `min.insync.replicas` that a broker applies to a topic with these overrides.
-    pub(crate) fn lowest_min_isr(&self, settings: &BrokerSettings, own: &Overrides) -> usize {
+    pub fn lowest_min_isr(&self, settings: &BrokerSettings, own: &Overrides) -> usize {
         const NAME: &str = declared!(Topic, "min.insync.replicas");
         let is_from_files = !own.contains_key(NAME) && !self.overrides(ResourceType::Broker, "").contains_key(NAME);
         let in_files = self.brokers().filter(|_| is_from_files).filter_map(super::controller::static_min_isr).min();

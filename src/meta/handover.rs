@@ -4,7 +4,7 @@
 use super::codec::fields::row;
 use super::rows::TableRow;
 use super::{Image, MetadataRecord};
-use crate::types::{Epoch, NodeId, Partition, TopicId};
+use kq_base::types::{Epoch, NodeId, Partition, TopicId};
 use std::collections::BTreeMap;
 
 row! {
@@ -16,7 +16,7 @@ row! {
 
 /// A leader's promise to acknowledge no more records that are not committed. It holds until the partition epoch changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Offer {
+pub struct Offer {
     pub topic: TopicId,
     pub partition: Partition,
     pub partition_epoch: Epoch,
@@ -26,7 +26,7 @@ pub(crate) struct Offer {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OfferKind {
+pub enum OfferKind {
     /// One of the successors may take over.
     Ready = 0,
     /// The leader has a fault and waits no longer, so any ISR member may take over.
@@ -43,14 +43,14 @@ impl OfferKind {
         all.into_iter().find(|kind| *kind as i8 == code)
     }
 
-    pub fn is_stop(self) -> bool {
+    pub(crate) fn is_stop(self) -> bool {
         matches!(self, OfferKind::Stop | OfferKind::OverdueStop)
     }
 }
 
 impl Image {
     /// The successor in a partition's pending handover.
-    pub(crate) fn successor(&self, topic: TopicId, partition: Partition) -> Option<NodeId> {
+    pub fn successor(&self, topic: TopicId, partition: Partition) -> Option<NodeId> {
         self.tables().handovers.get(&topic)?.successors.get(&partition).copied()
     }
 }

@@ -1,12 +1,11 @@
 //! The inputs of self-healing: demotions and maintenance periods in the metadata, and the brokers' health reports.
 
 use super::codec::fields::row;
-use crate::log::DiskSpace;
-use crate::types::{Millis, NodeId, Partition, TopicId, Uuid};
+use kq_base::types::{DiskSpace, Millis, NodeId, Partition, TopicId, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most sizes, and the most damaged replicas, in one report.
-pub(crate) const REPORTED_REPLICAS_MAX: usize = 2_000;
+pub const REPORTED_REPLICAS_MAX: usize = 2_000;
 
 row! {
     /// A demoted broker leads a partition only if no other replica can.
@@ -20,12 +19,12 @@ row! {
 }
 
 /// The size of an ISR that does not need a slow replica.
-pub(crate) fn isr_size_without_slow(min_isr: usize) -> usize {
+pub fn isr_size_without_slow(min_isr: usize) -> usize {
     min_isr.max(2)
 }
 
 impl super::Image {
-    pub(crate) fn is_slow_broker(&self, id: NodeId) -> bool {
+    pub fn is_slow_broker(&self, id: NodeId) -> bool {
         self.tables().demotions.get(&id).is_some_and(|demotion| demotion.is_slow && demotion.cause.is_some())
     }
 }
@@ -49,7 +48,7 @@ row! {
 
 /// A broker's latest report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct HealthReport {
+pub struct HealthReport {
     pub dirs: Vec<DirReport>,
     /// The leaders that have answered no fetch for a long time, and those that answer.
     pub unreachable: Vec<NodeId>,
@@ -78,7 +77,7 @@ pub(crate) struct HealthReport {
 
 /// The record bytes that a broker has moved since its start. Releases before 0.6.0 report none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct MovedBytes {
+pub struct MovedBytes {
     /// Received and appended.
     pub written: u64,
     /// Only controllers of earlier releases use it.
@@ -88,7 +87,7 @@ pub(crate) struct MovedBytes {
 }
 
 impl HealthReport {
-    pub fn stalled_dirs(&self) -> impl Iterator<Item = &DirReport> {
+    pub(crate) fn stalled_dirs(&self) -> impl Iterator<Item = &DirReport> {
         self.dirs.iter().filter(|dir| dir.is_stalled)
     }
 
@@ -96,14 +95,14 @@ impl HealthReport {
         self.dirs.iter().filter(|dir| dir.is_lagging).map(|dir| dir.id)
     }
 
-    pub fn slowest_dir(&self) -> Option<&DirReport> {
+    pub(crate) fn slowest_dir(&self) -> Option<&DirReport> {
         self.dirs.iter().max_by_key(|dir| dir.probe_ms)
     }
 }
 
-/// See [`DirHealth`](crate::health::DirHealth).
+/// See [`DirHealth`](kq_base::monitoring::health::DirHealth).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct DirReport {
+pub struct DirReport {
     pub id: Uuid,
     pub path: String,
     pub is_stalled: bool,

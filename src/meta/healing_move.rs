@@ -2,10 +2,10 @@
 
 use super::codec::fields::Text;
 use super::{Image, PartitionImage};
-use crate::types::{NodeId, Partition, TopicId};
+use kq_base::types::{NodeId, Partition, TopicId};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Cause {
+pub enum Cause {
     BrokerDown,
     DirOffline,
     DirStalled,
@@ -28,14 +28,14 @@ impl Cause {
     }
 
     /// Whether the old replica does not work.
-    pub fn is_fault(self) -> bool {
+    pub(crate) fn is_fault(self) -> bool {
         !matches!(self, Cause::DiskUsage | Cause::RackSpread)
     }
 }
 
 /// Replaces one replica of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct HealingMove {
+pub struct HealingMove {
     pub from: NodeId,
     pub to: NodeId,
     /// The estimated size of the replica when the move began.
@@ -72,7 +72,7 @@ impl Text for HealingMove {
 
 impl Image {
     /// The partition's running move.
-    pub(crate) fn healing_move(&self, topic: TopicId, index: Partition) -> Option<HealingMove> {
+    pub fn healing_move(&self, topic: TopicId, index: Partition) -> Option<HealingMove> {
         let row = self.tables().healing_moves.get(&topic)?;
         let mut recorded = *row.moves.get(&index)?;
         if recorded.cause == Cause::DiskUsage && row.racks.contains_key(&index) {

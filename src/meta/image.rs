@@ -1,21 +1,20 @@
 //! The metadata image: cluster state built by replaying records. Only [`Image::apply`] changes it.
 
 use super::commit_set::COMMIT_SETS_FEATURE;
-use super::directory;
 use super::record::{BrokerFeature, PartitionChangeRecord, PartitionRecord};
 use super::replication_index::{ReplicationIndex, factor_of};
 use super::security::SecurityImage;
 use super::tables::Tables;
 use super::topic_usage::USAGE_FEATURE;
-use super::{MetadataRecord, NO_LEADER};
-use crate::config::key::declared;
-use crate::config::security::Mechanism;
-use crate::placement::load::BrokerLoads;
-use crate::security::authorizer::Acls;
-use crate::security::quota_config::QuotaConfigs;
-use crate::security::sasl::CredentialForms;
-use crate::security::sasl::scram::ScramCredential;
-use crate::types::{Epoch, NodeId, Partition, ProducerId, TopicId, Uuid};
+use super::{MetadataRecord, NO_LEADER, directory};
+use kq_base::types::{Epoch, NodeId, Partition, ProducerId, TopicId, Uuid};
+use kq_config::declared;
+use kq_config::security::Mechanism;
+use kq_placement::load::BrokerLoads;
+use kq_security::authorizer::Acls;
+use kq_security::quota_config::QuotaConfigs;
+use kq_security::sasl::CredentialForms;
+use kq_security::sasl::scram::ScramCredential;
 use std::collections::BTreeMap;
 
 /// The type of a config resource, with Kafka's codes.
@@ -98,7 +97,7 @@ impl PartitionImage {
     }
 
     /// Whether an unclean election may have to compare this broker's replica with the others.
-    pub(crate) fn needs_log_end_of(&self, broker: NodeId) -> bool {
+    pub fn needs_log_end_of(&self, broker: NodeId) -> bool {
         self.leader == NO_LEADER
             && self.replicas.len() > 1
             && self.replicas.contains(&broker)
@@ -191,7 +190,6 @@ pub type Overrides = BTreeMap<String, String>;
 pub struct Image {
     topics: BTreeMap<TopicId, TopicImage>,
     names: BTreeMap<String, TopicId>,
-    partition_count: usize,
     replication: Box<ReplicationIndex>,
     loads: BrokerLoads,
     configs: BTreeMap<(ResourceType, String), Overrides>,
@@ -255,22 +253,22 @@ impl Image {
     }
 
     /// Whether a user has a credential for any SCRAM mechanism.
-    pub(crate) fn has_scram_user(&self, user: &str) -> bool {
+    pub fn has_scram_user(&self, user: &str) -> bool {
         let has = |mechanism: Mechanism| self.security.credentials.contains_key(&(user.to_owned(), mechanism));
         super::SCRAM_MECHANISMS.into_iter().any(|(_, mechanism)| has(mechanism))
     }
 
-    pub(crate) fn credential_forms(&self) -> &CredentialForms {
+    pub fn credential_forms(&self) -> &CredentialForms {
         &self.security.credential_forms
     }
 
     /// The user of each SCRAM credential, sorted. A user with both mechanisms appears twice.
-    pub(crate) fn scram_users(&self) -> impl Iterator<Item = &str> {
+    pub fn scram_users(&self) -> impl Iterator<Item = &str> {
         self.security.credentials.keys().map(|(user, _)| user.as_str())
     }
 
     /// The number of stored ACLs, quotas, SCRAM credentials and markers of initial users.
-    pub(crate) fn security_entries(&self) -> usize {
+    pub fn security_entries(&self) -> usize {
         self.security.entries
     }
 
@@ -278,7 +276,7 @@ impl Image {
         &self.security
     }
 
-    pub(crate) fn tables(&self) -> &Tables {
+    pub fn tables(&self) -> &Tables {
         &self.tables
     }
 
@@ -308,7 +306,7 @@ impl Image {
     }
 
     /// All explicitly set feature levels.
-    pub fn feature_levels(&self) -> impl Iterator<Item = (&str, i16)> {
+    pub(crate) fn feature_levels(&self) -> impl Iterator<Item = (&str, i16)> {
         self.features.iter().map(|(name, level)| (name.as_str(), *level))
     }
 
@@ -316,16 +314,11 @@ impl Image {
         self.topics.get(&topic)?.partitions.get(usize::try_from(partition).ok()?)
     }
 
-    pub(crate) fn topic_count(&self) -> usize {
+    pub fn topic_count(&self) -> usize {
         self.topics.len()
     }
 
-    /// The total number of partitions.
-    pub fn partition_count(&self) -> usize {
-        self.partition_count
-    }
-
-    pub(crate) fn replication(&self) -> &ReplicationIndex {
+    pub fn replication(&self) -> &ReplicationIndex {
         &self.replication
     }
 
@@ -346,7 +339,6 @@ impl Image {
                 self.configs.remove(&(ResourceType::Topic, topic.name.clone()));
                 self.names.insert(topic.name.clone(), topic.id);
                 if let Some(old) = self.topics.insert(topic.id, topic) {
-                    self.partition_count -= old.partitions.len();
                     self.replication.remove_topic(old.id, &old.partitions);
                     old.partitions.iter().for_each(|partition| self.loads.remove(&partition.replicas));
                 }
@@ -359,7 +351,6 @@ impl Image {
                     self.tables.topic_usage.forget(&topic.id);
                     self.tables.handovers.forget(&topic.id);
                     self.tables.commit_sets.forget(&topic.id);
-                    self.partition_count -= topic.partitions.len();
                     self.replication.remove_topic(topic.id, &topic.partitions);
                     topic.partitions.iter().for_each(|partition| self.loads.remove(&partition.replicas));
                     self.configs.remove(&(ResourceType::Topic, topic.name));
@@ -478,7 +469,6 @@ impl Image {
             self.replication.add_partition(r.topic_id, factor_of(&partition));
             self.loads.add(&partition.replicas);
             topic.partitions.push(partition);
-            self.partition_count += 1;
         } else if let Some(known) = topic.partitions.get_mut(r.partition_id as usize) {
             self.replication.change_factor(r.topic_id, factor_of(known), factor_of(&partition));
             self.loads.remove(&known.replicas);

@@ -1,7 +1,7 @@
 //! The feature levels of a new cluster, from `kafka-storage.sh format --release-version` and `--feature` (KIP-1022).
 
 use super::feature::{Feature, GROUP, METADATA, SHARE, STREAMS, SUPPORTED, TRANSACTION};
-use crate::config::excerpt;
+use kq_config::excerpt;
 
 /// Kafka's names for the levels of `metadata.version`, from the lowest supported one.
 const METADATA_VERSIONS: [&str; (METADATA.max - METADATA.min + 1) as usize] = [

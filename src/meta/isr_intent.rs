@@ -3,11 +3,10 @@
 //! Kafka takes this request only from a leader. kq has two more uses for it, which differ only in the proposed ISR.
 
 use super::{PartitionImage, PartitionState};
-use crate::error::ErrorCode;
-use crate::types::NodeId;
+use kq_base::types::{ErrorCode, NodeId};
 
 /// A member's broker epoch that the controller does not check.
-pub(crate) const UNCHECKED_BROKER_EPOCH: i64 = -1;
+pub const UNCHECKED_BROKER_EPOCH: i64 = -1;
 
 /// The purpose of a proposed ISR.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +22,7 @@ pub(crate) enum IsrIntent {
 
 /// The effect of a proposal that the controller has accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum IsrOutcome {
+pub enum IsrOutcome {
     SameLeader(PartitionState),
     /// As in Kafka, a reply carries this as the error NEW_LEADER_ELECTED.
     NewLeader,
@@ -31,7 +30,7 @@ pub(crate) enum IsrOutcome {
 
 impl IsrIntent {
     /// Returns `None` if only the leader may propose this ISR, and the sender is another broker.
-    pub fn parse(sender: NodeId, proposed: &[(NodeId, i64)], partition: &PartitionImage) -> Option<IsrIntent> {
+    pub(crate) fn parse(sender: NodeId, proposed: &[(NodeId, i64)], partition: &PartitionImage) -> Option<IsrIntent> {
         let is_member = partition.isr.contains(&sender);
         let members = proposed.iter().map(|(id, _)| *id);
         if is_member && partition.isr.len() > 1 && members.eq(other_members(sender, partition)) {
@@ -66,12 +65,12 @@ impl IsrOutcome {
 }
 
 /// The current ISR, in its order, without the sender.
-pub(crate) fn isr_to_resign(sender: NodeId, partition: &PartitionImage) -> Vec<(NodeId, i64)> {
+pub fn isr_to_resign(sender: NodeId, partition: &PartitionImage) -> Vec<(NodeId, i64)> {
     other_members(sender, partition).map(|id| (id, UNCHECKED_BROKER_EPOCH)).collect()
 }
 
 /// Only the sender.
-pub(crate) fn isr_to_depose_leader(sender: NodeId) -> Vec<(NodeId, i64)> {
+pub fn isr_to_depose_leader(sender: NodeId) -> Vec<(NodeId, i64)> {
     vec![(sender, UNCHECKED_BROKER_EPOCH)]
 }
 
@@ -82,7 +81,7 @@ fn other_members(sender: NodeId, partition: &PartitionImage) -> impl Iterator<It
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::meta::NO_LEADER;
+    use crate::NO_LEADER;
 
     /// Broker 4 is in the ELR, and broker 5 is out of sync.
     fn partition(leader: NodeId, isr: &[NodeId]) -> PartitionImage {

@@ -46,7 +46,7 @@ pub(crate) enum InMirror {
 }
 
 impl Kind {
-    pub fn of(record: &MetadataRecord) -> Kind {
+    pub(crate) fn of(record: &MetadataRecord) -> Kind {
         use MetadataRecord as R;
         match record {
             R::RegisterBroker(_) | R::UnregisterBroker(_) | R::BrokerChange(_) => Kind::Broker,
@@ -61,7 +61,7 @@ impl Kind {
         }
     }
 
-    pub fn of_config(resource: ResourceType, name: &str) -> Kind {
+    pub(crate) fn of_config(resource: ResourceType, name: &str) -> Kind {
         if resource == ResourceType::Broker && !name.is_empty() {
             Kind::SingleBrokerConfig
         } else {
@@ -69,7 +69,7 @@ impl Kind {
         }
     }
 
-    pub fn of_security(change: &SecurityChange) -> Kind {
+    pub(crate) fn of_security(change: &SecurityChange) -> Kind {
         match change {
             SecurityChange::AddAcl(_) | SecurityChange::RemoveAcl(_) => Kind::Acl,
             SecurityChange::Quota { .. } => Kind::Quota,
@@ -79,7 +79,7 @@ impl Kind {
     }
 
     /// The match has no wildcard, so that a new kind does not compile without these decisions.
-    pub fn handling(self) -> (InBackup, InMirror) {
+    pub(crate) fn handling(self) -> (InBackup, InMirror) {
         use InBackup::{Consulted, Converted, Omitted, Restored};
         use InMirror::{Copied, Untouched, Written};
         match self {
@@ -124,15 +124,15 @@ impl Kind {
     }
 
     /// Whether a backup has the kind's records unchanged.
-    pub fn is_backed_up_unchanged(self) -> bool {
+    pub(crate) fn is_backed_up_unchanged(self) -> bool {
         matches!(self.handling().0, InBackup::Restored | InBackup::Consulted)
     }
 
-    pub fn is_restored(self) -> bool {
+    pub(crate) fn is_restored(self) -> bool {
         self.handling().0 == InBackup::Restored
     }
 
-    pub fn is_changed_by_mirrors(self) -> bool {
+    pub(crate) fn is_changed_by_mirrors(self) -> bool {
         self.handling().1 != InMirror::Untouched
     }
 }

@@ -1,19 +1,19 @@
 //! The name and the settings of the log that holds a node's copy of the metadata.
 
 use super::METADATA_TOPIC;
-use crate::event::LogName;
-use crate::log::LogConfig;
-use crate::types::Uuid;
+use kq_base::event::LogName;
+use kq_base::types::Uuid;
+use kq_log::LogConfig;
 
 /// Records covered by a snapshot are deleted in whole segments.
 const SEGMENT_BYTES: u32 = 8 << 20;
 
-pub(crate) fn name() -> LogName {
+pub fn name() -> LogName {
     LogName { topic: METADATA_TOPIC.to_owned(), topic_id: Uuid::ZERO, partition: 0 }
 }
 
 /// The log has no retention and is only trimmed explicitly.
-pub(crate) fn config(segment_bytes: Option<u32>) -> LogConfig {
+pub fn config(segment_bytes: Option<u32>) -> LogConfig {
     LogConfig {
         retention_ms: -1,
         retention_bytes: -1,

@@ -7,7 +7,7 @@ use super::record::{
 };
 use super::tables::TableRecord;
 use super::{LEADER_UNCHANGED, NO_LEADER, Registration, ResourceType, SecurityChange, directory};
-use crate::types::{NodeId, Partition, ProducerId, TopicId, Uuid};
+use kq_base::types::{NodeId, Partition, ProducerId, TopicId, Uuid};
 
 /// One record of the metadata log.
 #[allow(private_interfaces, reason = "only the core reads and writes tables")]
@@ -76,7 +76,7 @@ impl MetadataRecord {
     }
 
     /// Sets the leader and bumps the leader epoch.
-    pub fn new_leader(id: TopicId, partition: Partition, leader: NodeId) -> MetadataRecord {
+    pub(crate) fn new_leader(id: TopicId, partition: Partition, leader: NodeId) -> MetadataRecord {
         assert!(leader != LEADER_UNCHANGED, "a new leader cannot be LEADER_UNCHANGED");
         MetadataRecord::PartitionChange(PartitionChangeRecord {
             partition_id: partition,
@@ -179,7 +179,7 @@ impl MetadataRecord {
     }
 
     /// Clears a topic's eligible leader replicas. The empty name means all topics.
-    pub fn clear_elr(topic: &str) -> MetadataRecord {
+    pub(crate) fn clear_elr(topic: &str) -> MetadataRecord {
         MetadataRecord::ClearElr(ClearElrRecord { topic_name: topic.to_owned().into() })
     }
 }

@@ -1,21 +1,20 @@
 //! Mirrors and their topics as rows of the metadata tables, and the changes that an operator asks for.
 
-pub(crate) mod entries;
+pub mod entries;
 mod standby;
 
 use super::MetadataRecord;
 use super::codec::fields::{Member, Parsed, Text, parse_flag, row};
 use super::image::{Image, Overrides, TopicImage};
-use crate::config::mirror::MirrorSettings;
-use crate::security::acl::Acl;
-use crate::types::{Millis, Offset, PROMOTED_EPOCH, Partition, TopicId, changes_producers};
 use entries::EntryKey;
+use kq_base::types::{Millis, Offset, PROMOTED_EPOCH, Partition, TopicId, changes_producers};
+use kq_config::mirror::MirrorSettings;
+use kq_security::acl::Acl;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// What an AlterMirror request does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 #[repr(i8)]
 pub enum MirrorAction {
     Create = 0,
@@ -38,7 +37,7 @@ pub enum MirrorAction {
 }
 
 impl MirrorAction {
-    pub(crate) fn from_code(code: i8) -> Option<MirrorAction> {
+    pub fn from_code(code: i8) -> Option<MirrorAction> {
         use MirrorAction::*;
         [Create, Update, Pause, Resume, Promote, Failover, Delete, Fence, Merge, Reverse]
             .into_iter()
@@ -46,7 +45,7 @@ impl MirrorAction {
     }
 }
 
-pub(crate) struct MirrorChange {
+pub struct MirrorChange {
     pub name: String,
     pub action: MirrorAction,
     pub settings: Vec<(String, Option<String>)>,
@@ -58,7 +57,7 @@ pub(crate) struct MirrorChange {
 
 /// The state of a topic, in the order of a reversal and a cutover. A mirror is only ever fenced, mirroring, paused or stopped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum State {
+pub enum State {
     /// Refuses records, while its open transactions end and its leaders commit what they have.
     Fencing = -3,
     /// The ends are recorded, and the records that the source lacks can be saved.
@@ -128,7 +127,7 @@ impl Text for State {
 
 /// A promotion in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Promotion {
+pub struct Promotion {
     /// The mirror stops with its topics.
     pub is_whole: bool,
     /// The topics are complete up to their recorded ends, and the groups are synced once more.
@@ -137,7 +136,7 @@ pub(crate) struct Promotion {
 
 /// A promotion is stored in two fields: its step, and after it a flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum PromotionChange {
+pub enum PromotionChange {
     Step { syncs_groups: bool },
     End,
     Whole(bool),
@@ -334,50 +333,47 @@ impl MirroredTopic {
 }
 
 impl Image {
-    pub(crate) fn mirror(&self, name: &str) -> Option<Mirror> {
+    pub fn mirror(&self, name: &str) -> Option<Mirror> {
         self.tables().mirrors.get(name).cloned()
     }
 
-    pub(crate) fn mirrors(&self) -> impl Iterator<Item = (&str, Mirror)> {
+    pub fn mirrors(&self) -> impl Iterator<Item = (&str, Mirror)> {
         self.tables().mirrors.iter().map(|(name, row)| (name.as_str(), row.clone()))
     }
 
     /// The client settings for a mirror's source, with their secrets.
-    pub(crate) fn mirror_source(&self, mirror: &str) -> &Overrides {
+    pub fn mirror_source(&self, mirror: &str) -> &Overrides {
         &self.tables().mirror_sources.get_or_default(mirror).settings
     }
 
     /// The ACLs that a mirror has created.
-    pub(crate) fn mirrored_acls(&self, mirror: &str) -> &BTreeSet<Acl> {
+    pub fn mirrored_acls(&self, mirror: &str) -> &BTreeSet<Acl> {
         &self.tables().mirrored_acls.get_or_default(mirror).acls
     }
 
     /// The row with this topic name. Its topic may have been deleted since.
-    pub(crate) fn mirrored_row(&self, topic: &str) -> Option<MirroredTopic> {
+    pub fn mirrored_row(&self, topic: &str) -> Option<MirroredTopic> {
         self.tables().mirrored_topics.get(topic).cloned()
     }
 
     /// The row of an existing topic.
-    pub(crate) fn mirrored_row_of(&self, id: TopicId) -> Option<&MirroredTopic> {
+    pub fn mirrored_row_of(&self, id: TopicId) -> Option<&MirroredTopic> {
         self.tables().mirrored_topics.get(&self.topic_by_id(id)?.name).filter(|row| row.id == id)
     }
 
     /// The rows of a mirror, also those of deleted topics.
-    pub(crate) fn mirrored_rows<'a>(&'a self, mirror: &'a str) -> impl Iterator<Item = (&'a str, MirroredTopic)> {
+    pub fn mirrored_rows<'a>(&'a self, mirror: &'a str) -> impl Iterator<Item = (&'a str, MirroredTopic)> {
         let own = self.tables().mirrored_topics.iter().filter(move |(_, row)| row.mirror == mirror);
         own.map(|(name, row)| (name.as_str(), row.clone()))
     }
 
     /// The existing topics of a mirror.
-    pub(crate) fn mirrored_topics<'a>(
-        &'a self,
-        mirror: &'a str,
-    ) -> impl Iterator<Item = (&'a TopicImage, MirroredTopic)> {
+    pub fn mirrored_topics<'a>(&'a self, mirror: &'a str) -> impl Iterator<Item = (&'a TopicImage, MirroredTopic)> {
         self.mirrored_rows(mirror).filter_map(|(_, row)| Some((self.topic_by_id(row.id)?, row)))
     }
 
     /// The name of a mirror that copies this topic as soon as it finds it at its source.
-    pub(crate) fn mirror_selecting(&self, topic: &str) -> Option<&str> {
+    pub fn mirror_selecting(&self, topic: &str) -> Option<&str> {
         let promoted_by = self.mirrored_row(topic).filter(|row| row.is_promoted).map(|row| row.mirror);
         let selects = |(name, mirror): &(&str, Mirror)| {
             mirror.state != State::Stopped
@@ -388,7 +384,7 @@ impl Image {
     }
 
     /// Whether a mirror writes this topic, so that no client may.
-    pub(crate) fn is_mirrored(&self, topic: &str) -> bool {
+    pub fn is_mirrored(&self, topic: &str) -> bool {
         self.mirror_state(topic).is_some()
     }
 
@@ -403,7 +399,7 @@ impl Image {
     }
 
     /// The state of a topic that no client may write.
-    pub(crate) fn mirror_state(&self, topic: &str) -> Option<State> {
+    pub fn mirror_state(&self, topic: &str) -> Option<State> {
         // An incomplete row protects its topic too.
         let row = self.tables().mirrored_topics.get_or_default(topic);
         let is_current = !row.id.is_zero() && self.topic(topic).is_some_and(|topic| topic.id == row.id);
@@ -412,12 +408,12 @@ impl Image {
 }
 
 /// Whether a source's topic is another than the one that was copied. A source without topic ids cannot show that.
-pub(crate) fn is_recreated(copied: TopicId, listed: TopicId) -> bool {
+pub fn is_recreated(copied: TopicId, listed: TopicId) -> bool {
     !copied.is_zero() && !listed.is_zero() && copied != listed
 }
 
 /// The message of the POLICY_VIOLATION that a change to a mirrored topic gets.
-pub(crate) fn read_only_message(topic: &str) -> String {
+pub fn read_only_message(topic: &str) -> String {
     format!(
         "Topic {topic} is a mirror of another cluster's topic, and is read-only until `kq mirror promote`, \
          or a failback or switch to this cluster."

@@ -6,7 +6,7 @@
 use super::codec::fields::row;
 use super::rows::TableRow;
 use super::{Image, MetadataRecord, Refusal};
-use crate::error::ErrorCode;
+use kq_base::types::ErrorCode;
 use std::collections::BTreeMap;
 
 /// Stands for the schema registry's own settings where a subject's name is expected.
@@ -88,7 +88,7 @@ pub fn check_owner(name: &str) -> Result<(), &'static str> {
 
 impl Image {
     /// Each resource that has an owner, with the owner, the item and the value of each claim.
-    pub(crate) fn owned(&self) -> impl Iterator<Item = (OwnedKind, &str, impl Iterator<Item = (&str, &str, &str)>)> {
+    pub fn owned(&self) -> impl Iterator<Item = (OwnedKind, &str, impl Iterator<Item = (&str, &str, &str)>)> {
         self.tables().owners.iter().filter_map(|(key, row)| {
             let (kind, name) = key.split_once(':')?;
             let claims = row
@@ -100,7 +100,7 @@ impl Image {
     }
 
     /// The records that set claims to these values, or release them.
-    pub(crate) fn owner_records(&self, changes: Vec<(Claim, Option<String>)>) -> Result<Vec<MetadataRecord>, Refusal> {
+    pub fn owner_records(&self, changes: Vec<(Claim, Option<String>)>) -> Result<Vec<MetadataRecord>, Refusal> {
         let table = &self.tables().owners;
         let mut records = Vec::new();
         let mut counts = BTreeMap::<OwnedKind, usize>::new();
@@ -129,7 +129,7 @@ impl Image {
     }
 
     /// The records that create the rows of a backup's image which this one lacks.
-    pub(crate) fn missing_owner_records(&self, backup: &Image) -> Vec<MetadataRecord> {
+    pub fn missing_owner_records(&self, backup: &Image) -> Vec<MetadataRecord> {
         let rows = backup.tables().owners.iter().filter(|(key, _)| !self.tables().owners.contains(*key));
         rows.flat_map(|(key, row)| row.creation(key)).collect()
     }

@@ -3,10 +3,10 @@
 //! A record's `key` is its type on disk. The body is preceded by the frame version, the type and the record version,
 //! each an unsigned varint.
 
-use crate::message;
-use crate::record::RecordError;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::record::RecordError;
+use kq_base::types::Uuid;
+use kq_base::wire::Str;
 use std::fmt;
 
 /// The type of kq's own record for ACLs, quotas and SCRAM credentials. Its fields are those of a [`ConfigRecord`].

@@ -9,10 +9,10 @@ use super::commit_set::commit_set_record;
 use super::quorum::{StoredRaftLog, epoch_of, formation_of};
 use super::record::PartitionRecord;
 use super::{Image, MetadataRecord, NO_LEADER, decode_records, directory, encode_records, local_log};
-use crate::log::offline::{read_valid_batches, restart_with};
-use crate::log::{Disk, DiskResult};
-use crate::record::batches;
-use crate::types::{Epoch, Millis, NodeId, Uuid};
+use kq_base::record::batches;
+use kq_base::types::{Epoch, Millis, NodeId, Uuid};
+use kq_log::offline::{read_valid_batches, restart_with};
+use kq_log::{Disk, DiskResult};
 
 /// Leader epochs and partition epochs to skip. This exceeds what the lost changes can have used.
 const LOST_EPOCHS: Epoch = 1_000_000;
@@ -24,7 +24,6 @@ const CLOCK_ORIGIN_MS: Millis = 1_767_225_600_000;
 
 /// The state of one node's metadata log. Within a cluster, the latest has the greatest formation, term and index.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct MetadataSummary {
     pub cluster_id: Uuid,
     /// Tells apart the quorums that one cluster id has had. A recovery raises it.

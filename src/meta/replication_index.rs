@@ -1,12 +1,12 @@
 //! The image's partitions by replication factor and `min.insync.replicas`, so that a health check needs no scan.
 
 use super::PartitionImage;
-use crate::types::TopicId;
+use kq_base::types::TopicId;
 use std::collections::BTreeMap;
 
 /// How a partition is replicated. A cluster has only a few distinct values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Replication {
+pub struct Replication {
     pub factor: usize,
     /// `None` if the topic inherits `min.insync.replicas`.
     pub min_isr: Option<usize>,
@@ -14,14 +14,14 @@ pub(crate) struct Replication {
 
 /// The partitions with one [`Replication`]. There is at least one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct PartitionCounts {
+pub struct PartitionCounts {
     pub total: usize,
     pub by_topic: BTreeMap<TopicId, usize>,
 }
 
 /// Equal images have equal indexes, whichever records have built them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ReplicationIndex {
+pub struct ReplicationIndex {
     counts: BTreeMap<Replication, PartitionCounts>,
     min_isr_overrides: BTreeMap<TopicId, usize>,
 }
@@ -96,9 +96,9 @@ impl ReplicationIndex {
 
 #[cfg(test)]
 mod tests {
-    use crate::meta::record::PartitionChangeRecord;
-    use crate::meta::{Image, MetadataRecord, ResourceType};
-    use crate::types::{NodeId, TopicId, Uuid};
+    use crate::record::PartitionChangeRecord;
+    use crate::{Image, MetadataRecord, ResourceType};
+    use kq_base::types::{NodeId, TopicId, Uuid};
 
     const TOPIC: TopicId = Uuid([7; 16]);
 

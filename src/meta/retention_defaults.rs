@@ -5,21 +5,20 @@
 
 use super::guard_rails::GUARD_RAILS_FEATURE;
 use super::{BrokerImage, Image, Overrides, ResourceType};
-use crate::collections::CollectMap;
-use crate::config::BrokerSettings;
-use crate::config::guard_rails::{
+use kq_base::collections::CollectMap;
+use kq_base::types::NodeId;
+use kq_config::guard_rails::{
     Configs, PROTECTION, check_retention, is_retention_default, keeps_fewer, retention_in_file, retention_of,
 };
-use crate::config::key::declared;
-use crate::removal::Retention;
-use crate::types::NodeId;
+use kq_config::{BrokerSettings, declared};
+use kq_log::removal::Retention;
 use std::collections::{BTreeMap, BTreeSet};
 
 const PREFIX: &str = "kq.retention.default:";
 
 type Feature = (String, i16, i16);
 
-pub(crate) fn retention_features(file: &BrokerSettings) -> impl Iterator<Item = Feature> {
+pub fn retention_features(file: &BrokerSettings) -> impl Iterator<Item = Feature> {
     retention_in_file(file).into_iter().map(|(name, value)| (format!("{PREFIX}{name}={value}"), 1, 1))
 }
 
@@ -28,7 +27,7 @@ pub(crate) fn is_retention_feature((name, ..): &Feature) -> bool {
 }
 
 /// The defaults among a broker's features, by topic config.
-pub(crate) fn registered_retention(features: &[Feature]) -> Configs {
+pub fn registered_retention(features: &[Feature]) -> Configs {
     let pairs = features.iter().filter_map(|(name, ..)| name.strip_prefix(PREFIX)?.split_once('='));
     pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect_map()
 }
@@ -73,7 +72,7 @@ impl Image {
     }
 
     /// The retention of a topic on those of `replicas` whose defaults differ from those of the broker with this file.
-    pub(crate) fn other_retentions(&self, file: &BrokerSettings, topic: &str, replicas: &[NodeId]) -> Vec<Retention> {
+    pub fn other_retentions(&self, file: &BrokerSettings, topic: &str, replicas: &[NodeId]) -> Vec<Retention> {
         let own = Defaults { in_file: retention_in_file(file), ..self.defaults(file.node_id, &[]) };
         let others = replicas.iter().filter(|id| **id != file.node_id).filter_map(|id| self.registered_defaults(*id));
         let overrides = self.overrides(ResourceType::Topic, topic);
@@ -87,7 +86,7 @@ impl Image {
     }
 
     /// Each default for retention on which the brokers disagree, with the brokers that have each value.
-    pub(crate) fn retention_disagreements(&self) -> BTreeMap<String, BTreeMap<String, Vec<NodeId>>> {
+    pub fn retention_disagreements(&self) -> BTreeMap<String, BTreeMap<String, Vec<NodeId>>> {
         let mut found: BTreeMap<String, BTreeMap<String, Vec<NodeId>>> = BTreeMap::new();
         for broker in self.brokers() {
             let Some(defaults) = self.registered_defaults(broker.id) else { continue };

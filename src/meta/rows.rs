@@ -5,12 +5,12 @@
 
 use super::MetadataRecord;
 use super::codec::fields::{Row, Text};
-use crate::collections::CollectMap;
+use kq_base::collections::CollectMap;
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The row type of a table in [`tables`](super::tables).
-pub(crate) trait TableRow: Row {
+pub trait TableRow: Row {
     type Key: Clone;
 
     /// The record that changes one field.
@@ -24,7 +24,7 @@ pub(crate) trait TableRow: Row {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Rows<K, R> {
+pub struct Rows<K, R> {
     rows: BTreeMap<K, StoredRow<R>>,
     /// What [`Rows::get_or_default`] returns for a row that does not exist.
     absent: R,
@@ -74,7 +74,7 @@ impl<K: Text + Ord, R: TableRow<Key = K>> Rows<K, R> {
     }
 
     /// The complete rows in the order of their keys' text, which for ids differs from key order.
-    pub fn in_stored_order(&self) -> impl Iterator<Item = (&K, &R)> {
+    pub(crate) fn in_stored_order(&self) -> impl Iterator<Item = (&K, &R)> {
         let mut rows: Vec<(&K, &R)> = self.iter().collect();
         rows.sort_by_cached_key(|row| K::to_stored(row.0));
         rows.into_iter()

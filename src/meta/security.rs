@@ -1,17 +1,17 @@
 //! ACLs, quotas and SCRAM credentials in the metadata image, and the changes to them.
 
-use crate::config::security::Mechanism;
-use crate::security::acl::Acl;
-use crate::security::authorizer::Acls;
-use crate::security::quota_config::{QuotaConfigs, QuotaEntity, QuotaKind};
-use crate::security::sasl::CredentialForms;
-use crate::security::sasl::scram::ScramCredential;
+use kq_config::security::Mechanism;
+use kq_security::acl::Acl;
+use kq_security::authorizer::Acls;
+use kq_security::quota_config::{QuotaConfigs, QuotaEntity, QuotaKind};
+use kq_security::sasl::CredentialForms;
+use kq_security::sasl::scram::ScramCredential;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The SCRAM mechanisms with their wire values.
 pub const SCRAM_MECHANISMS: [(i8, Mechanism); 2] = [(1, Mechanism::ScramSha256), (2, Mechanism::ScramSha512)];
 /// The longest name of a SCRAM user.
-pub(crate) const SCRAM_USER_BYTES_MAX: usize = 4096;
+pub const SCRAM_USER_BYTES_MAX: usize = 4096;
 
 /// A SCRAM credential from `kafka-storage.sh format --add-scram`, which is created once.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,7 +63,7 @@ pub(super) struct SecurityImage {
 
 impl SecurityImage {
     /// Whether the entry that `change` concerns exists.
-    pub fn contains(&self, change: &SecurityChange) -> bool {
+    pub(crate) fn contains(&self, change: &SecurityChange) -> bool {
         match change {
             SecurityChange::AddAcl(acl) | SecurityChange::RemoveAcl(acl) => self.acls.contains(acl),
             SecurityChange::Quota { entity, kind, .. } => self.quotas.get(entity, *kind).is_some(),
@@ -76,7 +76,7 @@ impl SecurityImage {
         }
     }
 
-    pub fn apply(&mut self, change: &SecurityChange) {
+    pub(crate) fn apply(&mut self, change: &SecurityChange) {
         // The limits apply to the stored size.
         let record = change.encode();
         match (self.contains(change), record.value.is_some()) {
@@ -111,7 +111,7 @@ impl SecurityImage {
     }
 
     /// The changes that create all entries, in an order that depends only on the contents.
-    pub fn changes(&self) -> Vec<SecurityChange> {
+    pub(crate) fn changes(&self) -> Vec<SecurityChange> {
         let mut changes = Vec::new();
         let mut add = |change: SecurityChange| changes.push(change);
         for acl in self.acls.iter() {

@@ -1,11 +1,10 @@
 //! Converts an image to the minimal records that rebuild it. These are the contents of a snapshot.
 
-use super::BrokerImage;
-use super::MetadataRecord;
 use super::controller::security::listener_protocol;
 use super::image::{Image, PartitionImage};
 use super::record::{BrokerEndpoint, BrokerFeature, PartitionRecord, RegisterBrokerRecord};
-use crate::types::{Partition, TopicId};
+use super::{BrokerImage, MetadataRecord};
+use kq_base::types::{Partition, TopicId};
 
 impl BrokerImage {
     /// The record that restores this registration as it is.
@@ -38,7 +37,7 @@ impl BrokerImage {
 
 impl Image {
     /// Records that rebuild this image when replayed into an empty one.
-    pub(crate) fn snapshot(&self) -> Vec<MetadataRecord> {
+    pub fn snapshot(&self) -> Vec<MetadataRecord> {
         let mut records = Vec::new();
         // The highest broker epoch may belong to an unregistered broker, and must not be reused.
         if self.last_broker_epoch() > 0 {

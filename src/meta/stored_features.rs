@@ -1,7 +1,7 @@
 //! Which features a cluster has used, for its gauges.
 
 use super::{Image, ResourceType, feature};
-use crate::config::share_waits;
+use kq_config::share_waits;
 
 #[derive(Clone, Copy, Debug)]
 pub struct StoredFeatures {
@@ -16,7 +16,7 @@ pub struct StoredFeatures {
 
 impl Image {
     /// The groups that have a setting for back-off, delay or key order.
-    pub(crate) fn groups_with_waits(&self) -> impl Iterator<Item = &str> {
+    pub fn groups_with_waits(&self) -> impl Iterator<Item = &str> {
         self.configured(ResourceType::Group)
             .filter(move |group| share_waits::are_set(self.overrides(ResourceType::Group, group)))
     }

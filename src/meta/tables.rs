@@ -24,26 +24,26 @@ use super::record::{BadRecord, ConfigRecord};
 use super::rows::{Rows, TableRow};
 use super::topic_history::TopicHistory;
 use super::topic_usage::TopicUsage;
-use crate::types::{NodeId, TopicId};
+use kq_base::types::{NodeId, TopicId};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 macro_rules! tables {
     ($($(#[$doc:meta])* $member:ident: $Table:ident($Key:ty, $Row:ty) = $code:literal, secret: $secret:literal;)*) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub(crate) enum Table {
+        pub enum Table {
             $($(#[$doc])* $Table,)*
         }
 
         /// The key of a row, and a change to one of its fields.
         #[derive(Clone, Debug, PartialEq)]
-        pub(crate) enum TableRecord {
+        pub enum TableRecord {
             $($(#[$doc])* $Table($Key, <$Row as Row>::Field),)*
         }
 
         /// The tables of an image.
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
-        pub(crate) struct Tables {
+        pub struct Tables {
             $($(#[$doc])* pub $member: Rows<$Key, $Row>,)*
         }
 

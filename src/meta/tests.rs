@@ -1,9 +1,8 @@
 //! Tests of controller decisions and of rebuilding the state by replay.
 
 use super::*;
-use crate::config::BrokerSettings;
-use crate::error::ErrorCode;
-use crate::types::Uuid;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_config::BrokerSettings;
 use std::sync::Arc;
 
 fn controller() -> Controller {
@@ -133,7 +132,7 @@ fn replaying_the_log_makes_the_same_image_twice() {
     };
     let image = replay();
     assert_eq!(image, replay());
-    assert_eq!(image.partition_count(), 6);
+    assert_eq!(image.topics().map(|topic| topic.partitions.len()).sum::<usize>(), 6);
     assert_eq!(image.next_producer_id(), PRODUCER_ID_BLOCK);
     assert_eq!(image.overrides(ResourceType::Topic, "t").get("retention.ms").map(String::as_str), Some("5"));
     let reread = decode_records(&encode_records(0, &log)).expect("its own records");

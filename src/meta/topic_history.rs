@@ -1,10 +1,10 @@
-//! What has happened to a topic's replicas. It is the evidence that a broker needs before it [removes](crate::removal)
+//! What has happened to a topic's replicas. It is the evidence that a broker needs before it [removes](kq_log::removal)
 //! records for an event that it has missed.
 
 use super::Image;
 use super::codec::fields::row;
-use crate::removal::ReplicaHistory;
-use crate::types::{Epoch, Millis, NodeId, Offset, Partition, TopicId};
+use kq_base::types::{Epoch, Millis, NodeId, Offset, Partition, TopicId};
+use kq_log::removal::ReplicaHistory;
 use std::collections::{BTreeMap, BTreeSet};
 
 row! {
@@ -22,7 +22,7 @@ row! {
 
 /// A broker's report of whether its replica lacks first records that the partition has not deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ShortenedStart {
+pub struct ShortenedStart {
     pub topic: TopicId,
     pub partition: Partition,
     /// The log start offset, or `None` if the replica lacks no such records.
@@ -30,14 +30,14 @@ pub(crate) struct ShortenedStart {
 }
 
 impl Image {
-    pub(crate) fn shortened_replicas(&self, node: NodeId) -> impl Iterator<Item = (TopicId, Partition)> {
+    pub fn shortened_replicas(&self, node: NodeId) -> impl Iterator<Item = (TopicId, Partition)> {
         self.tables().topic_history.iter().flat_map(move |(topic, row)| {
             let own = row.shortened.keys().filter(move |(_, broker)| *broker == i64::from(node));
             own.map(|(partition, _)| (*topic, *partition))
         })
     }
 
-    pub(crate) fn has_recorded(&self, node: NodeId, start: &ShortenedStart) -> bool {
+    pub fn has_recorded(&self, node: NodeId, start: &ShortenedStart) -> bool {
         let history = self.tables().topic_history.get_or_default(&start.topic);
         history.shortened.get(&(start.partition, node.into())).copied() == start.offset
     }

@@ -5,17 +5,17 @@
 
 use super::Image;
 use super::codec::fields::row;
-use crate::types::{Millis, TopicId};
+use kq_base::types::{Millis, TopicId};
 
 /// A broker that registers this reports the topics that its clients use. Any other registration empties the table.
 pub(crate) const USAGE_FEATURE: &str = "kq.topic.usage";
 /// A broker that registers this has stopped with uses that it could not report.
-pub(crate) const LOST_USAGE_FEATURE: &str = "kq.topic.usage.lost";
+pub const LOST_USAGE_FEATURE: &str = "kq.topic.usage.lost";
 
 /// How long after `used_at` a topic may have been used without another record.
-pub(crate) const COVERED_MS: Millis = 3_600_000;
+pub const COVERED_MS: Millis = 3_600_000;
 /// The most topics in one report.
-pub(crate) const REPORTED_TOPICS_MAX: usize = 10_000;
+pub const REPORTED_TOPICS_MAX: usize = 10_000;
 
 row! {
     struct TopicUsage, enum TopicUsageField {
@@ -40,7 +40,7 @@ impl TopicUsage {
 
 impl Image {
     /// `None` while the topic's uses are not recorded.
-    pub(crate) fn topic_usage(&self, topic: TopicId) -> Option<&TopicUsage> {
+    pub fn topic_usage(&self, topic: TopicId) -> Option<&TopicUsage> {
         self.tables().topic_usage.get(&topic)
     }
 }

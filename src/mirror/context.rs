@@ -3,9 +3,9 @@
 use crate::broker::{
     self, ControllerChannel, GroupCoordinator, MetadataLog, MirrorInbox, RemoteLogManager, ReplicaManager,
 };
-use crate::meta::Image;
-use crate::step::{Effect, SourceRequest};
-use crate::types::Millis;
+use kq_base::types::Millis;
+use kq_meta::Image;
+use kq_step::{Effect, SourceRequest};
 
 /// The context of every component, and the components that mirrors call.
 pub(crate) struct Cx<'s, 'a> {

@@ -13,13 +13,12 @@ mod uncopied;
 use super::Cx;
 use super::source::Source;
 use super::task::Plan;
-use crate::api::report_mirrors::NeededLimit;
-use crate::api::report_mirrors::{MirrorProgress, MirrorReport};
+use crate::api::report_mirrors::{MirrorProgress, MirrorReport, NeededLimit};
 use crate::broker::{NodeState, respond};
-use crate::event::Level;
-use crate::log_message::LogMessage;
-use crate::meta::{ControllerContext, MetadataRecord, Reply};
-use crate::types::{Millis, NodeId};
+use kq_base::event::Level;
+use kq_base::monitoring::log_message::LogMessage;
+use kq_base::types::{Millis, NodeId};
+use kq_meta::{ControllerContext, MetadataRecord, Reply};
 use promotion::Promoter;
 use reports::Reports;
 use topics::TopicSync;
@@ -37,13 +36,13 @@ pub(super) struct Control {
 
 impl Control {
     /// Starts over after the connections were closed.
-    pub fn restart(&mut self) {
+    pub(crate) fn restart(&mut self) {
         self.topics.restart();
         self.promoter.restart();
         self.trims = Trims::default();
     }
 
-    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan) {
+    pub(crate) fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan) {
         if std::mem::take(&mut self.has_news) {
             stop::record_failures(cx, plan, &self.reports);
             stop::advance(cx, plan, &self.reports);
@@ -54,7 +53,7 @@ impl Control {
         self.trims.poll(cx, source, plan, &self.reports);
     }
 
-    pub fn on_report(
+    pub(crate) fn on_report(
         &mut self,
         state: &NodeState,
         plan: &Plan,
@@ -68,7 +67,7 @@ impl Control {
     }
 
     /// What keeps the mirror from copying something, other than failed topics and partitions.
-    pub fn problems(&self, now: Millis, plan: &Plan) -> Vec<String> {
+    pub(crate) fn problems(&self, now: Millis, plan: &Plan) -> Vec<String> {
         let mut problems: Vec<String> = self
             .topics
             .problems(plan)

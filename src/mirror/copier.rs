@@ -12,14 +12,13 @@ use super::task::Plan;
 use crate::api::fetch::{Fetch, FetchResponse};
 use crate::broker::replica_manager::{holds, log_start, mirrored};
 use crate::broker::{MirrorInput, Replicas, to_mirrors};
-use crate::collections::SmallMap;
-use crate::error::ErrorCode;
-use crate::event::{QueryResult, Read, StorageQuery};
-use crate::log::Truncation;
-use crate::meta::mirror::{MirroredTopic, State};
-use crate::record::BatchHeader;
-use crate::removal::Trim;
-use crate::types::{LogId, Millis, NodeId, Offset, Partition, TopicId};
+use kq_base::collections::SmallMap;
+use kq_base::event::{QueryResult, Read, StorageQuery};
+use kq_base::record::BatchHeader;
+use kq_base::types::{ErrorCode, LogId, Millis, NodeId, Offset, Partition, TopicId};
+use kq_log::Truncation;
+use kq_log::removal::Trim;
+use kq_meta::mirror::{MirroredTopic, State};
 use lookup::Lookup;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -51,27 +50,27 @@ pub(super) struct Copier {
 }
 
 impl Copier {
-    pub fn new(now: Millis) -> Copier {
+    pub(crate) fn new(now: Millis) -> Copier {
         Copier { measured: (now, 0, 0), debt: (now, 0), ..Copier::default() }
     }
 
     /// Starts over after the connections were closed.
-    pub fn restart(&mut self) {
+    pub(crate) fn restart(&mut self) {
         (self.fetchers, self.lookup) = Default::default();
         self.copies.values_mut().for_each(|copy| copy.interrupt(copy.retry_at, None));
         self.lookup.want_leaders(Millis::MIN);
     }
 
-    pub fn set_busy_brokers(&mut self, count: i32) {
+    pub(crate) fn set_busy_brokers(&mut self, count: i32) {
         self.busy_brokers = count.into();
     }
 
-    pub fn stalled_count(&self) -> usize {
+    pub(crate) fn stalled_count(&self) -> usize {
         self.stalled_count
     }
 
     /// Passes over all partitions: follows the metadata and the local roles, and does the work that has no event.
-    pub fn refresh(&mut self, cx: &mut Cx<'_, '_>, plan: &Plan, follows_log_start: bool) {
+    pub(crate) fn refresh(&mut self, cx: &mut Cx<'_, '_>, plan: &Plan, follows_log_start: bool) {
         let mut earlier = std::mem::take(&mut self.copies);
         self.by_source_id.clear();
         let mut has_ids = true;
@@ -172,7 +171,7 @@ impl Copier {
         }
     }
 
-    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan) {
+    pub(crate) fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan) {
         self.read_last_batches(cx);
         self.poll_lookups(cx, source, plan);
         let Some(max_bytes) = self.allowance(cx, source.settings.bytes_per_second) else { return };
@@ -201,7 +200,7 @@ impl Copier {
         while let Some((.., bytes)) = self.unwritten.pop_front_if(is_written) {
             self.unwritten_bytes -= bytes;
         }
-        if self.unwritten_bytes >= cx.base.state.memory.limit.of(crate::memory::Pool::MirroredBatches) {
+        if self.unwritten_bytes >= cx.base.state.memory.limit.of(kq_base::limits::Pool::MirroredBatches) {
             cx.inbox.watch_logs(true);
             return None;
         }
@@ -230,7 +229,13 @@ impl Copier {
         cx.wake_at(cx.now + RECONNECT_MS);
     }
 
-    pub fn on_fetched<'a>(&mut self, cx: &mut Cx<'_, 'a>, source: &mut Source, plan: &Plan, fetched: Fetched<'a>) {
+    pub(crate) fn on_fetched<'a>(
+        &mut self,
+        cx: &mut Cx<'_, 'a>,
+        source: &mut Source,
+        plan: &Plan,
+        fetched: Fetched<'a>,
+    ) {
         let Fetched { node, version, frame, check } = fetched;
         let response = decode::<FetchResponse<'a>>(frame, version).map_err(|error| error.to_string());
         let response = response.and_then(|response| match ErrorCode::from_code(response.error_code) {
@@ -299,7 +304,7 @@ impl Copier {
         }
     }
 
-    pub fn on_last_batch(&mut self, log: LogId, token: u64, header: &Result<Option<BatchHeader>, String>) {
+    pub(crate) fn on_last_batch(&mut self, log: LogId, token: u64, header: &Result<Option<BatchHeader>, String>) {
         self.reads.remove(&token);
         let copy =
             self.copies.get_mut(&log).filter(|copy| matches!(copy.last_batch, LastBatch::Reading(own) if own == token));
@@ -314,7 +319,7 @@ impl Copier {
         }
     }
 
-    pub fn check_invariants(&self, replicas: &Replicas) {
+    pub(crate) fn check_invariants(&self, replicas: &Replicas) {
         assert_eq!(self.unwritten_bytes, self.unwritten.iter().map(|(.., bytes)| bytes).sum::<usize>());
         assert!(self.reads.len() <= READS_MAX, "reads of last batches are limited");
         for (log, copy) in &self.copies {

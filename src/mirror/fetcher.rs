@@ -5,7 +5,7 @@ use super::partition::Copy;
 use super::task::Plan;
 use crate::api::fetch::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic};
 use crate::broker::{Replicas, next_epoch};
-use crate::types::{Epoch, LogId, Millis, NodeId, Offset, Partition, TopicId};
+use kq_base::types::{Epoch, LogId, Millis, NodeId, Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -54,27 +54,27 @@ pub(super) struct Fetcher {
 }
 
 impl Fetcher {
-    pub fn mark_changed(&mut self, log: LogId) {
+    pub(crate) fn mark_changed(&mut self, log: LogId) {
         self.changed.insert(log);
     }
 
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.positions.is_empty() && self.changed.is_empty()
     }
 
     /// The offset that the last request has asked of a partition, if it has.
-    pub fn requested(&self, log: LogId) -> Option<(Offset, Epoch)> {
+    pub(crate) fn requested(&self, log: LogId) -> Option<(Offset, Epoch)> {
         self.positions.get(&log).map(|position| (position.offset, position.leader_epoch))
     }
 
     /// Drops the session. Returns the partitions that it had or was to get.
-    pub fn reset(&mut self) -> BTreeSet<LogId> {
+    pub(crate) fn reset(&mut self) -> BTreeSet<LogId> {
         let Fetcher { positions, mut changed, .. } = std::mem::take(self);
         changed.extend(positions.into_keys());
         changed
     }
 
-    pub fn on_response(&mut self, cx: &Cx<'_, '_>, session_id: i32, appended: Vec<LogId>, is_throttled: bool) {
+    pub(crate) fn on_response(&mut self, cx: &Cx<'_, '_>, session_id: i32, appended: Vec<LogId>, is_throttled: bool) {
         self.session_epoch = if session_id == 0 { 0 } else { next_epoch(self.session_epoch) };
         self.session_id = session_id;
         self.is_waiting = false;
@@ -91,7 +91,7 @@ impl Fetcher {
     }
 
     /// Whether the next fetch should wait for the local logs. Without those partitions it would be a long poll.
-    pub fn is_held(&mut self, cx: &mut Cx<'_, '_>, copies: &BTreeMap<LogId, Copy>) -> bool {
+    pub(crate) fn is_held(&mut self, cx: &mut Cx<'_, '_>, copies: &BTreeMap<LogId, Copy>) -> bool {
         while self.held.pop_if(|log| !is_blocked(cx, *log, copies.get(log))).is_some() {}
         let is_held = !self.held.is_empty() && !cx.is_due(self.held_until);
         cx.inbox.watch_logs(is_held);
@@ -99,7 +99,7 @@ impl Fetcher {
     }
 
     /// Builds the next request, unless there is nothing to fetch.
-    pub fn request(
+    pub(crate) fn request(
         &mut self,
         cx: &Cx<'_, '_>,
         (node, plan): (NodeId, &Plan),
@@ -193,7 +193,7 @@ impl Fetcher {
     }
 
     /// When to look again at partitions that wait for their local log.
-    pub fn recheck_at(&self, now: Millis) -> Option<Millis> {
+    pub(crate) fn recheck_at(&self, now: Millis) -> Option<Millis> {
         (!self.is_waiting && !self.changed.is_empty()).then_some(now + HOLD_MS)
     }
 }

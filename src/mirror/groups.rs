@@ -9,15 +9,14 @@ use super::source::{Purpose, Source};
 use super::task::Plan;
 use crate::api::report_mirrors::{MirrorReport, OffsetsPartition, TopicProgress, TopicReport};
 use crate::broker::{GroupCoordinator, MirrorInput, respond, to_mirrors};
-use crate::collections::CollectMap;
-use crate::error::ErrorCode;
-use crate::group::command::CommitTopic;
-use crate::group::offsets::CommitAuthor;
-use crate::group::share::MirrorWrite;
-use crate::group::{CoordinatorResult, GroupReply, OFFSETS_TOPIC, Shard, partition_of};
-use crate::meta::mirror::{MirroredTopic, State};
-use crate::share::SharePartitionKey;
-use crate::types::{Epoch, Millis, Offset, Partition, TopicId};
+use kq_base::collections::CollectMap;
+use kq_base::types::{Epoch, ErrorCode, Millis, Offset, Partition, TopicId};
+use kq_group::command::CommitTopic;
+use kq_group::offsets::CommitAuthor;
+use kq_group::share::MirrorWrite;
+use kq_group::{CoordinatorResult, GroupReply, OFFSETS_TOPIC, Shard, partition_of};
+use kq_meta::mirror::{MirroredTopic, State};
+use kq_share::SharePartitionKey;
 use read::{GroupOffsets, Reader};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -111,15 +110,15 @@ pub(super) struct GroupSync {
 
 impl GroupSync {
     /// Starts over after the connections were closed.
-    pub fn restart(&mut self) {
+    pub(crate) fn restart(&mut self) {
         self.round = None;
     }
 
-    pub fn set_progress(&mut self, topics: Vec<TopicProgress>) {
+    pub(crate) fn set_progress(&mut self, topics: Vec<TopicProgress>) {
         self.high_watermarks = topics.into_iter().map(|topic| (topic.topic_id, topic.high_watermarks)).collect_map();
     }
 
-    pub fn on_written(&mut self, token: u64, result: &Result<(), String>) {
+    pub(crate) fn on_written(&mut self, token: u64, result: &Result<(), String>) {
         let running =
             self.round.iter_mut().map(|round| &mut round.writes).chain(self.clamp.iter_mut().map(|c| &mut c.writes));
         for writes in running.filter(|writes| writes.token == token) {
@@ -128,7 +127,7 @@ impl GroupSync {
         }
     }
 
-    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan) {
+    pub(crate) fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan) {
         if plan.is_in_cutover {
             self.poll_clamp(cx, plan);
         } else {
@@ -265,7 +264,7 @@ impl GroupSync {
         let is_promoting = |name: &String| plan.topics.get(name).is_some_and(|topic| topic.state == State::Promoting);
         if round.promotion.is_some() && unstable_topics.iter().any(is_promoting) {
             round.writes.error =
-                Some(format!("group {} has offsets in an open transaction", crate::config::excerpt(&group)));
+                Some(format!("group {} has offsets in an open transaction", kq_config::excerpt(&group)));
         }
         if !commits.is_empty() {
             round.writes.commit(cx, partition, &group, commits);
@@ -334,7 +333,7 @@ impl GroupSync {
         self.clamp = Some(Clamp { topics: due.into_values().map(occasion).collect(), shards, writes });
     }
 
-    pub fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         if let Some(round) = &self.round {
             assert!(!round.shards.is_empty(), "only a coordinator reads the source's groups");
             assert!(round.reader.is_some() || round.writes.pending > 0, "a round waits for the source or for a write");
@@ -342,7 +341,7 @@ impl GroupSync {
         assert!(self.clamp.as_ref().is_none_or(|clamp| !clamp.topics.is_empty()), "a clamp has topics");
     }
 
-    pub fn report(&self, now: Millis) -> MirrorReport<'static> {
+    pub(crate) fn report(&self, now: Millis) -> MirrorReport<'static> {
         MirrorReport {
             groups: i32::try_from(self.seen.len()).unwrap_or(i32::MAX),
             group_sync_age_ms: self.synced_at.map_or(-1, |at| now - at),
@@ -353,7 +352,7 @@ impl GroupSync {
         }
     }
 
-    pub fn report_clamped(&self, plan: &Plan, reports: &mut Vec<TopicReport<'static>>) {
+    pub(crate) fn report_clamped(&self, plan: &Plan, reports: &mut Vec<TopicReport<'static>>) {
         for topic in plan.topics.values().filter(|topic| topic.state.clamps_groups()) {
             let clamped = self.clamped.get(&occasion(topic)).map(listed).unwrap_or_default();
             reports.push(TopicReport {

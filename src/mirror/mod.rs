@@ -24,19 +24,19 @@ pub mod size_limit;
 mod source;
 mod task;
 
-pub use crate::meta::controller::mirror::settings::copied_min_isr;
-pub use crate::step::{ResponseCheck, SourceEvent, SourceId, SourceRequest, SourceSecurity};
 pub(crate) use context::Cx;
+pub use kq_meta::controller::mirror::settings::copied_min_isr;
+use kq_step::{ResponseCheck, SourceEvent, SourceId, SourceRequest, SourceSecurity};
 pub use response::check_response;
-pub use settings::{CopiedSettings, copied_settings, is_internal_topic};
+pub(crate) use settings::CopiedSettings;
+pub use settings::{copied_settings, is_internal_topic};
 
 use crate::api::describe_mirrors::DescribeMirrorsResponse;
 use crate::api::report_mirrors::{ReportMirrorsRequest, ReportMirrorsResponse};
 use crate::broker::{MirrorInput, NodeState, Replicas, RequestBody, to_mirrors};
-use crate::error::ErrorCode;
-use crate::metrics::Sink;
-use crate::types::Millis;
-use crate::wire::{Message, Writer};
+use kq_base::monitoring::metrics::Sink;
+use kq_base::types::{ErrorCode, Millis};
+use kq_base::wire::{Message, Writer};
 use std::collections::BTreeMap;
 use task::Task;
 
@@ -60,7 +60,7 @@ pub(crate) struct Mirrors {
 }
 
 impl Mirrors {
-    pub fn on_event<'a>(&mut self, cx: &mut Cx<'_, 'a>, id: SourceId, event: SourceEvent<'a>) {
+    pub(crate) fn on_event<'a>(&mut self, cx: &mut Cx<'_, 'a>, id: SourceId, event: SourceEvent<'a>) {
         self.is_stale |= cx.inbox.take_changed();
         if self.is_stale {
             // A response must not be appended to a partition that has been stopped.
@@ -73,7 +73,7 @@ impl Mirrors {
     }
 
     /// Does what is due.
-    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, is_running: bool) {
+    pub(crate) fn poll(&mut self, cx: &mut Cx<'_, '_>, is_running: bool) {
         let now = cx.now;
         cx.inbox.clear_schedule();
         self.is_stale |= cx.inbox.take_changed();
@@ -195,17 +195,17 @@ impl Mirrors {
         }
     }
 
-    pub fn collect_metrics(&self, state: &NodeState, replicas: &Replicas, sink: &mut dyn Sink) {
+    pub(crate) fn collect_metrics(&self, state: &NodeState, replicas: &Replicas, sink: &mut dyn Sink) {
         self.tasks.values().for_each(|task| task.collect_metrics(state, replicas, sink));
     }
 
     /// Each mirror that has stalled partitions here, with their number.
-    pub fn stalled(&self) -> Vec<(String, usize)> {
+    pub(crate) fn stalled(&self) -> Vec<(String, usize)> {
         let counts = self.tasks.iter().map(|(name, task)| (name, task.copier.stalled_count()));
         counts.filter(|(_, count)| *count > 0).map(|(name, count)| (name.clone(), count)).collect()
     }
 
-    pub fn check_invariants(&self, replicas: &Replicas) {
+    pub(crate) fn check_invariants(&self, replicas: &Replicas) {
         self.tasks.values().for_each(|task| task.check_invariants(replicas));
     }
 }

@@ -3,9 +3,8 @@
 use super::Cx;
 use super::source::{Purpose, Reply, Source};
 use crate::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
-use crate::collections::SmallMap;
-use crate::error::ErrorCode;
-use crate::types::{Epoch, NodeId, Offset, Partition};
+use kq_base::collections::SmallMap;
+use kq_base::types::{Epoch, ErrorCode, NodeId, Offset, Partition};
 use std::collections::BTreeMap;
 
 /// Later versions add only what tiered storage needs.
@@ -30,7 +29,10 @@ pub(super) struct OffsetsCall {
 
 impl OffsetsCall {
     /// Each partition comes with its leader and leader epoch.
-    pub fn new(bound: Bound, partitions: impl Iterator<Item = ((NodeId, Epoch), String, Partition)>) -> OffsetsCall {
+    pub(crate) fn new(
+        bound: Bound,
+        partitions: impl Iterator<Item = ((NodeId, Epoch), String, Partition)>,
+    ) -> OffsetsCall {
         let mut call = OffsetsCall { bound, unanswered: SmallMap::new(), results: Offsets::new() };
         for ((node, epoch), topic, index) in partitions {
             call.unanswered.get_or_insert_default(node).entry(topic).or_default().push((index, epoch));
@@ -38,7 +40,7 @@ impl OffsetsCall {
         call
     }
 
-    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, purpose: Purpose) -> Option<Offsets> {
+    pub(crate) fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, purpose: Purpose) -> Option<Offsets> {
         self.unanswered.retain(|node, topics| {
             let build = |_: &Cx<'_, '_>, _| Some(request(self.bound, topics));
             let Some(reply) = source.call::<ListOffsets>(cx, (purpose, *node), VERSION_MAX, build) else { return true };

@@ -4,10 +4,10 @@
 
 use super::response::{decode, fetch_version, records_of};
 use crate::api::fetch::FetchResponse;
-use crate::record::BatchHeader;
-use crate::record::legacy::{convert_fetched, has_messages};
-use crate::wire::header::encode_response;
-use crate::wire::{Bytes, Message, Reader, Records, Writer};
+use kq_base::record::BatchHeader;
+use kq_base::record::legacy::{convert_fetched, has_messages};
+use kq_base::wire::header::encode_response;
+use kq_base::wire::{Bytes, Message, Reader, Records, Writer};
 
 /// Whether a response answers a fetch, and has messages of format 0 or 1. `request` is the frame that was sent.
 pub fn needs_conversion(request: &[u8], response: &[u8]) -> bool {

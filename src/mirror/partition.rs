@@ -9,11 +9,10 @@ use super::response::records_of;
 use crate::api::fetch::PartitionData;
 use crate::broker::backup::COPIED_PRODUCER;
 use crate::broker::replica_manager::mirrored;
-use crate::error::ErrorCode;
-use crate::planted::Flaw;
-use crate::record::{BatchHeader, Codec, RecordError, batch, legacy};
-use crate::replica::Leader;
-use crate::types::{Epoch, LogId, Millis, NodeId, Offset, Partition};
+use kq_base::record::{BatchHeader, Codec, RecordError, batch, legacy};
+use kq_base::simulation::Flaw;
+use kq_base::types::{Epoch, ErrorCode, LogId, Millis, NodeId, Offset, Partition};
+use kq_replica::Leader;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -33,7 +32,7 @@ const GAP_MAX: Offset = 1 << 42;
 
 /// The header of the last batch in the local log.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum LastBatch {
+pub(crate) enum LastBatch {
     Unknown,
     Reading(u64),
     /// `None` if the log is empty.
@@ -51,7 +50,7 @@ enum FormatProbe {
 }
 
 #[derive(Debug)]
-pub(super) struct Copy {
+pub(crate) struct Copy {
     pub topic: Arc<str>,
     pub index: Partition,
     /// The local leader epoch and log generation, and the topic's attempt. A change of one starts a new `Copy`.
@@ -96,7 +95,7 @@ pub(super) struct Copy {
 }
 
 impl Copy {
-    pub fn new(now: Millis, topic: Arc<str>, index: Partition, term: (Epoch, u32, i32)) -> Copy {
+    pub(crate) fn new(now: Millis, topic: Arc<str>, index: Partition, term: (Epoch, u32, i32)) -> Copy {
         Copy {
             topic,
             index,
@@ -128,7 +127,7 @@ impl Copy {
         }
     }
 
-    pub fn is_active(&self) -> bool {
+    pub(crate) fn is_active(&self) -> bool {
         self.is_enabled && self.failure.is_none()
     }
 
@@ -142,7 +141,7 @@ impl Copy {
     }
 
     /// The offset to fetch, or `None` while something else must happen first.
-    pub fn fetch_offset(&self, leader: &Leader) -> Option<Offset> {
+    pub(crate) fn fetch_offset(&self, leader: &Leader) -> Option<Offset> {
         let is_ready = self.is_active() && !self.needs_start && matches!(self.last_batch, LastBatch::Known(_));
         let end = leader.end();
         is_ready.then(|| match self.probed_offset() {
@@ -160,7 +159,7 @@ impl Copy {
     }
 
     /// Whether the log may hold converted batches, and so be larger than the source's.
-    pub fn may_have_converted(&self) -> bool {
+    pub(crate) fn may_have_converted(&self) -> bool {
         self.has_converted || self.format_probe != FormatProbe::Answered
     }
 
@@ -183,7 +182,7 @@ impl Copy {
     }
 
     /// Starts over from the source's metadata, since the source may change before the next response.
-    pub fn interrupt(&mut self, retry_at: Millis, why: Option<String>) {
+    pub(crate) fn interrupt(&mut self, retry_at: Millis, why: Option<String>) {
         self.source_leader = None;
         self.is_verified = false;
         self.needs_start = false;
@@ -192,7 +191,7 @@ impl Copy {
     }
 
     /// Pauses or resumes copying. The time in between counts neither as silence nor as a shorter source.
-    pub fn set_enabled(&mut self, now: Millis, is_enabled: bool) {
+    pub(crate) fn set_enabled(&mut self, now: Millis, is_enabled: bool) {
         if is_enabled && !self.is_enabled {
             self.contact_at = now;
         }
@@ -204,7 +203,7 @@ impl Copy {
     }
 
     /// Notes that a fetch that included this partition was answered. A session leaves out those without news.
-    pub fn on_contact(&mut self, at: Millis, wall_clock: Millis, end: Offset) {
+    pub(crate) fn on_contact(&mut self, at: Millis, wall_clock: Millis, end: Offset) {
         self.contact_at = self.contact_at.max(at);
         if self.is_verified && end >= self.source_end {
             self.complete_at = self.complete_at.max(Some(wall_clock));
@@ -212,7 +211,7 @@ impl Copy {
     }
 
     /// Judges the copy by its result alone. A lag that cannot be known counts as one.
-    pub fn check_progress(&mut self, now: Millis, high_watermark: Offset, is_wanted: bool) {
+    pub(crate) fn check_progress(&mut self, now: Millis, high_watermark: Offset, is_wanted: bool) {
         // A source that cannot serve its oldest records must not hold up the newest.
         if matches!(self.format_probe, FormatProbe::Fetching { since, .. } if now - since > SILENCE_MS_MAX) {
             self.format_probe = FormatProbe::Unanswered;
@@ -226,7 +225,7 @@ impl Copy {
     }
 
     /// How far the copy is behind in time, or -1.
-    pub fn lag_ms(&self, wall_clock: Millis, end: Offset) -> Millis {
+    pub(crate) fn lag_ms(&self, wall_clock: Millis, end: Offset) -> Millis {
         if self.is_verified && end >= self.source_end {
             return 0;
         }
@@ -239,7 +238,7 @@ impl Copy {
     }
 
     /// Fails the partition if the source has ended before the copy for too long.
-    pub fn check_length(&mut self, end: Offset) {
+    pub(crate) fn check_length(&mut self, end: Offset) {
         if self.shorter_since.is_some_and(|since| self.contact_at - since >= SHORTER_MS_MAX) && self.is_active() {
             self.failure = Some(format!(
                 "the source's log ends before offset {}, so it was truncated or recreated \
@@ -255,7 +254,7 @@ impl Copy {
     }
 
     /// Handles the source's log start offset, after it has refused the fetch offset.
-    pub fn on_start(&mut self, now: Millis, start: Offset, end: Offset) {
+    pub(crate) fn on_start(&mut self, now: Millis, start: Offset, end: Offset) {
         self.needs_start = false;
         let wanted = end.max(self.skip_to);
         if start > wanted && (end == 0 || self.skip_to > end) {
@@ -283,7 +282,7 @@ impl Copy {
     }
 
     /// Applies the source's answer to a fetch at [`Copy::fetch_offset`]. Returns the number of bytes appended.
-    pub fn on_fetched<'a>(
+    pub(crate) fn on_fetched<'a>(
         &mut self,
         cx: &mut Cx<'_, 'a>,
         log: LogId,
@@ -517,7 +516,7 @@ fn is_same_wrapper(own: &BatchHeader, theirs: &BatchHeader) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::Builder;
+    use kq_base::record::Builder;
 
     fn header(offsets: Range<Offset>, leader_epoch: Epoch, value: &[u8]) -> BatchHeader {
         let mut builder = Builder::new(Codec::Gzip, None);

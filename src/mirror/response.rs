@@ -1,10 +1,10 @@
 //! Decodes and checks a source's responses.
 
 use crate::api::fetch::{FetchResponse, PartitionData};
-use crate::record::batch;
-use crate::step::ResponseCheck;
-use crate::wire::header::{RequestHeader, decode_response};
-use crate::wire::{Bytes, Message, Reader, Records, WireError};
+use kq_base::record::batch;
+use kq_base::wire::header::{RequestHeader, decode_response};
+use kq_base::wire::{Bytes, Message, Reader, Records, WireError};
+use kq_step::ResponseCheck;
 
 /// Verifies the batches of a fetch response, so that the event loop need not. `request` is the frame that was sent.
 pub fn check_response(request: &[u8], response: &[u8]) -> ResponseCheck {

@@ -1,13 +1,12 @@
 //! Which of a source's topics and topic settings are copied.
 
 use crate::api::describe_configs::DescribeConfigsResourceResult;
-use crate::config::key::declared;
-use crate::config::{Source, excerpt, topic};
-use crate::group::OFFSETS_TOPIC;
-use crate::meta::METADATA_TOPIC;
-use crate::meta::controller::mirror::settings::{EFFECTIVE, is_local_setting};
-use crate::share::SHARE_STATE_TOPIC;
-use crate::txn::STATE_TOPIC;
+use kq_config::{Source, declared, excerpt, topic};
+use kq_group::OFFSETS_TOPIC;
+use kq_meta::METADATA_TOPIC;
+use kq_meta::controller::mirror::settings::{EFFECTIVE, is_local_setting};
+use kq_share::SHARE_STATE_TOPIC;
+use kq_txn::STATE_TOPIC;
 use std::collections::BTreeMap;
 
 /// Before Kafka 4.0, this applies in place of each of [`TIMESTAMP_LIMITS`] that is absent or unlimited.
@@ -17,7 +16,6 @@ const TIMESTAMP_LIMITS: [&str; 2] =
 
 /// The result of [`copied_settings`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CopiedSettings {
     /// The overrides that the copy gets, whatever the defaults of its cluster.
     pub copied: BTreeMap<String, String>,

@@ -3,7 +3,7 @@
 use super::partition::Copy;
 use crate::broker::log_sizes::LogSize;
 use crate::broker::{NodeState, Replicas};
-use crate::types::{LogId, Offset};
+use kq_base::types::{LogId, Offset};
 use std::ops::Range;
 
 const MIB: u64 = 1 << 20;

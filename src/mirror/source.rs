@@ -6,10 +6,10 @@ use crate::api::Api;
 use crate::api::describe_clients::MIRROR_CLIENT_ID;
 use crate::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
 use crate::client::{Cluster, Connection, Handshake, Response};
-use crate::collections::CollectMap;
-use crate::config::excerpt;
-use crate::config::mirror::MirrorSettings;
-use crate::types::{Millis, NodeId};
+use kq_base::collections::CollectMap;
+use kq_base::types::{Millis, NodeId};
+use kq_config::excerpt;
+use kq_config::mirror::MirrorSettings;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -42,13 +42,13 @@ pub(super) enum Purpose {
 pub(super) type Polled<T> = Option<Result<T, String>>;
 
 /// A response that has not been decoded.
-pub(super) struct Reply<A> {
+pub(crate) struct Reply<A> {
     response: Response<A>,
     pub version: i16,
 }
 
 impl<A: Api> Reply<A> {
-    pub fn read(&self) -> Result<A::Response<'_>, String> {
+    pub(crate) fn read(&self) -> Result<A::Response<'_>, String> {
         self.response.read().map_err(|error| format!("the source's response is invalid: {error}"))
     }
 }
@@ -115,24 +115,24 @@ pub(super) struct Source {
 }
 
 impl Source {
-    pub fn new(settings: MirrorSettings, security: SourceSecurity) -> Source {
+    pub(crate) fn new(settings: MirrorSettings, security: SourceSecurity) -> Source {
         let (brokers, links, turns) = Default::default();
         Source { settings, cluster_id: None, security: Arc::new(security), brokers, links, turns }
     }
 
-    pub fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         for ((purpose, node), link) in self.links.iter().filter(|((purpose, _), _)| *purpose == Purpose::Fetch) {
             let is_kept = matches!(link.phase, Phase::Answered { .. });
             assert!(!is_kept, "the response of {purpose:?} from {node} is appended at once, without a copy");
         }
     }
 
-    pub fn owns(&self, id: SourceId) -> bool {
+    pub(crate) fn owns(&self, id: SourceId) -> bool {
         self.links.values().any(|link| link.id == id)
     }
 
     /// Closes the connections of some purposes, which abandons their calls.
-    pub fn close(&mut self, cx: &mut Cx<'_, '_>, is_closed: impl Fn(Purpose) -> bool) {
+    pub(crate) fn close(&mut self, cx: &mut Cx<'_, '_>, is_closed: impl Fn(Purpose) -> bool) {
         self.close_where(cx, |(purpose, _), _| is_closed(purpose));
     }
 
@@ -147,17 +147,17 @@ impl Source {
     }
 
     /// Abandons the call to one broker.
-    pub fn disconnect(&mut self, cx: &mut Cx<'_, '_>, purpose: Purpose, node: NodeId) {
+    pub(crate) fn disconnect(&mut self, cx: &mut Cx<'_, '_>, purpose: Purpose, node: NodeId) {
         self.close_where(cx, |key, _| key == (purpose, node));
     }
 
     /// Takes a purpose's metadata from another broker, because this one's may be outdated.
-    pub fn switch_broker(&mut self, cx: &mut Cx<'_, '_>, purpose: Purpose) {
+    pub(crate) fn switch_broker(&mut self, cx: &mut Cx<'_, '_>, purpose: Purpose) {
         self.disconnect(cx, purpose, ANY_BROKER);
     }
 
     /// Fails the calls that have timed out, and closes unused connections.
-    pub fn expire(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn expire(&mut self, cx: &mut Cx<'_, '_>) {
         for link in self.links.values_mut() {
             if cx.is_due(link.until) && matches!(link.phase, Phase::Negotiating | Phase::Waiting { .. }) {
                 link.fail(cx, "no response arrived in time");
@@ -167,7 +167,12 @@ impl Source {
         self.close_where(cx, |_, link| link.until <= now);
     }
 
-    pub fn on_event<'a>(&mut self, cx: &mut Cx<'_, '_>, id: SourceId, event: SourceEvent<'a>) -> Option<Fetched<'a>> {
+    pub(crate) fn on_event<'a>(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        id: SourceId,
+        event: SourceEvent<'a>,
+    ) -> Option<Fetched<'a>> {
         let (&(purpose, node), link) = self.links.iter_mut().find(|(_, link)| link.id == id)?;
         match (event, &link.phase) {
             (_, Phase::Failed(_)) => {}
@@ -195,7 +200,7 @@ impl Source {
 
     /// Sends the request that `build` makes for the negotiated version, as soon as the broker can take it, and returns
     /// its response. The caller polls the same call until it has a result, or closes the connection.
-    pub fn call<'r, A: Api>(
+    pub(crate) fn call<'r, A: Api>(
         &mut self,
         cx: &mut Cx<'_, '_>,
         (purpose, node): (Purpose, NodeId),
@@ -263,13 +268,13 @@ impl Source {
     }
 
     /// Whether the broker of [`Source::call_any`] is ready for a call, and has no version of `A` from `version_min` on.
-    pub fn lacks<A: Api>(&self, purpose: Purpose, version_min: i16) -> bool {
+    pub(crate) fn lacks<A: Api>(&self, purpose: Purpose, version_min: i16) -> bool {
         let link = self.links.get(&(purpose, ANY_BROKER)).filter(|link| matches!(link.phase, Phase::Idle));
         link.is_some_and(|link| link.connection.version_of::<A>().unwrap_or(-1) < version_min)
     }
 
     /// A call to the broker that answers the purpose's Metadata requests.
-    pub fn call_any<'r, A: Api>(
+    pub(crate) fn call_any<'r, A: Api>(
         &mut self,
         cx: &mut Cx<'_, '_>,
         purpose: Purpose,
@@ -279,7 +284,7 @@ impl Source {
     }
 
     /// Reads the brokers, and the topics that `names` returns, or all for `None`. Fails if another cluster answers.
-    pub fn metadata(
+    pub(crate) fn metadata(
         &mut self,
         cx: &mut Cx<'_, '_>,
         purpose: Purpose,

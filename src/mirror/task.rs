@@ -6,15 +6,14 @@ use super::groups::GroupSync;
 use super::source::{Purpose, Source};
 use super::{Cx, SourceEvent, SourceId, SourceSecurity};
 use crate::api::describe_mirrors::DescribedMirror;
-use crate::api::report_mirrors::NeededLimit;
-use crate::api::report_mirrors::{MirrorProgress, MirrorReport};
+use crate::api::report_mirrors::{MirrorProgress, MirrorReport, NeededLimit};
 use crate::broker::{NodeState, Replicas};
-use crate::collections::CollectMap;
-use crate::config::mirror::{MirrorSettings, source_security};
-use crate::meta::Overrides;
-use crate::meta::mirror::{Mirror, MirroredTopic, State, is_recreated};
-use crate::metrics::{self, Sink};
-use crate::types::{Millis, NodeId, TopicId};
+use kq_base::collections::CollectMap;
+use kq_base::monitoring::metrics::{self, Sink};
+use kq_base::types::{Millis, NodeId, TopicId};
+use kq_config::mirror::{MirrorSettings, source_security};
+use kq_meta::Overrides;
+use kq_meta::mirror::{Mirror, MirroredTopic, State, is_recreated};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A mirror as the committed metadata has it.
@@ -35,7 +34,7 @@ pub(super) struct Plan {
 
 impl Plan {
     /// Whether the source's topic with this name and id gets no copy, even if the filters select it.
-    pub fn leaves_out(&self, name: &str, id: TopicId) -> bool {
+    pub(crate) fn leaves_out(&self, name: &str, id: TopicId) -> bool {
         match self.deleted_after_promotion.get(name) {
             Some(promoted) => !is_recreated(*promoted, id),
             None => self.left_out.contains(name),
@@ -43,7 +42,7 @@ impl Plan {
     }
 
     /// Whether a topic's records and offsets are fetched now.
-    pub fn copies(&self, topic: &MirroredTopic) -> bool {
+    pub(crate) fn copies(&self, topic: &MirroredTopic) -> bool {
         self.mirror.state == State::Mirroring && topic.state.is_copied() && topic.failure.is_none()
     }
 }
@@ -62,7 +61,7 @@ pub(super) struct Task {
 }
 
 impl Task {
-    pub fn new(name: &str, now: Millis) -> Task {
+    pub(crate) fn new(name: &str, now: Millis) -> Task {
         Task {
             plan: Plan { name: name.to_owned(), ..Plan::default() },
             configured: None,
@@ -74,19 +73,19 @@ impl Task {
     }
 
     /// Whether this runs `mirror`, rather than a deleted one of the same name.
-    pub fn is_for(&self, mirror: &Mirror) -> bool {
+    pub(crate) fn is_for(&self, mirror: &Mirror) -> bool {
         self.plan.mirror.created_at == mirror.created_at
     }
 
-    pub fn is_in_cutover(&self) -> bool {
+    pub(crate) fn is_in_cutover(&self) -> bool {
         self.plan.is_in_cutover
     }
 
-    pub fn owns(&self, id: SourceId) -> bool {
+    pub(crate) fn owns(&self, id: SourceId) -> bool {
         self.source.as_ref().is_ok_and(|source| source.owns(id))
     }
 
-    pub fn refresh(&mut self, cx: &mut Cx<'_, '_>, mirror: Mirror) {
+    pub(crate) fn refresh(&mut self, cx: &mut Cx<'_, '_>, mirror: Mirror) {
         let rows = cx.image().mirrored_rows(&self.plan.name).map(|(name, row)| (name.to_owned(), row));
         let (topics, deleted): (_, BTreeMap<_, _>) =
             rows.partition(|(_, row)| cx.image().topic_by_id(row.id).is_some());
@@ -110,7 +109,7 @@ impl Task {
         self.refresh_partitions(cx);
     }
 
-    pub fn refresh_partitions(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn refresh_partitions(&mut self, cx: &mut Cx<'_, '_>) {
         let follows_log_start = self.source.as_ref().is_ok_and(|source| source.settings.follows_log_start);
         self.copier.refresh(cx, &self.plan, follows_log_start);
     }
@@ -139,7 +138,7 @@ impl Task {
     }
 
     /// Closes all connections, and drops the work that waits for them.
-    pub fn close(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn close(&mut self, cx: &mut Cx<'_, '_>) {
         if let Ok(source) = &mut self.source {
             source.close(cx, |_| true);
         }
@@ -150,14 +149,14 @@ impl Task {
         }
     }
 
-    pub fn on_event<'a>(&mut self, cx: &mut Cx<'_, 'a>, id: SourceId, event: SourceEvent<'a>) {
+    pub(crate) fn on_event<'a>(&mut self, cx: &mut Cx<'_, 'a>, id: SourceId, event: SourceEvent<'a>) {
         let source = self.source.as_mut().expect("only a mirror with valid settings has connections");
         if let Some(fetched) = source.on_event(cx, id, event) {
             self.copier.on_fetched(cx, source, &self.plan, fetched);
         }
     }
 
-    pub fn poll(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn poll(&mut self, cx: &mut Cx<'_, '_>) {
         // `describe` reports invalid settings.
         let (status, Ok(source)) = (cx.base.status, &mut self.source) else { return };
         if status.is_controller && status.logs_loaded() {
@@ -172,7 +171,7 @@ impl Task {
         source.expire(cx);
     }
 
-    pub fn report(&mut self, cx: &Cx<'_, '_>) -> MirrorReport<'static> {
+    pub(crate) fn report(&mut self, cx: &Cx<'_, '_>) -> MirrorReport<'static> {
         let mut report = self.groups.report(cx.now);
         report.name = self.plan.name.clone().into();
         report.bytes_per_second = self.copier.measure_rate(cx.now);
@@ -181,7 +180,7 @@ impl Task {
         report
     }
 
-    pub fn on_report(
+    pub(crate) fn on_report(
         &mut self,
         state: &NodeState,
         broker: NodeId,
@@ -191,23 +190,23 @@ impl Task {
         self.control.get_or_insert_default().on_report(state, &self.plan, broker, report, needed_limits)
     }
 
-    pub fn needed_limits(&self, cx: &Cx<'_, '_>) -> Vec<NeededLimit> {
+    pub(crate) fn needed_limits(&self, cx: &Cx<'_, '_>) -> Vec<NeededLimit> {
         self.copier.needed_limits(cx.base.state, cx.replicas.table(), &self.plan)
     }
 
-    pub fn on_progress(&mut self, progress: MirrorProgress<'_>) {
+    pub(crate) fn on_progress(&mut self, progress: MirrorProgress<'_>) {
         self.copier.set_busy_brokers(progress.busy_brokers);
         self.groups.set_progress(progress.topics);
     }
 
-    pub fn describe(&self, cx: &Cx<'_, '_>) -> DescribedMirror<'static> {
+    pub(crate) fn describe(&self, cx: &Cx<'_, '_>) -> DescribedMirror<'static> {
         let idle = Control::default();
         let mut described = self.control.as_ref().unwrap_or(&idle).describe(cx.base.state, &self.plan);
         described.problems.extend(self.source.as_ref().err().map(|why| why.clone().into()));
         described
     }
 
-    pub fn check_invariants(&self, replicas: &Replicas) {
+    pub(crate) fn check_invariants(&self, replicas: &Replicas) {
         for (name, topic) in &self.plan.topics {
             assert!(
                 !topic.state.clamps_groups() || !topic.ends.is_empty(),
@@ -220,7 +219,7 @@ impl Task {
         self.groups.check_invariants();
     }
 
-    pub fn collect_metrics(&self, state: &NodeState, replicas: &Replicas, sink: &mut dyn Sink) {
+    pub(crate) fn collect_metrics(&self, state: &NodeState, replicas: &Replicas, sink: &mut dyn Sink) {
         let labels = [("mirror", self.plan.name.as_str())];
         self.copier
             .collect_metrics(state, replicas, &self.plan, &mut |metric, value| sink.sample(metric, &labels, value));

@@ -3,9 +3,9 @@
 //! share begins.
 
 use super::{Capacity, Fit, Space, UsableBroker, capacities_differ};
-use crate::collections::SharedSort;
-use crate::random::splitmix;
-use crate::types::NodeId;
+use kq_base::collections::SharedSort;
+use kq_base::simulation::splitmix;
+use kq_base::types::NodeId;
 
 struct Candidate<'a> {
     broker: &'a UsableBroker,

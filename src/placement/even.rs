@@ -6,9 +6,9 @@
 
 use super::load::BrokerLoad;
 use super::{Fit, Space, UsableBroker};
-use crate::collections::SharedSort;
-use crate::random::splitmix;
-use crate::types::NodeId;
+use kq_base::collections::SharedSort;
+use kq_base::simulation::splitmix;
+use kq_base::types::NodeId;
 use std::collections::BTreeMap;
 
 struct Candidate {
@@ -127,7 +127,7 @@ fn shuffle<T>(items: &mut [T], seed: &mut u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::placement::place_new as place;
+    use crate::place_new as place;
     use std::collections::BTreeSet;
 
     fn brokers(racks: &[Option<&str>], fenced: &[NodeId]) -> Vec<UsableBroker> {

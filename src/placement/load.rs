@@ -1,10 +1,10 @@
 //! The number of replicas on each broker, so that placing a topic needs no scan.
 
-use crate::types::NodeId;
+use kq_base::types::NodeId;
 use std::collections::BTreeMap;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct BrokerLoad {
+pub struct BrokerLoad {
     pub replicas: usize,
     /// The replicas that are their partition's preferred leader.
     pub leaders: usize,
@@ -12,7 +12,7 @@ pub(crate) struct BrokerLoad {
 
 /// A broker without replicas has no entry, so that equal images have equal loads.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct BrokerLoads(BTreeMap<NodeId, BrokerLoad>);
+pub struct BrokerLoads(BTreeMap<NodeId, BrokerLoad>);
 
 impl BrokerLoads {
     pub fn of(&self, id: NodeId) -> BrokerLoad {

@@ -1,7 +1,6 @@
 //! How many replicas a topic needs to survive the loss of a broker. Health checks and the CLI share these rules.
 
-use crate::config::BrokerSettings;
-use crate::config::key::declared;
+use kq_config::{BrokerSettings, declared};
 
 /// The fewest replicas with which a write reaches two brokers even while one is down.
 pub const REPLICAS_RECOMMENDED: usize = 3;
@@ -21,7 +20,7 @@ pub fn internal_topics(registry_topic: &str) -> [(&str, &'static str); 4] {
 }
 
 /// The [`internal_topics`], each with the replication factor that these settings give it.
-pub(crate) fn configured_factors(settings: &BrokerSettings) -> [(&str, usize); 4] {
+pub fn configured_factors(settings: &BrokerSettings) -> [(&str, usize); 4] {
     let [offsets, transactions, shares, registry] = internal_topics(&settings.registry_topic).map(|(name, _)| name);
     let offsets_factor = settings.groups.offsets_topic_replication_factor as usize;
     [

@@ -1,6 +1,6 @@
 //! When a disk counts as nearly full, and when disks count as different in size.
 
-use crate::config::DiskLimit;
+use kq_config::DiskLimit;
 
 /// Capacities that differ by at most this part of the smallest count as equal.
 const TOLERANCE_PARTS: u64 = 10;
@@ -17,28 +17,28 @@ pub struct Usage {
 
 impl Usage {
     /// `None` for a file system without a size.
-    pub(crate) fn new(total_bytes: u64, usable_bytes: u64) -> Option<Usage> {
+    pub fn new(total_bytes: u64, usable_bytes: u64) -> Option<Usage> {
         (total_bytes > 0).then(|| Usage { used_bytes: total_bytes.saturating_sub(usable_bytes), total_bytes })
     }
 
-    pub(crate) fn with(self, bytes: u64) -> Usage {
+    pub fn with(self, bytes: u64) -> Usage {
         Usage { used_bytes: self.used_bytes.saturating_add(bytes), ..self }
     }
 
-    pub(crate) fn percent(self) -> u64 {
+    pub fn percent(self) -> u64 {
         self.used_bytes.saturating_mul(100) / self.total_bytes
     }
 
-    pub(crate) fn bytes_above(self, percent: u64) -> u64 {
+    pub fn bytes_above(self, percent: u64) -> u64 {
         self.used_bytes.saturating_sub(self.bytes_at(percent))
     }
 
-    pub(crate) fn bytes_below(self, percent: u64) -> u64 {
+    pub fn bytes_below(self, percent: u64) -> u64 {
         self.bytes_at(percent).saturating_sub(self.used_bytes)
     }
 
     /// Whether moving a replica of this size away would relieve the file system at all.
-    pub(crate) fn is_relieved_by(self, bytes: u64) -> bool {
+    pub fn is_relieved_by(self, bytes: u64) -> bool {
         bytes > self.total_bytes / NEGLIGIBLE_PARTS
     }
 

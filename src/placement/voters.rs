@@ -18,7 +18,7 @@ pub struct VitalRack<'a> {
 
 impl<'a> VitalRack<'a> {
     /// Finds the rack with the most voters, if the others are no majority.
-    pub fn among(voters: &[Option<&'a str>]) -> Option<VitalRack<'a>> {
+    pub(crate) fn among(voters: &[Option<&'a str>]) -> Option<VitalRack<'a>> {
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         for rack in voters.iter().flatten() {
             *counts.entry(rack).or_default() += 1;

@@ -2,7 +2,7 @@
 
 use super::manifest::RemoteSegment;
 use super::segment::SegmentIndex;
-use crate::memory::{MemoryLimit, Pool};
+use kq_base::limits::{MemoryLimit, Pool};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -19,7 +19,7 @@ pub(super) enum Cached {
 
 /// Evicts the least recently used entries. Clones share them.
 #[derive(Clone, Debug)]
-pub(crate) struct Cache {
+pub struct Cache {
     entries: Arc<Mutex<Entries>>,
     blocks: Arc<Mutex<Entries>>,
     bytes_max: u64,

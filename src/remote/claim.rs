@@ -7,12 +7,12 @@ use super::grace::kept_segments;
 use super::manifest::{Manifest, TopicInfo, cluster_of, epoch_at, manifest_key, partition_prefix};
 use super::read::RemoteLog;
 use super::store::{ObjectVersion, PutMode, Store, StoreError, StoreErrorKind, StoreResult};
-use crate::log::LogSeed;
-use crate::planted::Flaw;
-use crate::record::producer::Producers;
-use crate::record::transactions::{AbortedTxn, Cut};
-use crate::removal::ObsoleteObjects;
-use crate::types::{Epoch, Millis, Offset, Partition, ProducerId, TopicId, changes_producers};
+use kq_base::record::producer::Producers;
+use kq_base::record::transactions::{AbortedTxn, Cut};
+use kq_base::simulation::Flaw;
+use kq_base::types::{Epoch, Millis, Offset, Partition, ProducerId, TopicId, changes_producers};
+use kq_log::LogSeed;
+use kq_log::removal::ObsoleteObjects;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -21,14 +21,14 @@ const ATTEMPTS_MAX: usize = 4;
 
 /// A version of the manifest that this node has written, and may replace once.
 #[derive(Clone, Debug)]
-pub(crate) struct Claim {
+pub struct Claim {
     pub manifest: Arc<Manifest>,
     version: ObjectVersion,
 }
 
 /// A leader that takes over a partition's objects.
 #[derive(Clone, Debug)]
-pub(crate) struct ClaimRequest {
+pub struct ClaimRequest {
     pub topic_id: TopicId,
     pub partition: Partition,
     pub topic: TopicInfo,
@@ -52,7 +52,7 @@ pub(crate) struct ClaimRequest {
 }
 
 #[derive(Debug)]
-pub(crate) struct Claimed {
+pub struct Claimed {
     pub claim: Claim,
     /// The local log lacks records of the bucket, and must start again after them.
     pub restart: Option<LogSeed>,
@@ -62,7 +62,7 @@ pub(crate) struct Claimed {
 
 /// A transaction whose marker is not in the bucket. Its outcome is known, because it was stable when it was uploaded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct OpenTransaction {
+pub struct OpenTransaction {
     pub producer_id: ProducerId,
     pub first_offset: Offset,
     pub is_aborted: bool,
@@ -196,7 +196,7 @@ impl ClaimRequest {
 }
 
 /// A partition's manifest, if it has one.
-pub(crate) async fn load_manifest(
+pub async fn load_manifest(
     store: &Store,
     topic_id: TopicId,
     partition: Partition,
@@ -214,7 +214,7 @@ pub(crate) async fn load_manifest(
 ///
 /// Returns the new manifest, or `None` if there is none. It is a conflict unless the manifest still
 /// has `seen_epoch`, so that a late attempt cannot fence the restored leader.
-pub(crate) async fn adopt(
+pub async fn adopt(
     store: &Store,
     topic_id: TopicId,
     partition: Partition,
@@ -259,7 +259,7 @@ pub(crate) async fn adopt(
 
 /// Stops all leaders from writing a partition, before its objects are deleted. Returns `None`, and changes nothing, if
 /// another cluster owns it.
-pub(crate) async fn mark_deleted(
+pub async fn mark_deleted(
     store: &Store,
     topic_id: TopicId,
     partition: Partition,
@@ -279,7 +279,7 @@ pub(super) fn object_name(manifest: &Manifest, offset: Offset, extension: &str) 
 }
 
 /// The version in the key of a segment or a page. `None` for any other object.
-pub(crate) fn version_in(name: &str) -> Option<i64> {
+pub fn version_in(name: &str) -> Option<i64> {
     let stem = name.strip_suffix(".segment").or_else(|| name.strip_suffix(".page"))?;
     match stem.split('-').collect::<Vec<_>>()[..] {
         [offset, version, writer] if offset.len() == 20 && writer.len() == 16 => version.parse().ok(),

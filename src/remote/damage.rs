@@ -6,7 +6,7 @@ use super::manifest::{Manifest, RemoteSegment, manifest_key, partition_prefix};
 use super::read::{RemoteLog, RemoteRead};
 use super::segment::{INDEX_MAGIC, SegmentIndex};
 use super::store::{PutMode, Store, StoreError, StoreErrorKind, StoreResult};
-use crate::types::{Offset, Partition, TopicId};
+use kq_base::types::{Offset, Partition, TopicId};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -17,7 +17,7 @@ const TAIL_BYTES: [u64; 3] = [64 << 10, 2 << 20, 64 << 20];
 
 /// Offsets that cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Gap {
+pub struct Gap {
     pub offsets: Range<Offset>,
     pub reason: String,
 }
@@ -108,7 +108,7 @@ impl RemoteLog {
 
 /// A partition's manifest, with the condition on which it can be replaced. One that is lost is rebuilt, and then has no
 /// owner and no leader epochs. `None` if the partition has no records in the bucket.
-pub(crate) async fn load_or_rebuild(
+pub async fn load_or_rebuild(
     store: &Store,
     topic_id: TopicId,
     partition: Partition,
@@ -125,12 +125,12 @@ pub(crate) async fn load_or_rebuild(
 }
 
 /// Whether the result of [`load_or_rebuild`] is no stored manifest.
-pub(crate) fn lacks_manifest(found: Option<&(Manifest, PutMode)>) -> bool {
+pub fn lacks_manifest(found: Option<&(Manifest, PutMode)>) -> bool {
     found.is_none_or(|(manifest, _)| manifest.cluster_id.is_empty())
 }
 
 /// Adds a gap to such a result for the newest of the `uploaded` offsets, if their segments are lost too.
-pub(crate) fn add_lost_end(
+pub fn add_lost_end(
     found: &mut Option<(Manifest, PutMode)>,
     (topic_id, partition): (TopicId, Partition),
     uploaded: Option<&Range<Offset>>,

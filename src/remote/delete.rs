@@ -2,10 +2,10 @@
 
 use super::manifest::Manifest;
 use super::store::{Store, StoreResult};
-use crate::removal::{ObjectIndex, ObsoleteObjects};
+use kq_log::removal::{ObjectIndex, ObsoleteObjects};
 use std::collections::BTreeSet;
 
-pub(crate) async fn delete_obsolete(store: &Store, objects: ObsoleteObjects) -> StoreResult<()> {
+pub async fn delete_obsolete(store: &Store, objects: ObsoleteObjects) -> StoreResult<()> {
     if objects.keys().is_empty() { Ok(()) } else { store.delete(objects.keys()).await }
 }
 

@@ -7,7 +7,7 @@ use super::leader::Mode;
 use super::manifest::{Manifest, RemoteSegment, partition_prefix, topic_prefix};
 use super::read::RemoteLog;
 use super::store::{Store, StoreResult};
-use crate::types::{Offset, Partition, TopicId};
+use kq_base::types::{Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ const SEGMENT_SUFFIX: &str = ".segment";
 
 /// Segments of one partition that an erasure deletes for the same reason.
 #[derive(Debug)]
-pub(crate) struct ErasedCopy {
+pub struct ErasedCopy {
     pub kind: CopyKind,
     pub segments: usize,
     /// The offsets and the size of the records, if a manifest describes them.
@@ -24,7 +24,7 @@ pub(crate) struct ErasedCopy {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum CopyKind {
+pub enum CopyKind {
     /// The whole backup or tiered log.
     Log,
     Grace,
@@ -39,7 +39,7 @@ pub(crate) enum CopyKind {
 
 /// A partition that outlives the erasure, as its leader has it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct LedPartition {
+pub struct LedPartition {
     pub topic_id: TopicId,
     pub partition: Partition,
     pub mode: Mode,
@@ -95,7 +95,7 @@ impl LedPartition {
 }
 
 /// The keys of a topic's objects, by partition.
-pub(crate) async fn keys_by_partition(store: &Store, id: TopicId) -> StoreResult<BTreeMap<Partition, Vec<String>>> {
+pub async fn keys_by_partition(store: &Store, id: TopicId) -> StoreResult<BTreeMap<Partition, Vec<String>>> {
     let prefix = topic_prefix(id);
     let partition_of = |key: &str| key.strip_prefix(&prefix)?.split_once('/')?.0.parse::<Partition>().ok();
     let mut partitions: BTreeMap<Partition, Vec<String>> = BTreeMap::new();
@@ -108,7 +108,7 @@ pub(crate) async fn keys_by_partition(store: &Store, id: TopicId) -> StoreResult
 }
 
 /// The copies among a partition's `keys` that the cluster `owner` deletes when it purges the topic.
-pub(crate) async fn purged_copies(
+pub async fn purged_copies(
     store: &Store,
     owner: &str,
     id: TopicId,

@@ -4,16 +4,17 @@ use super::cache::Cache;
 use super::claim::load_manifest;
 use super::manifest::{Manifest, epoch_at};
 use super::read::RemoteLog;
+use super::retention::local_breach;
 use super::store::{Store, StoreError, StoreErrorKind, StoreResult};
-use crate::config::remote::TopicRemoteSettings;
-use crate::log::{LocalLog, LogSeed};
-use crate::removal::{Retention, Trim};
-use crate::types::{Epoch, Millis, Offset, Partition, TopicId};
+use kq_base::types::{Epoch, Millis, Offset, Partition, TopicId};
+use kq_config::remote::TopicRemoteSettings;
+use kq_log::removal::{Retention, Trim};
+use kq_log::{LocalLog, LogSeed};
 use std::sync::Arc;
 
 /// A follower's state at the start of a task.
 #[derive(Clone, Debug)]
-pub(crate) struct FollowerTask {
+pub struct FollowerTask {
     pub topic_id: TopicId,
     pub partition: Partition,
     pub cluster_id: String,
@@ -29,12 +30,12 @@ impl FollowerTask {
     pub async fn local_trim(&self, store: &Store, local: &mut dyn LocalLog) -> StoreResult<Option<Trim>> {
         let retention = Retention { ms: self.remote.local_retention_ms, bytes: self.remote.local_retention_bytes };
         let start = local.start();
-        if retention.local_breach(local, self.now, (start, self.high_watermark), true)? == start {
+        if local_breach(retention, local, self.now, (start, self.high_watermark), true)? == start {
             return Ok(None);
         }
         // The leader may not have claimed the partition yet, or another cluster may own it.
         let Some(manifest) = self.load(store).await? else { return Ok(None) };
-        let end = retention.local_breach(local, self.now, (start, self.high_watermark.min(manifest.end)), true)?;
+        let end = local_breach(retention, local, self.now, (start, self.high_watermark.min(manifest.end)), true)?;
         let is_same_history = epoch_at(&self.epochs, end - 1) == epoch_at(&manifest.epochs, end - 1);
         Ok(is_same_history.then(|| Trim::of_upload(end, manifest.end)))
     }

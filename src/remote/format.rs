@@ -1,9 +1,9 @@
 //! The framing that the bucket's metadata shares: a magic number, a format version and a checksum.
 
 use super::store::{StoreError, StoreErrorKind, StoreResult};
-use crate::record::crc::crc32c;
-use crate::types::Uuid;
-use crate::wire::{Reader, WireError, Writer};
+use kq_base::record::crc::crc32c;
+use kq_base::types::Uuid;
+use kq_base::wire::{Reader, WireError, Writer};
 
 const FORMAT_VERSION: i16 = 0;
 pub(super) const NEWER_FORMAT: &str = "was written by a newer kqd (hint: upgrade this broker)";
@@ -11,7 +11,7 @@ const CRC_AT: usize = 4;
 const CRC_FROM: usize = 8;
 
 /// Frames what `body` writes.
-pub(crate) fn seal(magic: &[u8; 4], body: impl FnOnce(&mut Writer)) -> Vec<u8> {
+pub fn seal(magic: &[u8; 4], body: impl FnOnce(&mut Writer)) -> Vec<u8> {
     let mut w = Writer::new();
     w.put(magic);
     w.u32(0);
@@ -23,7 +23,7 @@ pub(crate) fn seal(magic: &[u8; 4], body: impl FnOnce(&mut Writer)) -> Vec<u8> {
 }
 
 /// Verifies the framing of the object `key`, and decodes all of its content with `body`.
-pub(crate) fn unseal<'a, T>(
+pub fn unseal<'a, T>(
     key: &str,
     magic: &[u8; 4],
     bytes: &'a [u8],
@@ -43,7 +43,7 @@ pub(crate) fn unseal<'a, T>(
 }
 
 /// Repeats a read that finds damage, which may have happened on the way.
-pub(crate) async fn confirmed<T>(read: impl AsyncFn() -> StoreResult<T>) -> StoreResult<T> {
+pub async fn confirmed<T>(read: impl AsyncFn() -> StoreResult<T>) -> StoreResult<T> {
     const RETRIES_MAX: usize = 4;
     for _ in 0..RETRIES_MAX {
         match read().await {
@@ -54,25 +54,25 @@ pub(crate) async fn confirmed<T>(read: impl AsyncFn() -> StoreResult<T>) -> Stor
     read().await
 }
 
-pub(crate) fn damaged(key: &str, why: &str) -> StoreError {
+pub fn damaged(key: &str, why: &str) -> StoreError {
     StoreError::new(StoreErrorKind::Damaged, format!("the remote object {key} is damaged: {why}"))
 }
 
-pub(crate) fn write_bytes(w: &mut Writer, bytes: &[u8]) {
+pub fn write_bytes(w: &mut Writer, bytes: &[u8]) {
     w.u32(bytes.len() as u32);
     w.put(bytes);
 }
 
-pub(crate) fn read_bytes<'a>(r: &mut Reader<'a>) -> Result<&'a [u8], WireError> {
+pub fn read_bytes<'a>(r: &mut Reader<'a>) -> Result<&'a [u8], WireError> {
     let length = r.u32()?;
     r.take(length as usize)
 }
 
-pub(crate) fn read_text(r: &mut Reader<'_>) -> Result<String, WireError> {
+pub fn read_text(r: &mut Reader<'_>) -> Result<String, WireError> {
     String::from_utf8(read_bytes(r)?.to_vec()).map_err(|_| WireError::BadUtf8)
 }
 
-pub(crate) fn read_uuid(r: &mut Reader<'_>) -> Result<Uuid, WireError> {
+pub fn read_uuid(r: &mut Reader<'_>) -> Result<Uuid, WireError> {
     Ok(Uuid(r.take(16)?.try_into().expect("the reader returns 16 bytes or fails")))
 }
 
@@ -81,18 +81,14 @@ pub(crate) fn read_size(r: &mut Reader<'_>) -> Result<u64, WireError> {
     Ok(r.i64()?.max(0) as u64)
 }
 
-pub(crate) fn write_list<T>(
-    w: &mut Writer,
-    items: impl ExactSizeIterator<Item = T>,
-    mut write: impl FnMut(&mut Writer, T),
-) {
+pub fn write_list<T>(w: &mut Writer, items: impl ExactSizeIterator<Item = T>, mut write: impl FnMut(&mut Writer, T)) {
     w.u32(items.len() as u32);
     for item in items {
         write(w, item);
     }
 }
 
-pub(crate) fn read_list<'a, T>(
+pub fn read_list<'a, T>(
     r: &mut Reader<'a>,
     mut read: impl FnMut(&mut Reader<'a>) -> Result<T, WireError>,
 ) -> Result<Vec<T>, WireError> {

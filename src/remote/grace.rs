@@ -12,11 +12,11 @@ use super::damage::add_gap;
 use super::format::confirmed;
 use super::manifest::{Manifest, RemoteSegment, decode_page, encode_page};
 use super::read::RemoteLog;
-use super::retention::Dropped;
+use super::retention::{Dropped, expired_count};
 use super::store::{PutMode, Store, StoreResult};
-use crate::collections::{CollectMap, SharedSort};
-use crate::removal::Retention;
-use crate::types::Millis;
+use kq_base::collections::{CollectMap, SharedSort};
+use kq_base::types::Millis;
+use kq_log::removal::Retention;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -26,12 +26,12 @@ const COPY_PREFIX: &str = "kq.grace.copy.";
 const WAITED_PREFIX: &str = "kq.grace.waited.";
 const DIVERGED_KEY: &str = "kq.grace.diverged";
 /// The time is recorded this often in one grace period. An election lengthens the period by at most one step.
-pub(crate) const GRACE_STEPS: Millis = 24;
+pub const GRACE_STEPS: Millis = 24;
 /// A mirrored topic begins at most this many copies in a grace period, unless its retention is lowered.
 const MIRROR_COPIES: Millis = 24;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct GraceCopies {
+pub struct GraceCopies {
     /// As of the manifest's last write. `None` if an earlier release wrote it.
     retention: Option<Retention>,
     /// Oldest first.
@@ -51,7 +51,7 @@ struct GraceCopy {
 
 /// What a leader knows when it updates the grace copies.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct GraceRules {
+pub struct GraceRules {
     pub retention: Retention,
     /// A shorter retention that the leader has had since the last update.
     pub shortest: Option<Retention>,
@@ -171,7 +171,7 @@ pub(super) async fn update(
     let is_lowered = |former: &Retention| rules.retention.shortest(rules.shortest).is_shorter_than(*former);
     let removed: Vec<_> = dropped.removed.iter().filter(|segment| segment.base < next.start).cloned().collect();
     let may_be_lowered = rules.follows_source
-        && rules.retention.expired_count(&removed, now) < removed.len()
+        && expired_count(rules.retention, &removed, now) < removed.len()
         && grace.copies.last().is_none_or(|last| now.saturating_sub(last.since) > rules.grace_ms / MIRROR_COPIES);
     if let Some(former) =
         grace.retention.replace(rules.retention).filter(is_lowered).or(may_be_lowered.then_some(rules.retention))
@@ -189,7 +189,7 @@ pub(super) async fn update(
     if let Some(copy) = grace.copies.last_mut().filter(|_| !removed.is_empty() && stored.diverged_at == 0) {
         let mut segments = [segments_of(store, next, copy.page.as_ref()).await?, removed].concat();
         let replaced = copy.page.take().map(|name| next.key_of(&name));
-        let expired: Vec<_> = segments.drain(..copy.former.expired_count(&segments, now)).collect();
+        let expired: Vec<_> = segments.drain(..expired_count(copy.former, &segments, now)).collect();
         let kept: BTreeSet<String> = segments.iter().map(|segment| next.key_of(&segment.name)).collect();
         dropped.keys.retain(|key| !kept.contains(key));
         dropped.removed.retain(|segment| !kept.contains(&next.key_of(&segment.name)));
@@ -224,7 +224,7 @@ pub(super) fn record_time(manifest: &mut Manifest, rules: GraceRules) {
 
 /// A manifest for reading, which begins with the segments of the grace copies. Records that expired before they were
 /// uploaded are gaps.
-pub(crate) async fn with_grace_copies(store: &Store, manifest: &Manifest) -> StoreResult<Manifest> {
+pub async fn with_grace_copies(store: &Store, manifest: &Manifest) -> StoreResult<Manifest> {
     let mut segments = kept_segments(store, manifest).await?;
     segments.retain(|segment| segment.base < manifest.start && segment.end <= manifest.end);
     segments.shared_sort_by_key(|segment| segment.base);

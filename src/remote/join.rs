@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::task::Poll;
 
 /// Runs up to `limit` of the futures at a time, and returns their results in order.
-pub(crate) async fn join_all<F: Future>(futures: Vec<F>, limit: usize) -> Vec<F::Output> {
+pub async fn join_all<F: Future>(futures: Vec<F>, limit: usize) -> Vec<F::Output> {
     assert!(limit > 0, "at least one future runs at a time");
     let mut waiting = futures.into_iter().enumerate();
     let mut running: Vec<(usize, Pin<Box<F>>)> = Vec::new();

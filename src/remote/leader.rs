@@ -13,17 +13,17 @@ use super::format::damaged;
 use super::grace::{self, GraceRules};
 use super::manifest::{Manifest, TopicInfo, encode_page};
 use super::read::RemoteLog;
-use super::retention::{Dropped, advance_start, summarize};
+use super::retention::{Dropped, advance_start, has_expired, local_breach, log_start, summarize};
 use super::segment::{SegmentUploader, Source, local_error};
 use super::store::{PutMode, Store, StoreError, StoreErrorKind, StoreResult};
-use crate::config::remote::TopicRemoteSettings;
-use crate::config::{RemoteSettings, TopicSettings};
-use crate::log::LocalLog;
-use crate::planted::Flaw;
-use crate::record::producer::Producers;
-use crate::record::transactions::AbortedTxn;
-use crate::removal::{ObsoleteObjects, Retention, Trim};
-use crate::types::{Millis, Offset};
+use kq_base::record::producer::Producers;
+use kq_base::record::transactions::AbortedTxn;
+use kq_base::simulation::Flaw;
+use kq_base::types::{Millis, Offset};
+use kq_config::remote::TopicRemoteSettings;
+use kq_config::{RemoteSettings, TopicSettings};
+use kq_log::LocalLog;
+use kq_log::removal::{ObsoleteObjects, Retention, Trim};
 use std::sync::Arc;
 
 /// Maximum number of segments that one write of the manifest adds.
@@ -38,7 +38,7 @@ const CLAIM_DELAY_MS_MAX: Millis = 60_000;
 
 /// What the bucket is to a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mode {
+pub enum Mode {
     /// It holds the log, of which the local replicas have the newest part.
     Tiered,
     /// It holds a copy of the local log.
@@ -49,7 +49,7 @@ pub(crate) enum Mode {
 
 /// The inputs of one task. The node takes them from the leader's state, all at one time.
 #[derive(Clone, Debug)]
-pub(crate) struct LeaderTask {
+pub struct LeaderTask {
     pub mode: Mode,
     pub settings: Arc<RemoteSettings>,
     pub topic: Arc<TopicSettings>,
@@ -78,7 +78,7 @@ pub(crate) struct LeaderTask {
 
 /// What keeps the bucket restorable.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Safeguards {
+pub struct Safeguards {
     /// Retention and the check for orphans wait, after a restore or a recovery.
     pub keeps_objects: bool,
     /// The objects are listed, and lost ones are uploaded again.
@@ -109,7 +109,7 @@ pub(crate) struct Safeguards {
 
 /// The size of a local log, and of its closed segments that are not uploaded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Backlog {
+pub struct Backlog {
     pub local_bytes: u64,
     pub bytes: u64,
     pub segments: u64,
@@ -117,7 +117,7 @@ pub(crate) struct Backlog {
 
 /// What a task has done, also if it failed.
 #[derive(Debug, Default)]
-pub(crate) struct Progress {
+pub struct Progress {
     pub uploads: u64,
     pub uploaded_bytes: u64,
     /// More can be uploaded at once.
@@ -212,7 +212,7 @@ impl LeaderTask {
         let local_retention =
             Retention { ms: self.remote.local_retention_ms, bytes: self.remote.local_retention_bytes };
         if Flaw::LocalDeletedBeforeUpload.is_planted() && self.mode == Mode::Tiered {
-            let start = local_retention.local_breach(local, self.now, (0, self.stable), true)?;
+            let start = local_breach(local_retention, local, self.now, (0, self.stable), true)?;
             progress.local_trim = Some(Trim::of_upload(start, self.stable));
         }
         let (mut next, mut dropped) = match self.drop_segments(&remote, &stored, local, replaces).await {
@@ -247,7 +247,7 @@ impl LeaderTask {
         if self.mode == Mode::Tiered && progress.local_trim.is_none() {
             let range = (local.start(), claim.manifest.end.min(self.high_watermark));
             // The manifest is written, so this failure must not lose the claim.
-            match local_retention.local_breach(local, self.now, range, true) {
+            match local_breach(local_retention, local, self.now, range, true) {
                 Ok(start) => progress.local_trim = Some(Trim::of_upload(start, claim.manifest.end)),
                 Err(error) => progress.warning = Some(error),
             }
@@ -362,7 +362,7 @@ impl LeaderTask {
             let total = self.safeguards.longest_retention.unwrap_or(Retention::of(&self.topic));
             // A backup keeps every record that the local log has.
             let upto = if self.mode == Mode::Tiered { self.high_watermark } else { local.start() };
-            start = total.log_start((remote, stored), local, self.now, (start, upto)).await?;
+            start = log_start(total, (remote, stored), local, self.now, (start, upto)).await?;
         }
         // Local retention stops at the manifest's end, so this replica may have used another store meanwhile.
         if local.start() > stored.end {
@@ -422,8 +422,8 @@ impl LeaderTask {
             }
             _ => return Ok(!is_active),
         };
-        let is_excess = u64::try_from(limit.bytes).is_ok_and(|bytes| later_bytes >= bytes);
-        Ok(is_excess || limit.has_expired(local, i, self.now, true)?)
+        let is_excess = limit.is_excess(later_bytes);
+        Ok(is_excess || has_expired(limit, local, i, self.now, true)?)
     }
 
     /// Uploads the segments that end at `ends` and adds them to `next`. Returns their keys.

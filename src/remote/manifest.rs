@@ -8,15 +8,15 @@ use super::format::{
 };
 use super::grace::GraceCopies;
 use super::store::{StoreError, StoreErrorKind, StoreResult};
-use crate::collections::CollectMap;
-use crate::record::transactions::AbortedTxn;
-use crate::types::{Epoch, Millis, Offset, Partition, ProducerId, TopicId};
-use crate::wire::{Reader, WireError, Writer};
+use kq_base::collections::CollectMap;
+use kq_base::record::transactions::AbortedTxn;
+use kq_base::types::{Epoch, Millis, Offset, Partition, ProducerId, TopicId};
+use kq_base::wire::{Reader, WireError, Writer};
 use std::collections::BTreeMap;
 
 /// The prefix of all partitions' objects.
 pub const TOPICS_PREFIX: &str = "topics/";
-pub(crate) const MANIFEST_NAME: &str = "manifest";
+pub const MANIFEST_NAME: &str = "manifest";
 
 const MANIFEST_MAGIC: &[u8; 4] = b"KQRM";
 const PAGE_MAGIC: &[u8; 4] = b"KQRP";
@@ -37,7 +37,6 @@ pub fn manifest_key(topic: TopicId, partition: Partition) -> String {
 
 /// What a restore needs to know about a topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct TopicInfo {
     pub name: String,
     pub partitions: i32,
@@ -48,7 +47,6 @@ pub struct TopicInfo {
 
 /// One segment object: record batches, followed by their index.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RemoteSegment {
     /// The object's name in the partition's prefix.
     pub name: String,
@@ -67,7 +65,6 @@ pub struct RemoteSegment {
 
 /// A summary of one page's segments that end above the log start offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PageSummary {
     pub name: String,
     pub end: Offset,
@@ -78,7 +75,6 @@ pub struct PageSummary {
 
 /// The state of one partition in the bucket. Its segments cover the offsets `start..end`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Manifest {
     pub topic_id: TopicId,
     pub partition: Partition,
@@ -107,10 +103,10 @@ pub struct Manifest {
     /// Leader epochs and their start offsets, oldest first.
     pub epochs: Vec<(Epoch, Offset)>,
     /// Transactions that a restore has aborted, although the segments' indexes may not list them.
-    pub(crate) aborted: Vec<AbortedTxn>,
-    pub(crate) grace: GraceCopies,
+    pub aborted: Vec<AbortedTxn>,
+    pub grace: GraceCopies,
     /// The segments may have values that compaction has removed from the log.
-    pub(crate) was_compacted: bool,
+    pub was_compacted: bool,
     /// Oldest first.
     pub pages: Vec<PageSummary>,
     /// The segments after those of the pages, oldest first. The newest segment is always here.
@@ -124,7 +120,7 @@ impl Manifest {
     }
 
     /// Whether the cluster `owner`, which is `CLUSTER_ID/BACKUP_ID`, may write the partition.
-    pub(crate) fn is_owned_by(&self, owner: &str) -> bool {
+    pub fn is_owned_by(&self, owner: &str) -> bool {
         self.cluster_id == owner || self.cluster_id == cluster_of(owner)
     }
 
@@ -163,7 +159,7 @@ impl Manifest {
         Ok(keys)
     }
 
-    pub(crate) fn encode(&self) -> Vec<u8> {
+    pub fn encode(&self) -> Vec<u8> {
         seal(MANIFEST_MAGIC, |w| {
             w.put(&self.topic_id.0);
             w.i32(self.partition);
@@ -253,7 +249,7 @@ impl Manifest {
     }
 
     /// Checks what lookups and retention rely on. `key` names the manifest in the error.
-    pub(crate) fn validate(&self, key: &str) -> StoreResult<()> {
+    pub fn validate(&self, key: &str) -> StoreResult<()> {
         let ends = self.pages.iter().map(|page| page.end).chain(self.segments.iter().map(|segment| segment.end));
         let paged_end = self.pages.last().map_or(0, |page| page.end);
         let mut sizes = self.pages.iter().map(|page| page.bytes).chain(self.segments.iter().map(|one| one.bytes));

@@ -5,11 +5,11 @@ use super::format::damaged;
 use super::manifest::{Manifest, PageSummary, RemoteSegment, are_disjoint, decode_page};
 use super::segment::SegmentIndex;
 use super::store::{Store, StoreError, StoreErrorKind, StoreResult};
-use crate::log::LogSeed;
-use crate::record::batch::{self, UNPACKED_BYTES_MAX};
-use crate::record::transactions::AbortedTxn;
-use crate::record::{RecordError, records};
-use crate::types::{Millis, Offset, ProducerId};
+use kq_base::record::batch::{self, UNPACKED_BYTES_MAX};
+use kq_base::record::transactions::AbortedTxn;
+use kq_base::record::{RecordError, records};
+use kq_base::types::{Millis, Offset, ProducerId};
+use kq_log::LogSeed;
 use std::ops::Range;
 use std::panic::catch_unwind;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ const PREFETCHED_SEGMENTS_MAX: usize = 32;
 
 /// The result of a read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct RemoteRead {
+pub struct RemoteRead {
     /// Whole batches of one segment.
     pub batches: Vec<u8>,
     /// The producer and first offset of each aborted transaction that overlaps them, by first offset.
@@ -27,7 +27,7 @@ pub(crate) struct RemoteRead {
 }
 
 /// A partition's records in the bucket, as of one version of its manifest.
-pub(crate) struct RemoteLog {
+pub struct RemoteLog {
     store: Store,
     pub(super) manifest: Arc<Manifest>,
     cache: Cache,

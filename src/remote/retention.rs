@@ -4,9 +4,9 @@ use super::manifest::{Manifest, PageSummary, RemoteSegment};
 use super::read::RemoteLog;
 use super::segment::local_error;
 use super::store::StoreResult;
-use crate::log::LocalLog;
-use crate::removal::Retention;
-use crate::types::{Millis, Offset};
+use kq_base::types::{Millis, Offset};
+use kq_log::LocalLog;
+use kq_log::removal::Retention;
 
 /// Objects that a manifest no longer refers to.
 #[derive(Debug, Default)]
@@ -15,92 +15,81 @@ pub(super) struct Dropped {
     pub removed: Vec<RemoteSegment>,
 }
 
-impl Retention {
-    /// The number of leading `segments` that breach this limit.
-    pub(super) fn expired_count(self, segments: &[RemoteSegment], now: Millis) -> usize {
-        let mut later_bytes: u64 = segments.iter().map(|segment| segment.bytes).sum();
-        let breaches = |segment: &&RemoteSegment| {
-            later_bytes -= segment.bytes;
-            self.is_excess(later_bytes) || self.is_too_old(now, segment.retention_time)
-        };
-        segments.iter().take_while(breaches).count()
-    }
+/// The number of leading `segments` that breach `limit`.
+pub(super) fn expired_count(limit: Retention, segments: &[RemoteSegment], now: Millis) -> usize {
+    let mut later_bytes: u64 = segments.iter().map(|segment| segment.bytes).sum();
+    let breaches = |segment: &&RemoteSegment| {
+        later_bytes -= segment.bytes;
+        limit.is_excess(later_bytes) || limit.is_too_old(now, segment.retention_time)
+    };
+    segments.iter().take_while(breaches).count()
+}
 
-    fn is_too_old(self, now: Millis, time: Millis) -> bool {
-        self.ms >= 0 && now.saturating_sub(time) > self.ms
-    }
-
-    /// As in Kafka, a segment goes only if at least the limit remains without it.
-    fn is_excess(self, later_bytes: u64) -> bool {
-        u64::try_from(self.bytes).is_ok_and(|limit| later_bytes >= limit)
-    }
-
-    /// The end of the local segments after `from` that breach this limit and end at or below `upto`, or `from` if there
-    /// is none. `is_local`: this is the local limit, for which a timestamp in the future does not count.
-    pub(super) fn local_breach(
-        self,
-        local: &mut dyn LocalLog,
-        now: Millis,
-        (from, upto): (Offset, Offset),
-        is_local: bool,
-    ) -> StoreResult<Offset> {
-        let spans = local.spans();
-        let mut later_bytes = spans.iter().map(|span| span.bytes).sum::<u64>();
-        let mut end = from;
-        for (i, span) in spans.iter().enumerate() {
-            later_bytes -= span.bytes;
-            if span.end <= end {
-                continue;
-            }
-            if span.end > upto || !(self.is_excess(later_bytes) || self.has_expired(local, i, now, is_local)?) {
-                break;
-            }
-            end = span.end;
+/// The end of the local segments after `from` that breach `limit` and end at or below `upto`, or `from` if there
+/// is none. `is_local`: this is the local limit, for which a timestamp in the future does not count.
+pub(super) fn local_breach(
+    limit: Retention,
+    local: &mut dyn LocalLog,
+    now: Millis,
+    (from, upto): (Offset, Offset),
+    is_local: bool,
+) -> StoreResult<Offset> {
+    let spans = local.spans();
+    let mut later_bytes = spans.iter().map(|span| span.bytes).sum::<u64>();
+    let mut end = from;
+    for (i, span) in spans.iter().enumerate() {
+        later_bytes -= span.bytes;
+        if span.end <= end {
+            continue;
         }
-        Ok(end)
-    }
-
-    /// Whether the local segment `i` is too old.
-    pub(super) fn has_expired(
-        self,
-        local: &mut dyn LocalLog,
-        i: usize,
-        now: Millis,
-        is_local: bool,
-    ) -> StoreResult<bool> {
-        if self.ms < 0 {
-            return Ok(false);
+        if span.end > upto || !(limit.is_excess(later_bytes) || has_expired(limit, local, i, now, is_local)?) {
+            break;
         }
-        let newest = local.newest_time(i, now).map_err(local_error)?;
-        let time = if is_local && newest > now { local.last_write(i).map_err(local_error)? } else { newest };
-        Ok(self.is_too_old(now, time))
+        end = span.end;
     }
+    Ok(end)
+}
 
-    /// The log start offset under this total limit, which is at least `start`. Each byte counts once: in the bucket if
-    /// it is there. Records at and above `high_watermark` stay.
-    pub(super) async fn log_start(
-        self,
-        (remote, manifest): (&RemoteLog, &Manifest),
-        local: &mut dyn LocalLog,
-        now: Millis,
-        (mut start, high_watermark): (Offset, Offset),
-    ) -> StoreResult<Offset> {
-        if self == Retention::UNLIMITED {
+/// Whether the local segment `i` is too old.
+pub(super) fn has_expired(
+    limit: Retention,
+    local: &mut dyn LocalLog,
+    i: usize,
+    now: Millis,
+    is_local: bool,
+) -> StoreResult<bool> {
+    if limit.ms < 0 {
+        return Ok(false);
+    }
+    let newest = local.newest_time(i, now).map_err(local_error)?;
+    let time = if is_local && newest > now { local.last_write(i).map_err(local_error)? } else { newest };
+    Ok(limit.is_too_old(now, time))
+}
+
+/// The log start offset under the total `limit`, which is at least `start`. Each byte counts once: in the bucket if
+/// it is there. Records at and above `high_watermark` stay.
+pub(super) async fn log_start(
+    limit: Retention,
+    (remote, manifest): (&RemoteLog, &Manifest),
+    local: &mut dyn LocalLog,
+    now: Millis,
+    (mut start, high_watermark): (Offset, Offset),
+) -> StoreResult<Offset> {
+    if limit == Retention::UNLIMITED {
+        return Ok(start);
+    }
+    let mut later_bytes = manifest.bytes() + local.bytes_from(manifest.end).map_err(local_error)?;
+    let mut offset = manifest.start;
+    while let Some(segment) = remote.segment_at(offset).await? {
+        later_bytes = later_bytes.saturating_sub(segment.bytes);
+        let breaches = limit.is_excess(later_bytes) || limit.is_too_old(now, segment.retention_time);
+        if segment.end > start && !(breaches && segment.end <= high_watermark) {
             return Ok(start);
         }
-        let mut later_bytes = manifest.bytes() + local.bytes_from(manifest.end).map_err(local_error)?;
-        let mut offset = manifest.start;
-        while let Some(segment) = remote.segment_at(offset).await? {
-            later_bytes = later_bytes.saturating_sub(segment.bytes);
-            let breaches = self.is_excess(later_bytes) || self.is_too_old(now, segment.retention_time);
-            if segment.end > start && !(breaches && segment.end <= high_watermark) {
-                return Ok(start);
-            }
-            offset = segment.end;
-            start = start.max(segment.end);
-        }
-        self.local_breach(local, now, (start, high_watermark), false)
+        offset = segment.end;
+        start = start.max(segment.end);
     }
+    local_breach(limit, local, now, (start, high_watermark), false)
 }
 
 /// Summarizes the segments of a page that end above `start`.

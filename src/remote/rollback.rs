@@ -3,17 +3,17 @@
 
 use super::manifest::Manifest;
 use super::read::RemoteRead;
-use crate::collections::SharedSort;
-use crate::record::transactions::{AbortedTxn, Cut};
-use crate::record::{Marker, batch};
-use crate::types::{Offset, ProducerId};
+use kq_base::collections::SharedSort;
+use kq_base::record::transactions::{AbortedTxn, Cut};
+use kq_base::record::{Marker, batch};
+use kq_base::types::{Offset, ProducerId};
 use std::collections::BTreeSet;
 
 /// The producer of an entry that stands for all transactions with a marker in its range.
 pub(super) const ALL_PRODUCERS: ProducerId = -1;
 
 impl Manifest {
-    pub(crate) fn roll_back(&mut self, cut: &Cut) {
+    pub fn roll_back(&mut self, cut: &Cut) {
         if cut.end >= self.end {
             return;
         }
@@ -26,7 +26,7 @@ impl Manifest {
         }
     }
 
-    pub(crate) fn is_rolled_back(&self, offset: Offset) -> bool {
+    pub fn is_rolled_back(&self, offset: Offset) -> bool {
         let mut ranges = self.aborted.iter().filter(|txn| txn.producer_id == ALL_PRODUCERS);
         ranges.any(|txn| (txn.first_offset..=txn.marker_offset).contains(&offset))
     }

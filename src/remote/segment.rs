@@ -8,12 +8,12 @@ use super::format::{damaged, read_bytes, read_list, read_size, read_text, seal, 
 use super::manifest::{Manifest, RemoteSegment};
 use super::read::RemoteLog;
 use super::store::{Store, StoreError, StoreErrorKind, StoreResult, Upload};
-use crate::log::{BatchSource, DiskError};
-use crate::record::batch;
-use crate::record::crc::crc32c;
-use crate::record::producer::Producers;
-use crate::record::transactions::AbortedTxn;
-use crate::types::{Millis, Offset, changes_producers};
+use kq_base::record::batch;
+use kq_base::record::crc::crc32c;
+use kq_base::record::producer::Producers;
+use kq_base::record::transactions::AbortedTxn;
+use kq_base::types::{Millis, Offset, changes_producers};
+use kq_log::{BatchSource, DiskError};
 use std::ops::Range;
 
 pub(super) const INDEX_MAGIC: &[u8; 4] = b"KQRI";
@@ -43,12 +43,12 @@ pub(super) struct SegmentIndex {
 
 impl SegmentIndex {
     /// The position of a block, or of the end of the batches.
-    pub fn position(&self, block: usize) -> u64 {
+    pub(crate) fn position(&self, block: usize) -> u64 {
         block.checked_sub(1).map_or(0, |before| self.blocks[before].end_position)
     }
 
     /// Whether `bytes` are the content of these blocks.
-    pub fn verifies(&self, blocks: Range<usize>, bytes: &[u8]) -> bool {
+    pub(crate) fn verifies(&self, blocks: Range<usize>, bytes: &[u8]) -> bool {
         let first = self.position(blocks.start);
         let at = |block: usize| (self.position(block) - first) as usize;
         let is_intact = |block: usize| crc32c(&bytes[at(block)..at(block + 1)]) == self.blocks[block].crc;
@@ -69,7 +69,7 @@ impl SegmentIndex {
         })
     }
 
-    pub fn decode(key: &str, segment: &RemoteSegment, bytes: &[u8]) -> StoreResult<SegmentIndex> {
+    pub(crate) fn decode(key: &str, segment: &RemoteSegment, bytes: &[u8]) -> StoreResult<SegmentIndex> {
         let (name, index) = unseal(key, INDEX_MAGIC, bytes, |r| {
             let name = read_text(r)?;
             let blocks = read_list(r, |r| {
@@ -123,7 +123,7 @@ pub(super) struct SegmentUploader<'a> {
 
 impl SegmentUploader<'_> {
     /// Uploads the batches from the manifest's end up to `end` as the object `name`, and returns their size.
-    pub async fn upload(&mut self, name: String, end: Offset, source: Source<'_>) -> StoreResult<u64> {
+    pub(crate) async fn upload(&mut self, name: String, end: Offset, source: Source<'_>) -> StoreResult<u64> {
         assert!(end > self.manifest.end, "an upload extends the manifest");
         let store = self.store;
         let key = self.manifest.key_of(&name);

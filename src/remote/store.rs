@@ -15,7 +15,6 @@ pub type StoreFuture<'a, T> = Pin<Box<dyn Future<Output = StoreResult<T>> + 'a>>
 
 /// The category of a [`StoreError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum StoreErrorKind {
     /// The bucket exists, and has no such object.
     NotFound,
@@ -33,7 +32,6 @@ pub enum StoreErrorKind {
 
 /// A failed request or job. A store returns `NotFound`, `Conflict`, `Unavailable`, or `Damaged` for a short object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct StoreError {
     pub kind: StoreErrorKind,
     /// What failed and where. It is logged and sent to clients, so it must hold no credentials.
@@ -46,7 +44,7 @@ impl StoreError {
     }
 
     /// Whether an object is missing or damaged, so that a retry is unlikely to help.
-    pub(crate) fn is_lost_object(&self) -> bool {
+    pub fn is_lost_object(&self) -> bool {
         matches!(self.kind, StoreErrorKind::NotFound | StoreErrorKind::Damaged)
             && !self.message.ends_with(super::format::NEWER_FORMAT)
     }

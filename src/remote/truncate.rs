@@ -10,18 +10,18 @@ use super::manifest::{Manifest, RemoteSegment, epoch_at};
 use super::read::RemoteLog;
 use super::segment::{SegmentUploader, Source};
 use super::store::{Store, StoreResult};
-use crate::log::LogSeed;
-use crate::record::BatchHeader;
-use crate::record::producer::Producers;
-use crate::record::transactions::AbortedTxn;
-use crate::removal::ObsoleteObjects;
-use crate::types::{Epoch, Millis, Offset, ProducerId};
+use kq_base::record::BatchHeader;
+use kq_base::record::producer::Producers;
+use kq_base::record::transactions::AbortedTxn;
+use kq_base::types::{Epoch, Millis, Offset, ProducerId};
+use kq_log::LogSeed;
+use kq_log::removal::ObsoleteObjects;
 use std::ops::Range;
 use std::sync::Arc;
 
 /// A leader's state at the start of a truncation. The task runs before and after the local log is truncated.
 #[derive(Clone, Debug)]
-pub(crate) struct TruncationTask {
+pub struct TruncationTask {
     pub to: Offset,
     pub is_tiered: bool,
     pub now: Millis,

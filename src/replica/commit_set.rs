@@ -1,4 +1,4 @@
-//! The leader's side of the [commit set](crate::meta::commit_set).
+//! The leader's side of the commit set, which `src/meta/commit_set.rs` explains.
 //!
 //! The high watermark waits for the set's members, including those that have left the ISR. One member need not have synced a
 //! record only while the set is the ISR and no change of it is in flight. So after any change, all members sync again, and
@@ -6,15 +6,15 @@
 
 use super::leader::{Durability, Leader};
 use super::progress::Progress;
-use crate::planted::Flaw;
-use crate::types::{NodeId, Offset};
+use kq_base::simulation::Flaw;
+use kq_base::types::{NodeId, Offset};
 
 /// A committed record is on at least this many disks.
 const SYNCED_MIN: usize = 2;
 
 /// What the metadata and the settings say about the commit set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct CommitSet {
+pub struct CommitSet {
     pub members: Vec<NodeId>,
     /// The settings and the cluster allow one unsynced member.
     pub is_allowed: bool,
@@ -26,7 +26,7 @@ pub(crate) struct CommitSet {
 
 /// A member's position, as far as the leader knows.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Reached {
+pub struct Reached {
     pub node: NodeId,
     /// -1 before its first fetch.
     pub appended: Offset,
@@ -36,19 +36,19 @@ pub(crate) struct Reached {
 }
 
 /// Whether an ISR is large enough to commit without the sync of one member.
-pub(crate) fn can_spare_sync(isr_size: usize, min_isr: usize) -> bool {
+pub fn can_spare_sync(isr_size: usize, min_isr: usize) -> bool {
     min_isr >= SYNCED_MIN && isr_size > min_isr
 }
 
 impl Leader {
     /// Call it before [`Leader::assigned`] or [`Leader::recount`].
-    pub(crate) fn set_commit_set(&mut self, commit_set: CommitSet) {
+    pub fn set_commit_set(&mut self, commit_set: CommitSet) {
         self.commit_set = commit_set;
     }
 
     /// Whether the set has to be replaced or given up, and that has not been proposed.
     #[inline]
-    pub(crate) fn has_outdated_commit_set(&self) -> bool {
+    pub fn has_outdated_commit_set(&self) -> bool {
         !self.spares_sync
             && !self.commit_set.is_changing
             && (self.wants_commit_set() || !self.commit_set.members.is_empty())
@@ -58,7 +58,7 @@ impl Leader {
     ///
     /// Below the minimum, the ELR has members that may never have synced the last records. `keeps_elr` says that there are
     /// any, and that they are not about to be removed.
-    pub(crate) fn commit_set_change(&self, keeps_elr: bool) -> Option<bool> {
+    pub fn commit_set_change(&self, keeps_elr: bool) -> Option<bool> {
         if !self.has_outdated_commit_set() || self.isr.is_changing() || (self.isr.is_under_min() && keeps_elr) {
             return None;
         }
@@ -69,7 +69,7 @@ impl Leader {
     }
 
     /// The positions of all replicas. `node` is this one.
-    pub(crate) fn positions(&self, node: NodeId) -> impl Iterator<Item = Reached> {
+    pub fn positions(&self, node: NodeId) -> impl Iterator<Item = Reached> {
         let own = Reached { node, appended: self.local.appended, synced: self.local.synced(), is_awaited: true };
         let followers = self.isr.followers().iter().map(|follower| Reached {
             node: follower.node,
@@ -81,7 +81,7 @@ impl Leader {
     }
 
     /// The member whose syncs commits do not wait for now. `node` is this one.
-    pub(crate) fn spared_member(&self, node: NodeId) -> Option<NodeId> {
+    pub fn spared_member(&self, node: NodeId) -> Option<NodeId> {
         let members = self.positions(node).filter(|it| self.spares_sync && self.commit_set.members.contains(&it.node));
         members.min_by_key(|it| it.synced).map(|it| it.node)
     }

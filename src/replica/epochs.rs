@@ -1,6 +1,6 @@
 //! The leader epoch cache: the start offset of each leader epoch (KIP-101, KIP-279).
 
-use crate::types::{Epoch, Offset};
+use kq_base::types::{Epoch, Offset};
 
 /// The leader epochs of one log, oldest first. Both epochs and offsets increase.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,7 +38,7 @@ impl Epochs {
     }
 
     /// Drops epochs below the log start offset, except the epoch of the first record.
-    pub fn trim_to(&mut self, start: Offset) {
+    pub(crate) fn trim_to(&mut self, start: Offset) {
         let below = self.entries.iter().take_while(|(_, offset)| *offset <= start).count();
         if below > 1 {
             self.entries.drain(..below - 1);

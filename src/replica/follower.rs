@@ -11,17 +11,16 @@
 use super::epochs::{Assigned, Epochs};
 use super::leader::{Durability, Leader, Moved};
 use super::local::Local;
-use crate::error::ErrorCode;
-use crate::event::Opened;
-use crate::planted::Flaw;
-use crate::record::batch;
-use crate::record::compact::filler;
-use crate::record::producer::Producers;
-use crate::types::{Epoch, LogId, Millis, NodeId, Offset, ProducerId, changes_producers};
+use kq_base::event::Opened;
+use kq_base::record::batch;
+use kq_base::record::compact::filler;
+use kq_base::record::producer::Producers;
+use kq_base::simulation::Flaw;
+use kq_base::types::{Epoch, ErrorCode, LogId, Millis, NodeId, Offset, ProducerId, changes_producers};
 use std::borrow::Cow;
 
 /// Fetch backoff after a transient error, such as a leader that does not know the topic or its epoch yet.
-pub const FOLLOW_RETRY_MS: i64 = 50;
+pub(crate) const FOLLOW_RETRY_MS: i64 = 50;
 /// Fetch backoff after any other error.
 pub const FOLLOW_BACKOFF_MS: i64 = 1_000;
 
@@ -214,7 +213,7 @@ impl Follower {
     }
 
     /// Like [`Follower::position`] as soon as everything is written, with the offset that meets the durability setting.
-    pub(crate) fn position_ahead(&self, now: Millis) -> Option<(Position, Offset)> {
+    pub fn position_ahead(&self, now: Millis) -> Option<(Position, Offset)> {
         if now < self.not_before {
             return None;
         }
@@ -222,7 +221,7 @@ impl Follower {
     }
 
     /// Makes the leader answer the next fetch even if it has no records, by forgetting its high watermark.
-    pub(crate) fn request_answer(&mut self) {
+    pub fn request_answer(&mut self) {
         self.leader_high_watermark = -1;
     }
 
@@ -265,7 +264,7 @@ impl Follower {
     }
 
     /// Like [`Follower::handle_response`], also while the log is being synced. `is_verified`: every complete batch has already passed [`batch::check`].
-    pub(crate) fn handle_fetched<'a>(
+    pub fn handle_fetched<'a>(
         &mut self,
         now: Millis,
         requested: &Position,
@@ -336,7 +335,7 @@ impl Follower {
     }
 
     /// Takes the leader's report of what every member has synced.
-    pub(crate) fn set_synced_by_all(&mut self, offset: Offset) {
+    pub fn set_synced_by_all(&mut self, offset: Offset) {
         self.local.synced_by_all = self.local.synced_by_all.max(offset);
     }
 
@@ -407,7 +406,7 @@ impl Follower {
     }
 
     /// See [`Producers::forget_mirrored`].
-    pub(crate) fn forget_mirrored_producers(&mut self) -> bool {
+    pub fn forget_mirrored_producers(&mut self) -> bool {
         self.local.producers.forget_mirrored()
     }
 

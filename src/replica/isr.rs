@@ -8,10 +8,9 @@
 //! - A response applies only to the pending proposal.
 
 use super::progress::Progress;
-use crate::error::ErrorCode;
-use crate::pacing::Backoff;
-use crate::planted::Flaw;
-use crate::types::{Epoch, Millis, NodeId, Offset};
+use kq_base::limits::Backoff;
+use kq_base::simulation::Flaw;
+use kq_base::types::{Epoch, ErrorCode, Millis, NodeId, Offset};
 
 /// The wait before a refused follower is proposed again. It doubles with each refusal.
 const BACKOFF_MS: Millis = 50;

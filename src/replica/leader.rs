@@ -15,11 +15,10 @@ use super::epochs::{Assigned, Epochs};
 use super::follower::Follower;
 use super::isr::{Assignment, Isr, IsrChange, LeaderState, Refused};
 use super::local::Local;
-use crate::error::ErrorCode;
-use crate::event::Opened;
-use crate::record::batch::BatchHeader;
-use crate::record::producer::{Producers, SequenceCheck};
-use crate::types::{Epoch, LogId, Millis, NodeId, Offset, ProducerId};
+use kq_base::event::Opened;
+use kq_base::record::batch::BatchHeader;
+use kq_base::record::producer::{Producers, SequenceCheck};
+use kq_base::types::{Epoch, ErrorCode, LogId, Millis, NodeId, Offset, ProducerId};
 
 /// Maximum number of producers tracked because their first batch was rejected with a retriable error.
 const REJECTED_PRODUCERS_MAX: usize = 10_000;
@@ -126,7 +125,7 @@ impl Leader {
         Leader::lead(now, follower, assignment, CommitSet::default())
     }
 
-    pub(crate) fn lead(now: Millis, follower: Follower, assignment: &Assignment, commit_set: CommitSet) -> Self {
+    pub fn lead(now: Millis, follower: Follower, assignment: &Assignment, commit_set: CommitSet) -> Self {
         let Follower { log, generation, local, .. } = follower;
         let mut leader = Leader {
             log,
@@ -201,7 +200,7 @@ impl Leader {
     }
 
     /// Each follower, and whether it has fetched in this epoch.
-    pub(crate) fn fetch_states(&self) -> impl Iterator<Item = (NodeId, bool)> {
+    pub fn fetch_states(&self) -> impl Iterator<Item = (NodeId, bool)> {
         self.isr.followers().iter().map(|follower| (follower.node, follower.appended >= 0))
     }
 
@@ -217,13 +216,13 @@ impl Leader {
     }
 
     /// Whether the ISR has exactly `min.insync.replicas` members.
-    pub(crate) fn is_at_min_isr(&self) -> bool {
+    pub fn is_at_min_isr(&self) -> bool {
         self.isr.is_at_min()
     }
 
     /// The number of records that each follower lacks. One that has not fetched in this leader epoch lacks at least
     /// the records of this epoch.
-    pub(crate) fn follower_lags(&self) -> impl Iterator<Item = (NodeId, Offset)> {
+    pub fn follower_lags(&self) -> impl Iterator<Item = (NodeId, Offset)> {
         self.isr.followers().iter().map(|follower| {
             let reached = if follower.synced < 0 { self.epoch_start } else { follower.synced };
             (follower.node, (self.local.end - reached).max(0))
@@ -248,7 +247,7 @@ impl Leader {
     }
 
     /// Whether every replica that can be elected has confirmed to this leader that it has exactly its log.
-    pub(crate) fn is_matched_by_isr(&self) -> bool {
+    pub fn is_matched_by_isr(&self) -> bool {
         self.isr.committed(self.end(), &self.commit_set.members) == Some(self.end())
     }
 
@@ -359,7 +358,7 @@ impl Leader {
     }
 
     /// See [`Producers::forget_mirrored`].
-    pub(crate) fn forget_mirrored_producers(&mut self) -> bool {
+    pub fn forget_mirrored_producers(&mut self) -> bool {
         self.local.producers.forget_mirrored()
     }
 
@@ -370,23 +369,12 @@ impl Leader {
         last
     }
 
-    /// Records a follower's fetch at `offset`, which acknowledges everything below it at the follower's durability. The
-    /// caller must have checked that the logs do not diverge.
+    /// Records a follower's fetch at `offset`. The follower has written the records below `offset`, and has synced those
+    /// below `synced`. The caller must have checked that the logs do not diverge.
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER if the node is not a replica, or has already fetched with a newer broker epoch.
-    pub fn fetched_by(
-        &mut self,
-        now: Millis,
-        node: NodeId,
-        broker_epoch: i64,
-        offset: Offset,
-    ) -> Result<Moved, ErrorCode> {
-        self.fetched_ahead(now, node, broker_epoch, offset, offset)
-    }
-
-    /// Like [`Leader::fetched_by`], for a follower that has synced only the records below `synced`.
-    pub(crate) fn fetched_ahead(
+    pub fn on_follower_fetch(
         &mut self,
         now: Millis,
         node: NodeId,
@@ -401,7 +389,7 @@ impl Leader {
     }
 
     /// Records a sync that a follower has completed since its last fetch.
-    pub(crate) fn synced_by(&mut self, now: Millis, node: NodeId, broker_epoch: i64, synced: Offset) -> Moved {
+    pub fn synced_by(&mut self, now: Millis, node: NodeId, broker_epoch: i64, synced: Offset) -> Moved {
         self.isr.record_sync(now, node, broker_epoch, synced, self.local.appended);
         self.advance()
     }
@@ -421,45 +409,36 @@ impl Leader {
         self.isr.lowest_start(self.local.log_start(), &self.commit_set.members)
     }
 
-    /// Whether [`Leader::isr_change`] may add this follower after its latest fetch.
+    /// Whether [`Leader::propose_isr_change`] may add this follower after its latest fetch.
     pub fn may_grow_by(&self, node: NodeId) -> bool {
         self.isr.may_grow_by(node, self.local.high_watermark, self.epoch_start)
     }
 
-    /// Whether [`Leader::isr_change`] has a lagging follower to remove or a proposal to send again.
+    /// Whether [`Leader::propose_isr_change`] has a lagging follower to remove or a proposal to send again.
     pub fn wants_isr_change(&self, now: Millis, lag_max_ms: i64) -> bool {
         self.isr.wants_change(now, lag_max_ms, self.local.appended)
     }
 
-    /// Whether [`Leader::isr_change`] would remove all other members of the ISR.
-    pub(crate) fn would_shrink_to_itself(&self, now: Millis, lag_max_ms: i64) -> bool {
+    /// Whether [`Leader::propose_isr_change`] would remove all other members of the ISR.
+    pub fn would_shrink_to_itself(&self, now: Millis, lag_max_ms: i64) -> bool {
         self.isr.are_all_behind(now, lag_max_ms, self.local.appended)
     }
 
     /// Counts the lag of the ISR's members from `now`, because this node has kept them from fetching.
-    pub(crate) fn reset_follower_lag(&mut self, now: Millis) {
+    pub fn reset_follower_lag(&mut self, now: Millis) {
         self.isr.reset_lag(now);
     }
 
     /// The other members of the ISR, each with the time at which it last sent its position or was caught up.
-    pub(crate) fn in_sync_followers(&self) -> impl Iterator<Item = (NodeId, Millis)> {
+    pub fn in_sync_followers(&self) -> impl Iterator<Item = (NodeId, Millis)> {
         self.isr.member_activity()
     }
 
     /// Returns the ISR change to propose to the controller, if any. It removes followers that have lagged for longer
-    /// than `lag_max_ms`, and adds those that have caught up and pass `may_join(node, broker_epoch)`. It stays pending
-    /// until [`Leader::isr_accepted`], [`Leader::isr_rejected`] or newer metadata resolves it.
-    pub fn isr_change(
-        &mut self,
-        now: Millis,
-        lag_max_ms: i64,
-        may_join: &dyn Fn(NodeId, i64) -> bool,
-    ) -> Option<IsrChange> {
-        self.isr_change_from(self.local.log_start(), now, lag_max_ms, may_join)
-    }
-
-    /// Like [`Leader::isr_change`], where a follower must have deleted only the records below `start` to join.
-    pub(crate) fn isr_change_from(
+    /// than `lag_max_ms`. It adds those that have caught up, have deleted the records below `start`, and pass
+    /// `may_join(node, broker_epoch)`. The change stays pending until [`Leader::isr_accepted`], [`Leader::isr_rejected`]
+    /// or newer metadata resolves it.
+    pub fn propose_isr_change(
         &mut self,
         start: Offset,
         now: Millis,
@@ -498,7 +477,7 @@ impl Leader {
     }
 
     /// Delays the followers that the controller has refused to add. Returns when each may be proposed again.
-    pub(crate) fn back_off(&mut self, now: Millis, proposal: &IsrChange, max_ms: Millis) -> Vec<Millis> {
+    pub fn back_off(&mut self, now: Millis, proposal: &IsrChange, max_ms: Millis) -> Vec<Millis> {
         if proposal.leader_epoch == self.epoch { self.isr.back_off(now, proposal, max_ms) } else { Vec::new() }
     }
 

@@ -7,10 +7,10 @@
 
 use super::epochs::Epochs;
 use super::leader::{Durability, Moved};
-use crate::event::Opened;
-use crate::record::batch::BatchHeader;
-use crate::record::producer::Producers;
-use crate::types::{Epoch, Millis, Offset};
+use kq_base::event::Opened;
+use kq_base::record::batch::BatchHeader;
+use kq_base::record::producer::Producers;
+use kq_base::types::{Epoch, Millis, Offset};
 use std::collections::VecDeque;
 
 /// The offsets and state of the local replica.

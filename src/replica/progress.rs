@@ -1,6 +1,6 @@
 //! What a leader knows of one follower.
 
-use crate::types::{Millis, NodeId, Offset};
+use kq_base::types::{Millis, NodeId, Offset};
 
 /// A follower that fetches less often than this is not considered nearly caught up.
 const NEARLY_CAUGHT_UP_MS: Millis = 1_000;
@@ -34,7 +34,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub fn unknown(node: NodeId, caught_up_at: Millis) -> Progress {
+    pub(crate) fn unknown(node: NodeId, caught_up_at: Millis) -> Progress {
         Progress {
             node,
             broker_epoch: -1,
@@ -52,7 +52,13 @@ impl Progress {
     }
 
     /// Records a fetch at `offset`. `end` is the leader's log end offset.
-    pub fn record_fetch(&mut self, now: Millis, broker_epoch: i64, (offset, synced): (Offset, Offset), end: Offset) {
+    pub(crate) fn record_fetch(
+        &mut self,
+        now: Millis,
+        broker_epoch: i64,
+        (offset, synced): (Offset, Offset),
+        end: Offset,
+    ) {
         if broker_epoch > self.broker_epoch {
             self.end_backoff();
         }
@@ -75,7 +81,7 @@ impl Progress {
     }
 
     /// Lag is judged by what is synced.
-    pub fn confirm(&mut self, now: Millis, end: Offset) {
+    pub(crate) fn confirm(&mut self, now: Millis, end: Offset) {
         let confirmed = self.unconfirmed.take_if(|(offset, _)| *offset <= self.synced).map(|(_, since)| since);
         if let Some(since) = if self.synced >= end { Some(now) } else { confirmed } {
             self.caught_up_at = self.caught_up_at.max(since);
@@ -84,7 +90,7 @@ impl Progress {
     }
 
     /// Makes it fetch again before it can join.
-    pub fn forget_position(&mut self) {
+    pub(crate) fn forget_position(&mut self) {
         self.synced = -1;
         self.appended = -1;
         self.unconfirmed = None;
@@ -92,12 +98,12 @@ impl Progress {
         self.joining = false;
     }
 
-    pub fn end_backoff(&mut self) {
+    pub(crate) fn end_backoff(&mut self) {
         self.backoff_ms = 0;
         self.may_join_at = Millis::MIN;
     }
 
-    pub fn is_behind(&self, now: Millis, lag_max_ms: i64, end: Offset) -> bool {
+    pub(crate) fn is_behind(&self, now: Millis, lag_max_ms: i64, end: Offset) -> bool {
         self.synced != end && now.saturating_sub(self.caught_up_at) > lag_max_ms
     }
 }

@@ -4,7 +4,7 @@
 use super::follower::Follower;
 use super::leader::Leader;
 use super::local::Local;
-use crate::types::Offset;
+use kq_base::types::Offset;
 
 impl Local {
     /// The first offset of the partition. While the remote store's is unknown, this is a lower bound.
@@ -19,47 +19,47 @@ impl Local {
 
 impl Leader {
     /// The first offset of the partition, local or remote.
-    pub(crate) fn log_start(&self) -> Offset {
+    pub fn log_start(&self) -> Offset {
         self.local.log_start()
     }
 
-    pub(crate) fn is_tiered(&self) -> bool {
+    pub fn is_tiered(&self) -> bool {
         self.local.remote_start.is_some()
     }
 
-    pub(crate) fn set_tiered(&mut self, is_tiered: bool) {
+    pub fn set_tiered(&mut self, is_tiered: bool) {
         self.local.set_tiered(is_tiered);
     }
 
     /// Reports the log start offset that the remote store has recorded.
-    pub(crate) fn set_remote_start(&mut self, start: Offset) {
+    pub fn set_remote_start(&mut self, start: Offset) {
         self.local.remote_start = self.local.remote_start.and(Some(start));
         self.local.trimmed_to(self.local.start);
     }
 
     /// The first offset that is not known to be on disk.
-    pub(crate) fn on_disk(&self) -> Offset {
+    pub fn on_disk(&self) -> Offset {
         self.local.on_disk
     }
 
     /// Whether the caller should start a sync that the durability setting does not require.
-    pub(crate) fn request_sync(&mut self) -> bool {
+    pub fn request_sync(&mut self) -> bool {
         self.local.request_sync()
     }
 }
 
 impl Follower {
     /// See [`Leader::request_sync`].
-    pub(crate) fn request_sync(&mut self) -> bool {
+    pub fn request_sync(&mut self) -> bool {
         self.local.request_sync()
     }
 
     /// The first offset of the partition, local or remote.
-    pub(crate) fn log_start(&self) -> Offset {
+    pub fn log_start(&self) -> Offset {
         self.local.log_start()
     }
 
-    pub(crate) fn set_tiered(&mut self, is_tiered: bool) {
+    pub fn set_tiered(&mut self, is_tiered: bool) {
         self.local.set_tiered(is_tiered);
     }
 }

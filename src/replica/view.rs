@@ -3,8 +3,8 @@
 use super::follower::Follower;
 use super::leader::Leader;
 use super::local::Local;
-use crate::record::producer::Producers;
-use crate::types::{Epoch, LogId, Offset};
+use kq_base::record::producer::Producers;
+use kq_base::types::{Epoch, LogId, Offset};
 
 /// A replica to read from.
 #[derive(Clone, Copy, Debug)]
@@ -22,7 +22,7 @@ impl ReplicaView<'_> {
         }
     }
 
-    pub(crate) fn check_invariants(&self) {
+    pub fn check_invariants(&self) {
         self.local().check_invariants();
         if let ReplicaView::Leader(leader) = self {
             assert!(leader.epochs().latest() <= leader.epoch, "a leader has no records of a later epoch");
@@ -43,7 +43,7 @@ impl ReplicaView<'_> {
     }
 
     /// The first offset of the partition, which is below [`ReplicaView::start`] if it is tiered.
-    pub(crate) fn log_start(&self) -> Offset {
+    pub fn log_start(&self) -> Offset {
         self.local().log_start()
     }
 
@@ -53,17 +53,17 @@ impl ReplicaView<'_> {
     }
 
     /// The part of the committed records that a crash cannot remove from this replica, under its durability setting.
-    pub(crate) fn durable_high_watermark(&self) -> Offset {
+    pub fn durable_high_watermark(&self) -> Offset {
         self.local().durable_high_watermark()
     }
 
     /// The end of the records that count as synced under the durability setting.
-    pub(crate) fn synced(&self) -> Offset {
+    pub fn synced(&self) -> Offset {
         self.local().synced()
     }
 
     /// The end of the committed records that every member has synced, if this replica has learned it.
-    pub(crate) fn synced_by_all(&self) -> Option<Offset> {
+    pub fn synced_by_all(&self) -> Option<Offset> {
         let offset = self.local().synced_by_all;
         if offset < 0 { None } else { Some(offset) }
     }

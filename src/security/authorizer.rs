@@ -1,16 +1,17 @@
 //! Access decisions with the semantics of Kafka's `StandardAuthorizer` (KIP-801): a super user is allowed, then any
 //! matching DENY wins, then any matching ALLOW. Everything else is denied.
 
-use super::acl::{Acl, AclFilter, Operation, PatternFilter, PatternType, Permission, ResourceKind};
-use super::acl::{WILDCARD, WILDCARD_PRINCIPAL};
-use crate::config::security::AuthorizerSettings;
+use super::acl::{
+    Acl, AclFilter, Operation, PatternFilter, PatternType, Permission, ResourceKind, WILDCARD, WILDCARD_PRINCIPAL,
+};
+use kq_config::security::AuthorizerSettings;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Bound;
 use std::sync::Arc;
 
 /// A failback saves records of `TOPIC` in `TOPIC.unreplicated`, so reading that needs the right to read both.
-pub(crate) const SAVED_TOPIC_SUFFIX: &str = ".unreplicated";
+pub const SAVED_TOPIC_SUFFIX: &str = ".unreplicated";
 /// No topic has a longer name.
 const SAVED_NAME_BYTES_MAX: usize = 249;
 
@@ -77,7 +78,7 @@ impl Acls {
     }
 
     /// The ACLs that a filter may select, sorted. The index narrows them by resource name and principal.
-    pub(crate) fn candidates(&self, filter: &AclFilter<'_>) -> Vec<&Acl> {
+    pub fn candidates(&self, filter: &AclFilter<'_>) -> Vec<&Acl> {
         let Some(name) = filter.name.filter(|_| filter.pattern != PatternFilter::Match) else {
             return self.iter().collect();
         };

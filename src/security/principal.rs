@@ -25,11 +25,11 @@ impl Principal {
     }
 
     /// The principal of a connection from a standalone node's daemon to the node itself.
-    pub(crate) fn daemon() -> Principal {
+    pub fn daemon() -> Principal {
         Principal(DAEMON.into())
     }
 
-    pub(crate) fn is_daemon(&self) -> bool {
+    pub fn is_daemon(&self) -> bool {
         self.as_str() == DAEMON
     }
 

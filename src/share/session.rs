@@ -2,8 +2,7 @@
 //!
 //! A session has no ID of its own. It belongs to a group and a member, and ends with the connection that opened it.
 
-use crate::error::ErrorCode;
-use crate::types::{ConnId, Partition, TopicId};
+use kq_base::types::{ConnId, ErrorCode, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -19,10 +18,10 @@ const SESSION_PARTITIONS_MAX: usize = 65_536;
 /// Maximum number of partitions in all sessions together.
 const CACHED_PARTITIONS_MAX: usize = 1_000_000;
 
-pub(crate) type TopicPartition = (TopicId, Partition);
+pub type TopicPartition = (TopicId, Partition);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ShareSessionKey {
+pub struct ShareSessionKey {
     pub group: Arc<str>,
     pub member: Arc<str>,
 }
@@ -36,7 +35,7 @@ impl ShareSessionKey {
 }
 
 #[derive(Debug)]
-pub(crate) struct ShareSession {
+pub struct ShareSession {
     conn: ConnId,
     /// The epoch that the next request must have.
     epoch: i32,
@@ -67,7 +66,7 @@ impl ShareSession {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct ShareSessions {
+pub struct ShareSessions {
     sessions: BTreeMap<ShareSessionKey, ShareSession>,
     by_conn: BTreeMap<ConnId, BTreeSet<ShareSessionKey>>,
     partition_count: usize,
@@ -176,7 +175,7 @@ fn fits(others: usize, own: usize) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::Uuid;
+    use kq_base::types::Uuid;
 
     fn key(group: &str, member: &str) -> ShareSessionKey {
         ShareSessionKey::new(Some(group), Some(member)).unwrap()

@@ -1,7 +1,6 @@
 //! The state of a share-partition, as its leader, the group coordinator and the share coordinator exchange it.
 
-use crate::error::ErrorCode;
-use crate::types::{Epoch, Offset, Partition, TopicId};
+use kq_base::types::{Epoch, ErrorCode, Offset, Partition, TopicId};
 use std::sync::Arc;
 
 /// The topic that holds the state of all share-partitions.
@@ -32,7 +31,7 @@ impl RecordState {
         [Available, Acquired, Acknowledged, Archiving, Archived].into_iter().find(|state| *state as i8 == code)
     }
 
-    pub fn is_final(self) -> bool {
+    pub(crate) fn is_final(self) -> bool {
         matches!(self, RecordState::Acknowledged | RecordState::Archived)
     }
 }
@@ -99,7 +98,7 @@ pub type StateResult = Result<ShareState, ShareError>;
 
 /// The leader epochs of a partition's log, as a new leader has them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LogEpochs {
+pub struct LogEpochs {
     pub leader_epoch: Epoch,
     /// The first offset of each epoch that has records, in ascending order.
     pub starts: Vec<(Epoch, Offset)>,
@@ -108,7 +107,7 @@ pub(crate) struct LogEpochs {
 
 /// What a broker can ask of the share coordinator.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum StateRequest {
+pub enum StateRequest {
     Command(StateCommand),
     /// Forgets the state of records that the log has lost, so that new records at their offsets are delivered.
     Reconcile(LogEpochs),

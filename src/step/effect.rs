@@ -1,14 +1,13 @@
 //! The actions that the core asks of its driver.
 
 use super::{Channel, RemoteJob, SourceRequest};
-use crate::error::ErrorCode;
-use crate::event::{CloseKind, Level, LogName, Peer, StorageQuery, Tombstones, ZkRequest};
-use crate::log::{DirEpoch, LogSeed};
-use crate::record::Codec;
-use crate::record::job::RecordJob;
-use crate::removal::{Cleanup, Removal, Trim};
-use crate::types::{ConnId, Epoch, LogId, Millis, NodeId, Offset};
-use crate::wire::Chunk;
+use kq_base::event::{CloseKind, Level, LogName, Peer, StorageQuery, Tombstones, ZkRequest};
+use kq_base::record::Codec;
+use kq_base::record::job::RecordJob;
+use kq_base::types::{ConnId, Epoch, ErrorCode, LogId, Millis, NodeId, Offset};
+use kq_base::wire::Chunk;
+use kq_log::removal::{Cleanup, Removal, Trim};
+use kq_log::{DirEpoch, LogSeed};
 use std::borrow::Cow;
 use std::sync::Arc;
 
@@ -49,7 +48,7 @@ pub enum Effect<'a> {
         name: LogName,
         /// The index of the log directory assigned in the metadata, if any.
         dir: Option<usize>,
-        config: Arc<crate::log::LogConfig>,
+        config: Arc<kq_log::LogConfig>,
         /// Return the log's whole content. Used only for the metadata log.
         replay: bool,
         /// Fail if the log is missing, instead of creating it.
@@ -101,7 +100,7 @@ pub enum Effect<'a> {
     /// Change a log's settings, effective immediately.
     Configure {
         log: LogId,
-        config: Arc<crate::log::LogConfig>,
+        config: Arc<kq_log::LogConfig>,
     },
     /// Append one batch. Completed by `Input::Appended`.
     Append {
@@ -147,7 +146,7 @@ pub enum Effect<'a> {
     Checkpoint {
         log: LogId,
         generation: u32,
-        checkpoint: crate::log::LogCheckpoint,
+        checkpoint: kq_log::LogCheckpoint,
         high_watermark: Offset,
         /// Producers have expired, and a replay from an earlier checkpoint would bring them back.
         is_urgent: bool,
@@ -213,7 +212,7 @@ pub enum Effect<'a> {
     FindRecord {
         token: u64,
         log: LogId,
-        search: Box<crate::log::RecordSearch>,
+        search: Box<kq_log::RecordSearch>,
     },
     /// Run a job on a worker thread. Completed by `Input::Processed` with the same token.
     Process {
@@ -252,7 +251,7 @@ pub enum Effect<'a> {
     /// Dynamic broker configuration has changed. The daemon must apply the settings that it uses.
     Settings {
         /// All broker settings.
-        settings: Arc<crate::config::BrokerSettings>,
+        settings: Arc<kq_config::BrokerSettings>,
     },
     /// A fatal error: log the reason and exit.
     Fatal {
@@ -263,24 +262,23 @@ pub enum Effect<'a> {
 }
 
 impl Effect<'_> {
-    pub(crate) fn is_append(&self) -> bool {
+    pub fn is_append(&self) -> bool {
         matches!(self, Self::Append { .. })
     }
 
     /// Closes a connection whose request is malformed, or cannot be answered.
-    pub(crate) fn close_invalid(conn: ConnId, reason: String) -> Self {
+    pub fn close_invalid(conn: ConnId, reason: String) -> Self {
         Effect::Close { conn, kind: CloseKind::InvalidRequest, reason }
     }
 
     /// Closes a connection for another reason.
-    pub(crate) fn close(conn: ConnId, kind: CloseKind, detail: impl std::fmt::Display) -> Self {
+    pub fn close(conn: ConnId, kind: CloseKind, detail: impl std::fmt::Display) -> Self {
         Effect::Close { conn, kind, reason: format!("{kind}: {detail}") }
     }
 }
 
 /// A client's metrics, to be sent to the collector.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct TelemetryPush {
     /// The names and values that identify the client and this broker.
     pub attributes: Vec<(&'static str, String)>,

@@ -1,13 +1,13 @@
 //! The events that a driver passes to the core.
 
 use super::{Channel, RemoteResult, SourceEvent, SourceId};
-use crate::config::BrokerSettings;
-use crate::event::{Appended, DisconnectReason, Opened, Peer, QueryResult, StorageError, ZkEvent};
-use crate::health::CertificateExpiry;
-use crate::record::ValidationSummary;
-use crate::record::job::RecordJobResult;
-use crate::removal::LogStart;
-use crate::types::{ConnId, LogId, Millis, NodeId, Offset};
+use kq_base::event::{Appended, DisconnectReason, Opened, Peer, QueryResult, StorageError, ZkEvent};
+use kq_base::monitoring::health::CertificateExpiry;
+use kq_base::record::ValidationSummary;
+use kq_base::record::job::RecordJobResult;
+use kq_base::types::{ConnId, LogId, Millis, NodeId, Offset};
+use kq_config::BrokerSettings;
+use kq_log::removal::LogStart;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -94,7 +94,7 @@ pub enum Input<'a> {
     /// Completes `Effect::FindRecord`.
     FoundRecord {
         token: u64,
-        result: Result<Option<crate::log::FoundRecord>, StorageError>,
+        result: Result<Option<kq_log::FoundRecord>, StorageError>,
     },
     /// Completes `Effect::Process`.
     Processed {
@@ -159,7 +159,7 @@ pub enum Input<'a> {
     /// A log directory was probed, or its state has changed.
     DirHealth {
         dir: usize,
-        health: Box<crate::health::DirHealth>,
+        health: Box<kq_base::monitoring::health::DirHealth>,
     },
     /// The log has grown enough for an `Effect::Checkpoint`.
     CheckpointDue {
@@ -188,7 +188,7 @@ pub enum Input<'a> {
     /// The memory of the process without the page cache, and the bytes in the driver's pools.
     MemoryMeasured {
         bytes: u64,
-        pools: Vec<(crate::memory::Pool, usize)>,
+        pools: Vec<(kq_base::limits::Pool, usize)>,
     },
     /// Continues one delayed read. See `Engine::give_reader_turns`.
     ReaderTurn,
@@ -242,6 +242,6 @@ pub struct FailedLogin<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VerifiedFetch {
     /// These two identify the response, so that a proof that is passed with another one is ignored.
-    pub(crate) correlation_id: i32,
-    pub(crate) frame_bytes: usize,
+    pub correlation_id: i32,
+    pub frame_bytes: usize,
 }

@@ -1,15 +1,15 @@
 //! Work on the remote store, as values that a driver runs off the event loop.
 
-use crate::log::LocalLog;
-use crate::remote::Store;
-use crate::types::LogId;
+use kq_base::types::LogId;
+use kq_log::LocalLog;
+use kq_remote::Store;
 use std::any::Any;
 use std::fmt;
 use std::pin::Pin;
 
 /// The jobs of each pool have their own limit, so that one kind of work cannot delay another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Pool {
+pub enum Pool {
     /// Consumers' reads and lookups.
     Read,
     /// Uploads.
@@ -21,16 +21,16 @@ pub(crate) enum Pool {
 }
 
 /// A snapshot of the job's log, unless it has been closed.
-pub(crate) type Snapshot = Option<Box<dyn LocalLog>>;
+pub type Snapshot = Option<Box<dyn LocalLog>>;
 
 type Work = Box<dyn FnOnce(Store, Snapshot) -> Pin<Box<dyn Future<Output = Box<dyn Any + Send>>>> + Send>;
 
 /// A piece of work on the remote store.
 pub struct RemoteJob {
     name: &'static str,
-    pub(crate) pool: Pool,
+    pub pool: Pool,
     /// The log and generation of which the job needs a snapshot.
-    pub(crate) log: Option<(LogId, u32)>,
+    pub log: Option<(LogId, u32)>,
     snapshot: Snapshot,
     work: Work,
 }
@@ -38,17 +38,17 @@ pub struct RemoteJob {
 /// The result of a [`RemoteJob`].
 #[derive(Debug)]
 pub struct RemoteResult {
-    pub(crate) pool: Pool,
+    pub pool: Pool,
     /// How the broker continues, which this layer cannot name.
-    pub(crate) completion: Box<dyn Any + Send>,
+    pub completion: Box<dyn Any + Send>,
 }
 
 impl RemoteJob {
-    pub(crate) fn new(name: &'static str, pool: Pool, log: Option<(LogId, u32)>, work: Work) -> Self {
+    pub fn new(name: &'static str, pool: Pool, log: Option<(LogId, u32)>, work: Work) -> Self {
         RemoteJob { name, pool, log, snapshot: None, work }
     }
 
-    pub(crate) fn set_snapshot(&mut self, snapshot: Snapshot) {
+    pub fn set_snapshot(&mut self, snapshot: Snapshot) {
         self.snapshot = snapshot;
     }
 

@@ -1,8 +1,8 @@
 //! The exchange between storage, which finds and repairs damage, and the broker, which obtains intact batches.
 
-use crate::event::StorageError;
-use crate::health::DamagedRange;
-use crate::types::{LogId, Millis, Offset};
+use kq_base::event::StorageError;
+use kq_base::monitoring::health::DamagedRange;
+use kq_base::types::{LogId, Millis, Offset};
 use std::ops::Range;
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! The exchange between storage, which keeps the records that are set aside, and the broker, which decides on them.
 
-use crate::event::StorageError;
-use crate::log::{Stray, StrayBatches, StrayCursor};
-use crate::removal::Removal;
+use kq_base::event::StorageError;
+use kq_log::removal::Removal;
+use kq_log::{Stray, StrayBatches, StrayCursor};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SetAsideCommand {

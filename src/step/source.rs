@@ -1,6 +1,6 @@
 //! The connections to the sources of mirrors.
 
-use crate::config::security::{ClientSecurity, EndpointOptions};
+use kq_config::security::{ClientSecurity, EndpointOptions};
 use std::sync::Arc;
 
 /// Identifies one connection to a source's broker. Ids are not reused while the node runs.
@@ -9,7 +9,6 @@ pub struct SourceId(pub u64);
 
 /// How to authenticate to a source.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct SourceSecurity {
     pub client: ClientSecurity,
     pub token_options: EndpointOptions,
@@ -17,7 +16,6 @@ pub struct SourceSecurity {
 
 /// What the node needs done.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum SourceRequest {
     /// Connect and log in. Only a failure is reported, and a `Send` may follow at once.
     Connect { id: SourceId, host: String, port: u16, security: Arc<SourceSecurity> },
@@ -29,7 +27,6 @@ pub enum SourceRequest {
 
 /// An event of a connection.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum SourceEvent<'a> {
     /// The response, without its length prefix, and the result of `mirror::check_response` for it.
     Response { bytes: &'a [u8], check: ResponseCheck },
@@ -42,5 +39,5 @@ pub enum SourceEvent<'a> {
 /// Whether the checksums in a response are known to be right. By default they are not, and the node computes them.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ResponseCheck {
-    pub(crate) is_intact: bool,
+    pub is_intact: bool,
 }

@@ -13,10 +13,10 @@ use super::reserve::{count_appended, release_space_after};
 use super::roll::start_roll;
 use super::write::{WriteResult, spawn_write};
 use super::{StorageCounters, storage_error};
-use crate::event::{Appended, StorageError};
-use crate::log::{AppendBatch, Disk, DiskError, DiskErrorKind, Log};
-use crate::step::Input;
-use crate::types::{LogId, META_LOG, Millis, Offset};
+use kq_base::event::{Appended, StorageError};
+use kq_base::types::{LogId, META_LOG, Millis, Offset};
+use kq_log::{AppendBatch, Disk, DiskError, DiskErrorKind, Log};
+use kq_step::Input;
 use std::collections::VecDeque;
 
 /// The appends and syncs of one pass of the event loop. Record bytes may be borrowed from the requests of that pass.
@@ -49,12 +49,12 @@ pub(super) struct Appender {
 }
 
 impl Appender {
-    pub fn counters(&self) -> StorageCounters {
+    pub(crate) fn counters(&self) -> StorageCounters {
         self.counters
     }
 
     /// Takes the batches that a pass has for one generation of one log. There is at least one.
-    pub fn append<D: Disk>(
+    pub(crate) fn append<D: Disk>(
         &mut self,
         cx: &mut Cx<'_, D>,
         now: Millis,
@@ -70,7 +70,7 @@ impl Appender {
     }
 
     /// Takes batches that were queued until now.
-    pub fn resume<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, batches: &mut [PendingAppend<'_>]) {
+    pub(crate) fn resume<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, batches: &mut [PendingAppend<'_>]) {
         cx.in_flight.release_batches(batches);
         self.append_or_queue(cx, now, batches, &mut Buffers::default());
     }
@@ -121,7 +121,7 @@ impl Appender {
 
     /// Starts the job that a log without one needs next: a write of its indexes and of the leading appends of `queued`,
     /// or a roll for those. If it starts none, `queued` no longer begins with appends.
-    pub fn start_write<D: Disk>(
+    pub(crate) fn start_write<D: Disk>(
         &mut self,
         cx: &mut Cx<'_, D>,
         now: Millis,
@@ -159,7 +159,13 @@ impl Appender {
     }
 
     /// Makes a finished write visible to readers and syncs, and reports its result to the node.
-    pub fn commit_write<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId, generation: u32, done: WriteResult<D>) {
+    pub(crate) fn commit_write<D: Disk>(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        log: LogId,
+        generation: u32,
+        done: WriteResult<D>,
+    ) {
         // If the directory fails, the node learns that after the result of the append.
         let position = cx.out.inputs.len();
         let Some((dir, open)) = cx.entry(log).and_then(|entry| Some((entry.dir(), entry.log_mut()?))) else {

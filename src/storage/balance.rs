@@ -1,8 +1,8 @@
 //! Chooses the directory of a new log, so that the logs follow the capacities.
 
 use super::LogDir;
-use crate::log::Disk;
-use crate::types::{LogId, META_LOG};
+use kq_base::types::{LogId, META_LOG};
+use kq_log::Disk;
 
 /// The directory with the fewest logs for its capacity. Full, stalled and cordoned ones are a last resort.
 pub(super) fn dir_for_new_log<D: Disk>(dirs: &[LogDir<D>], log: LogId) -> Option<usize> {
@@ -28,13 +28,13 @@ pub(super) fn dir_for_new_log<D: Disk>(dirs: &[LogDir<D>], log: LogId) -> Option
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::BrokerSettings;
-    use crate::log::DiskSpace;
-    use crate::log::memory::MemoryDisk;
-    use crate::storage::StorageManager;
-    use crate::storage::moves::relief_target;
-    use crate::storage::reserve::Reserve;
-    use crate::storage::watch::Observations;
+    use crate::StorageManager;
+    use crate::moves::relief_target;
+    use crate::reserve::Reserve;
+    use crate::watch::Observations;
+    use kq_base::types::DiskSpace;
+    use kq_config::BrokerSettings;
+    use kq_log::memory::MemoryDisk;
 
     /// Each disk has its total and its free GiB. One without free space is full.
     fn manager(disks: &[(u64, u64)]) -> StorageManager<MemoryDisk> {

@@ -2,8 +2,8 @@
 //! otherwise as a copy.
 
 use super::detach::DetachedBatch;
-use crate::log::AppendBatch;
-use crate::types::{Epoch, LogId, Offset};
+use kq_base::types::{Epoch, LogId, Offset};
+use kq_log::AppendBatch;
 use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 /// A buffer that the log manager may keep, and hand to another thread, until the batches in it are written.
 pub type SharedBytes = Arc<dyn AsRef<[u8]> + Send + Sync>;
 
-pub(super) struct PendingAppend<'a> {
+pub(crate) struct PendingAppend<'a> {
     pub log: LogId,
     pub generation: u32,
     pub base_offset: Offset,
@@ -19,14 +19,14 @@ pub(super) struct PendingAppend<'a> {
     pub batch: BatchBytes<'a>,
 }
 
-pub(super) enum BatchBytes<'a> {
+pub(crate) enum BatchBytes<'a> {
     Plain(Cow<'a, [u8]>),
     Shared(SharedBytes, Range<usize>),
     Detached(DetachedBatch),
 }
 
 impl PendingAppend<'_> {
-    pub fn as_batch(&self) -> AppendBatch<'_> {
+    pub(crate) fn as_batch(&self) -> AppendBatch<'_> {
         let bytes: &[u8] = match &self.batch {
             BatchBytes::Plain(bytes) => bytes,
             BatchBytes::Shared(buffer, range) => &bytes_of(buffer)[range.clone()],
@@ -36,7 +36,7 @@ impl PendingAppend<'_> {
     }
 
     /// The memory that the driver has to limit and does not know of.
-    pub fn unshared_bytes(&self) -> usize {
+    pub(crate) fn unshared_bytes(&self) -> usize {
         match &self.batch {
             BatchBytes::Plain(bytes) => bytes.len(),
             BatchBytes::Shared(..) | BatchBytes::Detached(_) => 0,
@@ -44,7 +44,7 @@ impl PendingAppend<'_> {
     }
 
     /// Takes the batch, in a form that outlives the pass.
-    pub fn keep(&mut self, buffers: &mut Buffers<'_>) -> PendingAppend<'static> {
+    pub(crate) fn keep(&mut self, buffers: &mut Buffers<'_>) -> PendingAppend<'static> {
         let batch = match std::mem::replace(&mut self.batch, BatchBytes::Plain(Cow::Borrowed(&[]))) {
             BatchBytes::Plain(Cow::Borrowed(bytes)) => {
                 buffers.find(bytes).unwrap_or_else(|| BatchBytes::Plain(Cow::Owned(bytes.to_vec())))
@@ -60,7 +60,7 @@ impl PendingAppend<'_> {
 
 /// The shared buffers of a pass.
 #[derive(Default)]
-pub(super) struct Buffers<'a> {
+pub(crate) struct Buffers<'a> {
     /// Each buffer with its addresses.
     list: Vec<(Range<usize>, &'a SharedBytes)>,
     /// Most passes keep no batch, so the list is sorted only on demand.
@@ -68,7 +68,7 @@ pub(super) struct Buffers<'a> {
 }
 
 impl<'a> Buffers<'a> {
-    pub fn add(&mut self, buffer: &'a SharedBytes) {
+    pub(crate) fn add(&mut self, buffer: &'a SharedBytes) {
         self.list.push((addresses(bytes_of(buffer)), buffer));
         self.is_sorted = false;
     }

@@ -12,12 +12,12 @@ use super::moves::Moves;
 use super::start_reasons::start_reasons;
 use super::wal::Request;
 use super::{checkpoint_key, storage_error};
-use crate::collections::CollectMap;
-use crate::log::checkpoint::{CLEANED, Offsets, RECOVERY_POINTS};
-use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, LogCheckpoint};
-use crate::planted::Flaw;
-use crate::step::Input;
-use crate::types::{LogId, Millis, Offset};
+use kq_base::collections::CollectMap;
+use kq_base::simulation::Flaw;
+use kq_base::types::{LogId, Millis, Offset};
+use kq_log::checkpoint::{CLEANED, Offsets, RECOVERY_POINTS};
+use kq_log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, LogCheckpoint};
+use kq_step::Input;
 
 /// Delay before checkpoints that failed on a full disk are written again.
 const RETRY_MS: Millis = 1_000;
@@ -34,24 +34,24 @@ pub(super) struct Checkpoints {
 }
 
 impl Checkpoints {
-    pub fn new(delay_ms: Millis) -> Checkpoints {
+    pub(crate) fn new(delay_ms: Millis) -> Checkpoints {
         Checkpoints { delay_ms, due_at: None, retry_at: None }
     }
 
-    pub fn set_delay(&mut self, delay_ms: Millis) {
+    pub(crate) fn set_delay(&mut self, delay_ms: Millis) {
         self.delay_ms = delay_ms;
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.due_at.into_iter().chain(self.retry_at).min()
     }
 
     /// Starts the delay after which the recovery points are recorded, unless it is running.
-    pub fn schedule(&mut self, now: Millis) {
+    pub(crate) fn schedule(&mut self, now: Millis) {
         self.due_at.get_or_insert(now + self.delay_ms);
     }
 
-    pub fn tick<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis) {
+    pub(crate) fn tick<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis) {
         if self.due_at.take_if(|at| *at <= now).is_some() {
             checkpoint_recovery_points(cx);
             choose_log_checkpoints(cx);
@@ -63,7 +63,7 @@ impl Checkpoints {
     }
 
     /// A round could not write its checkpoints, which were to make the log start offsets in `advanced` durable.
-    pub fn write_failed<D: Disk>(
+    pub(crate) fn write_failed<D: Disk>(
         &mut self,
         cx: &mut Cx<'_, D>,
         now: Millis,
@@ -80,13 +80,13 @@ impl Checkpoints {
     }
 
     /// The checkpoints still mention the deleted log of this name, so after a crash a new log would inherit its entries.
-    pub fn retry_deletion<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, dir: usize, name: String) {
+    pub(crate) fn retry_deletion<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, dir: usize, name: String) {
         cx.dirs[dir].checkpoints.on_deletion_failed(name);
         self.retry_at.get_or_insert(now + RETRY_MS);
     }
 
     /// Takes a [checkpoint of one log](super::log_checkpoints), which is stored after the next recovery points.
-    pub fn add_log_checkpoint<D: Disk>(
+    pub(crate) fn add_log_checkpoint<D: Disk>(
         &mut self,
         cx: &mut Cx<'_, D>,
         now: Millis,
@@ -106,7 +106,7 @@ impl Checkpoints {
         }
     }
 
-    pub fn log_checkpoint_stored<D: Disk>(
+    pub(crate) fn log_checkpoint_stored<D: Disk>(
         &mut self,
         cx: &mut Cx<'_, D>,
         now: Millis,

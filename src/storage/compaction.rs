@@ -17,15 +17,15 @@ use super::retention::apply_retention;
 use super::roll::roll_before_cleaning;
 use super::sync::sync_if_dirty;
 use super::write::write_side_files;
-use crate::change_log::ChangeLog;
-use crate::config::BrokerSettings;
-use crate::event::{Level, Tombstones};
-use crate::log::compact::{PendingSwap, Round};
-use crate::log::{Compacted, Disk, DiskError, DiskErrorKind, DiskResult};
-use crate::pacing::RateLimiter;
-use crate::removal::Cleanup;
-use crate::step::Input;
-use crate::types::{LogId, META_LOG, Millis, Offset};
+use kq_base::event::{Level, Tombstones};
+use kq_base::limits::RateLimiter;
+use kq_base::monitoring::change_log::ChangeLog;
+use kq_base::types::{LogId, META_LOG, Millis, Offset};
+use kq_config::BrokerSettings;
+use kq_log::compact::{PendingSwap, Round};
+use kq_log::removal::Cleanup;
+use kq_log::{Compacted, Disk, DiskError, DiskErrorKind, DiskResult};
+use kq_step::Input;
 use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -36,15 +36,15 @@ const STEP_BYTES_MAX: i64 = 16 << 20;
 /// How far compaction may run ahead of its rate limit.
 const BURST_MS: Millis = 100;
 
-/// The arguments of the latest [`Effect::Retain`](crate::step::Effect::Retain) for a log.
+/// The arguments of the latest [`Effect::Retain`](kq_step::Effect::Retain) for a log.
 #[derive(Clone, Copy)]
-pub(super) struct CleanRequest {
+pub(crate) struct CleanRequest {
     pub generation: u32,
     pub cleanup: Cleanup,
     pub tombstones: Tombstones,
 }
 
-pub(super) struct Cleaner<D: Disk> {
+pub(crate) struct Cleaner<D: Disk> {
     limits: Limits,
     throttle: CleanerThrottle,
     /// Logs that have work and wait for a thread, in order.
@@ -84,7 +84,7 @@ pub(super) struct EndedSwap {
 
 /// The cleaner no longer uses a log's segments. A move that has waited for them goes first, and then
 /// [`Cleaner::continue_after_round`].
-pub(super) struct EndedRound {
+pub(crate) struct EndedRound {
     pub log: LogId,
     /// The retention that has waited for the round.
     retention: Option<CleanRequest>,
@@ -157,7 +157,7 @@ impl<D: Disk> Default for Cleaner<D> {
 }
 
 impl<D: Disk> Cleaner<D> {
-    pub fn configure(&mut self, settings: &BrokerSettings) {
+    pub(crate) fn configure(&mut self, settings: &BrokerSettings) {
         let threads = usize::try_from(settings.log_cleaner_threads).unwrap_or(0);
         self.limits = Limits {
             threads: if settings.log_cleaner_enable { threads } else { 0 },
@@ -185,31 +185,31 @@ impl<D: Disk> Cleaner<D> {
     }
 
     /// Whether a read from `offset` needs a segment whose files are being swapped.
-    pub fn is_swapping(&self, log: LogId, offset: Offset) -> bool {
+    pub(crate) fn is_swapping(&self, log: LogId, offset: Offset) -> bool {
         self.swapping.get(&log).is_some_and(|swap| offset < swap.pending.end)
     }
 
     /// The first log of which a lookup needs such a segment.
-    pub fn conflicting_swap(&self, lookup: &Lookup<D>) -> Option<LogId> {
+    pub(crate) fn conflicting_swap(&self, lookup: &Lookup<D>) -> Option<LogId> {
         self.swapping.iter().find(|(log, swap)| lookup.reads_below(**log, swap.pending.end)).map(|(log, _)| *log)
     }
 
     /// When [`Cleaner::log_changes`] is due.
-    pub fn changes_deadline(&self) -> Option<Millis> {
+    pub(crate) fn changes_deadline(&self) -> Option<Millis> {
         self.changes.deadline()
     }
 
-    pub fn log_changes(&mut self, cx: &mut Cx<'_, D>, now: Millis) {
+    pub(crate) fn log_changes(&mut self, cx: &mut Cx<'_, D>, now: Millis) {
         cx.out.log_events.extend(self.changes.take(now));
     }
 
     /// When the throttle lets a paused round continue.
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         if self.paused.is_empty() { None } else { Some(self.throttle.deadline()) }
     }
 
     /// When each queued or running compaction was queued.
-    pub fn backlog(&self) -> impl Iterator<Item = Millis> {
+    pub(crate) fn backlog(&self) -> impl Iterator<Item = Millis> {
         self.queued.values().map(|(_, at)| *at).chain(self.running.values().map(|round| round.queued_at))
     }
 
@@ -224,14 +224,14 @@ impl<D: Disk> Cleaner<D> {
     }
 }
 
-pub(super) struct CompactJob<D: Disk> {
+pub(crate) struct CompactJob<D: Disk> {
     log: LogId,
     round: Box<Round<D>>,
     /// How much to read and write, or `None` to cancel the round.
     step_bytes: Option<u64>,
 }
 
-pub(super) struct CompactResult<D: Disk> {
+pub(crate) struct CompactResult<D: Disk> {
     log: LogId,
     io_bytes: u64,
     state: RoundState<D>,
@@ -246,7 +246,7 @@ enum RoundState<D: Disk> {
 }
 
 impl<D: Disk> CompactJob<D> {
-    pub fn run(self) -> Outcome<D> {
+    pub(crate) fn run(self) -> Outcome<D> {
         let CompactJob { log, mut round, step_bytes } = self;
         let before = round.io_bytes();
         // The round must end even if a codec panics, because other logs wait for its thread.
@@ -275,15 +275,22 @@ impl<D: Disk> CompactJob<D> {
 
 /// The check of a log. Each of its three steps may have to wait for a job of that log.
 impl<D: Disk> Cleaner<D> {
-    /// Takes an [`Effect::Retain`](crate::step::Effect::Retain), which follows the log's writes.
-    pub fn check(&mut self, cx: &mut Cx<'_, D>, moves: &Moves<D>, now: Millis, log: LogId, request: CleanRequest) {
+    /// Takes an [`Effect::Retain`](kq_step::Effect::Retain), which follows the log's writes.
+    pub(crate) fn check(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        moves: &Moves<D>,
+        now: Millis,
+        log: LogId,
+        request: CleanRequest,
+    ) {
         if cx.admit_after_writes(log, Operation::Retain(request)).is_some() {
             self.roll_and_clean(cx, moves, now, log, request);
         }
     }
 
     /// Starts a roll if the log needs one, and cleans the log after it.
-    pub fn roll_and_clean(
+    pub(crate) fn roll_and_clean(
         &mut self,
         cx: &mut Cx<'_, D>,
         moves: &Moves<D>,
@@ -299,7 +306,14 @@ impl<D: Disk> Cleaner<D> {
     }
 
     /// Applies retention and schedules compaction.
-    pub fn clean(&mut self, cx: &mut Cx<'_, D>, moves: &Moves<D>, now: Millis, log: LogId, request: CleanRequest) {
+    pub(crate) fn clean(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        moves: &Moves<D>,
+        now: Millis,
+        log: LogId,
+        request: CleanRequest,
+    ) {
         let CleanRequest { generation, cleanup, .. } = request;
         if self.postpone_retention(now, log, request) {
             return;
@@ -365,7 +379,7 @@ impl<D: Disk> Cleaner<D> {
     }
 
     /// Starts, continues and cancels rounds, as far as the limits allow.
-    pub fn run(&mut self, cx: &mut Cx<'_, D>, moves: &Moves<D>, now: Millis) {
+    pub(crate) fn run(&mut self, cx: &mut Cx<'_, D>, moves: &Moves<D>, now: Millis) {
         while self.running.len() < self.limits.threads && self.start_next_round(cx, moves, now) {}
         for _ in 0..self.paused.len() {
             let (log, round) = self.paused.pop_front().expect("each pass takes one paused round");
@@ -383,7 +397,7 @@ impl<D: Disk> Cleaner<D> {
     }
 
     /// Checks the logs that waited for a round of group commit.
-    pub fn queue_synced_logs(&mut self, cx: &mut Cx<'_, D>, moves: &Moves<D>, now: Millis) {
+    pub(crate) fn queue_synced_logs(&mut self, cx: &mut Cx<'_, D>, moves: &Moves<D>, now: Millis) {
         if self.awaiting_sync.is_empty() {
             return;
         }
@@ -459,7 +473,7 @@ impl<D: Disk> Cleaner<D> {
             || cx.entry(log).is_some_and(|entry| entry.deferred_move.is_waiting())
     }
 
-    pub fn job_done(&mut self, cx: &mut Cx<'_, D>, now: Millis, result: CompactResult<D>) -> Option<EndedRound> {
+    pub(crate) fn job_done(&mut self, cx: &mut Cx<'_, D>, now: Millis, result: CompactResult<D>) -> Option<EndedRound> {
         let CompactResult { log, io_bytes, state } = result;
         self.throttle.record(now, io_bytes);
         let Some(&RunningRound { generation, .. }) = self.running.get(&log) else {
@@ -486,7 +500,7 @@ impl<D: Disk> Cleaner<D> {
     }
 
     /// Starts to install the result of a round.
-    pub fn install(
+    pub(crate) fn install(
         &mut self,
         cx: &mut Cx<'_, D>,
         log: LogId,
@@ -567,12 +581,17 @@ impl<D: Disk> Cleaner<D> {
     }
 
     /// The logs whose files are being swapped, each with the flusher's result once there is one.
-    pub fn swap_outcomes(&self) -> Vec<(LogId, Option<DiskResult<()>>)> {
+    pub(crate) fn swap_outcomes(&self) -> Vec<(LogId, Option<DiskResult<()>>)> {
         self.swapping.iter().map(|(log, swap)| (*log, swap.pending.outcome())).collect()
     }
 
     /// Ends a swap that is done or has stopped. One whose log was closed ends at once, because it precedes the next open.
-    pub fn end_swap(&mut self, cx: &mut Cx<'_, D>, log: LogId, outcome: Option<DiskResult<()>>) -> Option<EndedSwap> {
+    pub(crate) fn end_swap(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        log: LogId,
+        outcome: Option<DiskResult<()>>,
+    ) -> Option<EndedSwap> {
         let generation = self.swapping.get(&log)?.generation;
         if outcome.is_none() && cx.open_log(log, generation).is_ok() {
             return None;
@@ -583,7 +602,7 @@ impl<D: Disk> Cleaner<D> {
     }
 
     /// Goes on with the round's next part, or ends the round.
-    pub fn continue_after_swap(&mut self, cx: &mut Cx<'_, D>, swap: EndedSwap) -> Option<EndedRound> {
+    pub(crate) fn continue_after_swap(&mut self, cx: &mut Cx<'_, D>, swap: EndedSwap) -> Option<EndedRound> {
         let EndedSwap { log, generation, may_continue } = swap;
         let is_installed = cx.open_log(log, generation).is_ok_and(|(_, open)| !open.compactor.has_unfinished_swap());
         if let Some(round) = self.installing.remove(&log)
@@ -645,7 +664,13 @@ impl<D: Disk> Cleaner<D> {
         Some(EndedRound { log, retention, next_round })
     }
 
-    pub fn continue_after_round(&mut self, cx: &mut Cx<'_, D>, moves: &Moves<D>, now: Millis, round: EndedRound) {
+    pub(crate) fn continue_after_round(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        moves: &Moves<D>,
+        now: Millis,
+        round: EndedRound,
+    ) {
         if let Some(request) = round.retention {
             self.check(cx, moves, now, round.log, request);
         }

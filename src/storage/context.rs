@@ -7,18 +7,18 @@ use super::logs::{Entry, Logs};
 use super::reserve::sample_space_after;
 use super::suspects::Suspects;
 use super::{LogDir, StorageOutput, wal};
-use crate::config::HealingSettings;
-use crate::event::{Level, StorageError};
-use crate::flow::Tuning;
-use crate::health::DirHealth;
-use crate::log::{Disk, DiskError, DiskErrorKind, Log};
-use crate::step::Input;
-use crate::types::{LogId, META_LOG, Millis, Offset};
+use kq_base::event::{Level, StorageError};
+use kq_base::monitoring::health::DirHealth;
+use kq_base::types::{LogId, META_LOG, Millis, Offset};
+use kq_config::HealingSettings;
+use kq_flow::Tuning;
+use kq_log::{Disk, DiskError, DiskErrorKind, Log};
+use kq_step::Input;
 use std::ops::Range;
 use std::path::PathBuf;
 
 /// The values that the driver and the broker's settings decide. The parts only read them.
-pub(super) struct Options {
+pub(crate) struct Options {
     pub healing: HealingSettings,
     pub tuning: Tuning,
     pub wal_limits: wal::Limits,
@@ -34,7 +34,7 @@ pub(super) struct Options {
     pub unusable_dirs: Vec<PathBuf>,
 }
 
-pub(super) struct Cx<'a, D: Disk> {
+pub(crate) struct Cx<'a, D: Disk> {
     pub logs: &'a mut Logs<D>,
     pub dirs: &'a mut [LogDir<D>],
     pub in_flight: &'a mut InFlightJobs<D>,
@@ -46,7 +46,7 @@ pub(super) struct Cx<'a, D: Disk> {
 /// Borrows a manager's [`Cx`], and leaves its parts free to be borrowed too.
 macro_rules! cx {
     ($manager:expr) => {
-        &mut $crate::storage::context::Cx {
+        &mut $crate::context::Cx {
             logs: &mut $manager.logs,
             dirs: &mut $manager.dirs,
             in_flight: &mut $manager.in_flight,
@@ -59,40 +59,40 @@ macro_rules! cx {
 pub(super) use cx;
 
 impl<D: Disk> Cx<'_, D> {
-    pub fn entry(&mut self, log: LogId) -> Option<&mut Entry<D>> {
+    pub(crate) fn entry(&mut self, log: LogId) -> Option<&mut Entry<D>> {
         self.logs.get_mut(log)
     }
 
-    pub fn log_mut(&mut self, log: LogId) -> Option<&mut Log<D>> {
+    pub(crate) fn log_mut(&mut self, log: LogId) -> Option<&mut Log<D>> {
         self.logs.log_mut(log)
     }
 
     /// See [`Logs::open_log`].
-    pub fn open_log(&mut self, log: LogId, generation: u32) -> Result<(usize, &mut Log<D>), StorageError> {
+    pub(crate) fn open_log(&mut self, log: LogId, generation: u32) -> Result<(usize, &mut Log<D>), StorageError> {
         self.logs.open_log(self.dirs, log, generation)
     }
 
     /// A log and its directory, after [`Cx::open_log`] has found it in the same call.
     #[track_caller]
-    pub fn expect_open(&mut self, log: LogId, generation: u32) -> (usize, &mut Log<D>) {
+    pub(crate) fn expect_open(&mut self, log: LogId, generation: u32) -> (usize, &mut Log<D>) {
         self.open_log(log, generation).expect("the log was just found open")
     }
 
     /// Like [`InFlightJobs::admit`], for an operation that never has to wait unless there are writers.
     #[must_use]
-    pub fn admit_after_writes(&mut self, log: LogId, operation: Operation) -> Option<Operation> {
+    pub(crate) fn admit_after_writes(&mut self, log: LogId, operation: Operation) -> Option<Operation> {
         if self.options.uses_writers { self.in_flight.admit(log, operation) } else { Some(operation) }
     }
 
-    pub fn spawn(&mut self, worker: Worker, work: Work<D>) {
+    pub(crate) fn spawn(&mut self, worker: Worker, work: Work<D>) {
         self.out.jobs.push(Job { worker, work });
     }
 
-    pub fn report(&mut self, level: Level, message: String) {
+    pub(crate) fn report(&mut self, level: Level, message: String) {
         self.out.log_events.push((level, message));
     }
 
-    pub fn report_dir_health(&mut self, dir: usize) {
+    pub(crate) fn report_dir_health(&mut self, dir: usize) {
         let state = &self.dirs[dir];
         let health = DirHealth {
             space: state.reserve.space(),
@@ -107,12 +107,12 @@ impl<D: Disk> Cx<'_, D> {
     }
 
     /// Asks the scrubber to check the segments of offsets that a reader has failed on.
-    pub fn suspect_damage(&mut self, log: LogId, offsets: Range<Offset>) {
+    pub(crate) fn suspect_damage(&mut self, log: LogId, offsets: Range<Offset>) {
         self.suspects.add(self.in_flight.last_pass(), self.logs, log, &offsets);
     }
 
     /// Logs a disk error. An IO error also takes the directory offline; a full disk does not.
-    pub fn disk_failed(&mut self, dir: usize, error: &DiskError) {
+    pub(crate) fn disk_failed(&mut self, dir: usize, error: &DiskError) {
         self.report(Level::Error, error.what.clone());
         sample_space_after(self, dir, error);
         if error.kind == DiskErrorKind::Io && self.dirs[dir].is_online() {

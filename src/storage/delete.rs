@@ -14,12 +14,12 @@ use super::job::{Outcome, Work, Worker};
 use super::open::OpenRequest;
 use super::recover::OpenResult;
 use super::set_aside::{deletion_message, list_strays};
-use crate::event::{Level, LogName};
-use crate::log::{
+use kq_base::event::{Level, LogName};
+use kq_base::types::{LogId, Millis, Offset, TopicId};
+use kq_log::removal::Removal;
+use kq_log::{
     Disk, DiskErrorKind, DiskResult, Stray, WholeLog, has_records, is_same_topic, is_stray_dir, move_away, topic_id_of,
 };
-use crate::removal::Removal;
-use crate::types::{LogId, Millis, Offset, TopicId};
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -33,23 +33,23 @@ pub(super) struct Deletions {
 }
 
 /// Removes a directory that no log uses. The next startup retries whatever fails.
-pub(super) struct DirRemoval<D: Disk> {
+pub(crate) struct DirRemoval<D: Disk> {
     disk: D,
     name: String,
     keeps_dir: bool,
 }
 
 impl<D: Disk> DirRemoval<D> {
-    pub fn with_directory(disk: D, name: String) -> Self {
+    pub(crate) fn with_directory(disk: D, name: String) -> Self {
         DirRemoval { disk, name, keeps_dir: false }
     }
 
-    pub fn files_only(disk: D, name: String) -> Self {
+    pub(crate) fn files_only(disk: D, name: String) -> Self {
         DirRemoval { disk, name, keeps_dir: true }
     }
 
     /// Returns warnings.
-    pub fn run(self) -> Vec<String> {
+    pub(crate) fn run(self) -> Vec<String> {
         if self.keeps_dir {
             for file in self.disk.list(&self.name).unwrap_or_default() {
                 let _ = self.disk.remove(&format!("{}/{file}", self.name));
@@ -62,7 +62,7 @@ impl<D: Disk> DirRemoval<D> {
 }
 
 /// Renames the directory of a deleted log that could not be opened, if it provably belongs to the deleted topic.
-pub(super) struct DiscardJob<D: Disk> {
+pub(crate) struct DiscardJob<D: Disk> {
     disk: D,
     dir: usize,
     name: LogName,
@@ -70,7 +70,7 @@ pub(super) struct DiscardJob<D: Disk> {
 }
 
 impl<D: Disk> DiscardJob<D> {
-    pub fn run(self) -> Outcome<D> {
+    pub(crate) fn run(self) -> Outcome<D> {
         let name = self.name.dir_name();
         let mut warning = None;
         let renamed = topic_id_of(&self.disk, &name).and_then(|id| {
@@ -91,28 +91,28 @@ impl<D: Disk> DiscardJob<D> {
 
 impl Deletions {
     /// Whether a deletion has reserved the name of this partition directory.
-    pub fn is_deleting(&self, name: &str) -> bool {
+    pub(crate) fn is_deleting(&self, name: &str) -> bool {
         self.deleting.contains_key(name)
     }
 
     /// Returns the request if its name is free. Otherwise it waits for [`Deletions::release_name`].
-    pub fn admit(&mut self, request: OpenRequest) -> Option<OpenRequest> {
+    pub(crate) fn admit(&mut self, request: OpenRequest) -> Option<OpenRequest> {
         let Some(waiting) = self.deleting.get_mut(&request.name.dir_name()) else { return Some(request) };
         waiting.push(request);
         None
     }
 
-    pub fn reserve_name(&mut self, name: String) {
+    pub(crate) fn reserve_name(&mut self, name: String) {
         self.deleting.entry(name).or_default();
     }
 
     /// Frees a name, and returns the requests that have waited for it.
-    pub fn release_name(&mut self, name: &str) -> Vec<OpenRequest> {
+    pub(crate) fn release_name(&mut self, name: &str) -> Vec<OpenRequest> {
         self.deleting.remove(name).unwrap_or_default()
     }
 
     /// Notes whether a log that is about to be deleted must be set aside first.
-    pub fn prepare<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, log: LogId, removal: Removal) {
+    pub(crate) fn prepare<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, log: LogId, removal: Removal) {
         // A log that waits for its name, or that found no directory, has no files.
         let Some(entry) = cx.entry(log) else { return };
         let name = entry.name().dir_name();
@@ -129,7 +129,7 @@ impl Deletions {
     }
 
     /// Removes the log's entry, and starts step 1 unless a job has the log.
-    pub fn delete<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
+    pub(crate) fn delete<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
         cx.logs.clear_copies();
         let Some(mut entry) = cx.logs.remove(log) else {
             // The log may still be waiting for its name.
@@ -159,7 +159,7 @@ impl Deletions {
     }
 
     /// Continues the deletion of a log that a job had at the time.
-    pub fn delete_after_job<D: Disk>(&mut self, cx: &mut Cx<'_, D>, done: OpenResult<D>) {
+    pub(crate) fn delete_after_job<D: Disk>(&mut self, cx: &mut Cx<'_, D>, done: OpenResult<D>) {
         match done.result {
             Ok((open, _)) => {
                 let kept = self.setting_aside.remove(&done.name.dir_name());
@@ -170,7 +170,7 @@ impl Deletions {
     }
 
     /// Deletes a directory that is [set aside](super::set_aside), or sets aside one that the node has not opened.
-    pub fn discard_stray<D: Disk>(
+    pub(crate) fn discard_stray<D: Disk>(
         &mut self,
         cx: &mut Cx<'_, D>,
         now: Millis,
@@ -230,7 +230,7 @@ impl Deletions {
     }
 
     /// Deletes a log that could not be opened.
-    pub fn discard<D: Disk>(&mut self, cx: &mut Cx<'_, D>, dir: usize, name: LogName) {
+    pub(crate) fn discard<D: Disk>(&mut self, cx: &mut Cx<'_, D>, dir: usize, name: LogName) {
         self.reserve_name(name.dir_name());
         let kept = self.setting_aside.remove(&name.dir_name());
         let job = DiscardJob { disk: cx.dirs[dir].disk.clone(), dir, name, kept };
@@ -238,7 +238,7 @@ impl Deletions {
     }
 
     /// Takes the result of a [`DiscardJob`]. Returns the requests that may go on because the deletion has ended.
-    pub fn discarded<D: Disk>(
+    pub(crate) fn discarded<D: Disk>(
         &mut self,
         cx: &mut Cx<'_, D>,
         dir: usize,
@@ -257,7 +257,7 @@ impl Deletions {
     }
 
     /// Starts step 2.
-    pub fn renamed<D: Disk>(&mut self, cx: &mut Cx<'_, D>, dir: usize, name: String, renamed: String) {
+    pub(crate) fn renamed<D: Disk>(&mut self, cx: &mut Cx<'_, D>, dir: usize, name: String, renamed: String) {
         cx.dirs[dir].checkpoints.on_deleted(name.clone());
         self.emptied.insert(name, renamed.clone());
         let removal = DirRemoval::files_only(cx.dirs[dir].disk.clone(), renamed);
@@ -265,7 +265,7 @@ impl Deletions {
     }
 
     /// Step 3. The empty directory stays unless the checkpoints were rewritten. Returns the requests that have waited.
-    pub fn finish<D: Disk>(
+    pub(crate) fn finish<D: Disk>(
         &mut self,
         cx: &mut Cx<'_, D>,
         dir: usize,

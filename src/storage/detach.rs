@@ -4,9 +4,10 @@
 //! their offsets, and are written if the disk returns. They are copied into memory with a limit of its own.
 
 use super::batch::{BatchBytes, PendingAppend};
-use crate::memory::{MemoryLimit, Pool};
+use kq_base::limits::{MemoryLimit, Pool};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 #[derive(Default)]
 pub(super) struct DetachedMemory {
@@ -16,14 +17,14 @@ pub(super) struct DetachedMemory {
 }
 
 /// A batch that counts against [`DetachedMemory`] until it is dropped.
-pub(super) struct DetachedBatch {
+pub(crate) struct DetachedBatch {
     pub bytes: Box<[u8]>,
     used: Arc<AtomicUsize>,
 }
 
 impl DetachedMemory {
     /// Takes `queued.max.request.bytes`.
-    pub fn configure(&mut self, budget_bytes: i64) {
+    pub(crate) fn configure(&mut self, budget_bytes: i64) {
         self.budget_bytes = usize::try_from(budget_bytes).unwrap_or(0);
     }
 
@@ -33,7 +34,7 @@ impl DetachedMemory {
     }
 
     /// Copies the batches that fit. Returns the decrease of their [`PendingAppend::unshared_bytes`].
-    pub fn take(&self, batches: &mut [PendingAppend<'static>]) -> usize {
+    pub(crate) fn take(&self, batches: &mut [PendingAppend<'static>]) -> usize {
         let mut unshared_bytes = 0;
         for append in batches.iter_mut().filter(|append| !matches!(append.batch, BatchBytes::Detached(_))) {
             let bytes = append.as_batch().bytes;

@@ -13,15 +13,14 @@ use super::reserve::{Purpose, Reserve, ensure_working_space, release_file};
 use super::set_aside::Strays;
 use super::wal::{self, Background};
 use super::watch::Observations;
-use crate::event::StorageError;
-use crate::flow::Gathering;
-use crate::log::checkpoint::{
+use kq_base::event::StorageError;
+use kq_base::types::Millis;
+use kq_flow::Gathering;
+use kq_log::checkpoint::{
     CACHE_TRUSTED, CLEAN_SHUTDOWN, CLEANED, HIGH_WATERMARKS, LOG_STARTS, LastRun, MetaProperties, RECOVERY_POINTS,
     read_last_run, read_offsets, remove_clean_shutdown, write_clean_shutdown, write_offsets,
 };
-use crate::log::start_reasons;
-use crate::log::{DirEpoch, Disk, DiskErrorKind, DiskFile, DiskResult, is_deleted_dir, parse_dir_name};
-use crate::types::Millis;
+use kq_log::{DirEpoch, Disk, DiskErrorKind, DiskFile, DiskResult, is_deleted_dir, parse_dir_name, start_reasons};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -68,14 +67,14 @@ pub struct LogDir<D: Disk> {
 
 /// The first write to a directory: `meta.properties` if the directory is new, and a sync that makes the removal of the
 /// clean-shutdown file durable. The flusher normally does it long before the event loop needs it.
-pub(super) struct FirstWrite {
+pub(crate) struct FirstWrite {
     meta: Option<MetaProperties>,
     result: OnceLock<DiskResult<()>>,
 }
 
 impl FirstWrite {
     /// Does that first write, or waits for the thread that is doing it.
-    pub fn ensure<D: Disk>(&self, disk: &D) -> DiskResult<()> {
+    pub(crate) fn ensure<D: Disk>(&self, disk: &D) -> DiskResult<()> {
         let write = || self.meta.as_ref().map_or(Ok(()), |meta| meta.write(disk)).and_then(|()| disk.sync_dir(""));
         self.result.get_or_init(write).clone()
     }

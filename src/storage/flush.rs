@@ -15,27 +15,25 @@ use super::recover::OpenJob;
 use super::truncate::TruncatedLog;
 use super::wal::{Limits, Request, RoundReport, WriteAheadLog};
 use super::write::WriteJob;
-use crate::flow::BypassTuning;
-use crate::log::checkpoint::Offsets;
-use crate::log::start_reasons::StartReasons;
-use crate::log::{
-    DeferredIo, DirEpoch, DirtyFiles, Disk, DiskError, DiskResult, Log, TailAppend, UnsyncedTail, WholeLog,
-};
-use crate::types::{LogId, Offset};
+use kq_base::types::{LogId, Offset};
+use kq_flow::BypassTuning;
+use kq_log::checkpoint::Offsets;
+use kq_log::start_reasons::StartReasons;
+use kq_log::{DeferredIo, DirEpoch, DirtyFiles, Disk, DiskError, DiskResult, Log, TailAppend, UnsyncedTail, WholeLog};
 use round::FlushRound;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// A log, its generation, and an offset in it.
-pub(super) type LogOffset = (LogId, u32, Offset);
+pub(crate) type LogOffset = (LogId, u32, Offset);
 
 /// A sync that has waited for a checkpoint.
-pub(super) struct FirstSync {
+pub(crate) struct FirstSync {
     pub synced: LogOffset,
     /// That checkpoint shows that the log has records.
     pub is_checkpointed: bool,
 }
 
-pub(super) enum Task<D: Disk> {
+pub(crate) enum Task<D: Disk> {
     /// Reports a sync after the recovery points that precede this task.
     FirstSync(FirstSync),
     Sync {
@@ -108,7 +106,7 @@ impl<D: Disk> Task<D> {
 }
 
 /// The state that a directory's flusher keeps between rounds.
-pub(super) struct Flusher<D: Disk> {
+pub(crate) struct Flusher<D: Disk> {
     wal: WriteAheadLog<D::File>,
     failure: Option<DiskError>,
     /// As last written.
@@ -116,16 +114,16 @@ pub(super) struct Flusher<D: Disk> {
 }
 
 impl<D: Disk> Flusher<D> {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Flusher { wal: WriteAheadLog::default(), failure: None, start_reasons: None }
     }
 
     /// Empties and removes the write-ahead log, after the last round.
-    pub fn close(flusher: &Mutex<Self>, disk: &D) -> DiskResult<()> {
+    pub(crate) fn close(flusher: &Mutex<Self>, disk: &D) -> DiskResult<()> {
         flusher.lock().unwrap_or_else(PoisonError::into_inner).wal.close(disk)
     }
 
-    pub fn check_invariants(flusher: &Mutex<Self>) {
+    pub(crate) fn check_invariants(flusher: &Mutex<Self>) {
         let flusher = flusher.lock().unwrap_or_else(PoisonError::into_inner);
         // A failed round stops half-way, and is the last.
         if flusher.failure.is_none() {
@@ -134,12 +132,12 @@ impl<D: Disk> Flusher<D> {
     }
 
     /// The error of the first round that failed. Waits for a round in progress.
-    pub fn failure(flusher: &Mutex<Flusher<D>>) -> Option<DiskError> {
+    pub(crate) fn failure(flusher: &Mutex<Flusher<D>>) -> Option<DiskError> {
         flusher.lock().unwrap_or_else(PoisonError::into_inner).failure.clone()
     }
 }
 
-pub(super) struct FlushJob<D: Disk> {
+pub(crate) struct FlushJob<D: Disk> {
     pub dir: usize,
     pub disk: D,
     pub first_write: Arc<FirstWrite>,
@@ -151,7 +149,7 @@ pub(super) struct FlushJob<D: Disk> {
     pub jobs: u64,
 }
 
-pub(super) struct FlushResult<D: Disk> {
+pub(crate) struct FlushResult<D: Disk> {
     pub dir: usize,
     pub elapsed_us: u64,
     pub jobs: u64,
@@ -183,7 +181,7 @@ pub(super) struct FlushResult<D: Disk> {
 }
 
 impl<D: Disk> FlushJob<D> {
-    pub fn merge(&mut self, later: FlushJob<D>) {
+    pub(crate) fn merge(&mut self, later: FlushJob<D>) {
         self.tasks.extend(later.tasks);
         self.jobs += later.jobs;
         self.wal_limits = later.wal_limits;
@@ -191,7 +189,7 @@ impl<D: Disk> FlushJob<D> {
 
     /// Each phase relies on the earlier ones: a checkpoint, for example, may only name what is synced. After a failure,
     /// nothing more is made durable.
-    pub fn run(self) -> FlushResult<D> {
+    pub(crate) fn run(self) -> FlushResult<D> {
         let mut flusher = self.flusher.lock().unwrap_or_else(PoisonError::into_inner);
         let mut round = FlushRound {
             disk: &self.disk,
@@ -244,12 +242,12 @@ impl<D: Disk> FlushResult<D> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::event::LogName;
-    use crate::log::AppendBatch;
-    use crate::log::memory::MemoryDisk;
-    use crate::record::{Builder, Codec};
-    use crate::storage::LogDir;
-    use crate::types::Uuid;
+    use crate::LogDir;
+    use kq_base::event::LogName;
+    use kq_base::record::{Builder, Codec};
+    use kq_base::types::Uuid;
+    use kq_log::AppendBatch;
+    use kq_log::memory::MemoryDisk;
 
     fn round(dir: &LogDir<MemoryDisk>, files: usize, dirs: &[&str]) -> FlushResult<MemoryDisk> {
         let files = vec![dir.disk.create("f").unwrap(); files];
@@ -265,7 +263,7 @@ mod tests {
             first_write: dir.first_write.clone(),
             flusher: dir.flusher.clone(),
             wal_limits: Limits::default(),
-            bypass: crate::flow::Tuning::DEFAULT.bypass,
+            bypass: kq_flow::Tuning::DEFAULT.bypass,
             tasks,
             jobs: 1,
         }

@@ -13,15 +13,15 @@ use super::detach::DetachedMemory;
 use super::job::SharedJob;
 use super::watch::{Head, Queue};
 use super::write::WriteJob;
-use crate::log::{Compacted, Disk, DiskError, DiskResult};
-use crate::memory::{MemoryLimit, Pool};
-use crate::planted::Flaw;
-use crate::step::Effect;
-use crate::types::{LogId, META_LOG, Millis, Offset};
+use kq_base::limits::{MemoryLimit, Pool};
+use kq_base::simulation::Flaw;
+use kq_base::types::{LogId, META_LOG, Millis, Offset};
+use kq_log::{Compacted, Disk, DiskError, DiskResult};
+use kq_step::Effect;
 use std::collections::{BTreeMap, VecDeque};
 
 /// The logs that wait for a job.
-pub(super) struct InFlightJobs<D: Disk> {
+pub(crate) struct InFlightJobs<D: Disk> {
     by_log: BTreeMap<LogId, InFlightJob<D>>,
     last_id: u64,
     unshared_bytes: usize,
@@ -34,7 +34,7 @@ pub(super) struct InFlightJobs<D: Disk> {
 }
 
 /// A log's job, and the operations that wait for it.
-pub(super) struct InFlightJob<D: Disk> {
+pub(crate) struct InFlightJob<D: Disk> {
     id: u64,
     since: Millis,
     pub generation: u32,
@@ -42,14 +42,14 @@ pub(super) struct InFlightJob<D: Disk> {
     pub queued: VecDeque<Operation>,
 }
 
-pub(super) enum Awaited<D: Disk> {
+pub(crate) enum Awaited<D: Disk> {
     Write(SharedJob<WriteJob<D>>),
     Roll,
     Promotion,
 }
 
 /// An operation that must follow the earlier ones of its log.
-pub(super) enum Operation {
+pub(crate) enum Operation {
     /// Batches of one generation; at least one.
     Appends(Vec<PendingAppend<'static>>),
     Sync {
@@ -109,54 +109,54 @@ impl<D: Disk> Default for InFlightJobs<D> {
 }
 
 impl<D: Disk> InFlightJobs<D> {
-    pub fn now(&self) -> Millis {
+    pub(crate) fn now(&self) -> Millis {
         self.now
     }
 
-    pub fn set_now(&mut self, now: Millis) {
+    pub(crate) fn set_now(&mut self, now: Millis) {
         self.now = now;
     }
 
-    pub fn last_pass(&self) -> Millis {
+    pub(crate) fn last_pass(&self) -> Millis {
         self.last_pass
     }
 
-    pub fn set_last_pass(&mut self, now: Millis) {
+    pub(crate) fn set_last_pass(&mut self, now: Millis) {
         self.last_pass = now;
     }
 
     /// The size of the queued batches that lie in no [shared](super::Pass::share) buffer.
-    pub fn unshared_bytes(&self) -> usize {
+    pub(crate) fn unshared_bytes(&self) -> usize {
         self.unshared_bytes
     }
 
-    pub fn contains(&self, log: LogId) -> bool {
+    pub(crate) fn contains(&self, log: LogId) -> bool {
         self.by_log.contains_key(&log)
     }
 
     /// Whether the log still waits for job `id`. The event loop may have finished that job already.
-    pub fn awaits(&self, log: LogId, id: u64) -> bool {
+    pub(crate) fn awaits(&self, log: LogId, id: u64) -> bool {
         self.by_log.get(&log).is_some_and(|pending| pending.id == id)
     }
 
     /// Whether an event loop without writers must wait for a roll. Nothing else slows an `acks=0` producer there.
-    pub fn is_over_limit(&self, memory: MemoryLimit) -> bool {
+    pub(crate) fn is_over_limit(&self, memory: MemoryLimit) -> bool {
         self.unshared_bytes > memory.of(Pool::CopiedBatches)
     }
 
     /// Whether a log has queued nothing but appends and syncs, which concern only its own directory.
-    pub fn has_only_appends(&self, log: LogId) -> bool {
+    pub(crate) fn has_only_appends(&self, log: LogId) -> bool {
         let is_plain = |operation: &Operation| matches!(operation, Operation::Appends(_) | Operation::Sync { .. });
         self.by_log.get(&log).is_none_or(|pending| pending.queued.iter().all(is_plain))
     }
 
-    pub fn next_id(&mut self) -> u64 {
+    pub(crate) fn next_id(&mut self) -> u64 {
         self.last_id += 1;
         self.last_id
     }
 
     /// Starts to queue a log's operations. Returns the id that the job has to report.
-    pub fn begin(&mut self, log: LogId, generation: u32, job: Awaited<D>) -> u64 {
+    pub(crate) fn begin(&mut self, log: LogId, generation: u32, job: Awaited<D>) -> u64 {
         let id = self.next_id();
         let earlier =
             self.by_log.insert(log, InFlightJob { id, since: self.now, generation, job, queued: VecDeque::new() });
@@ -166,7 +166,7 @@ impl<D: Disk> InFlightJobs<D> {
 
     /// Returns the operation if it may run now. Otherwise it is queued until the log's job is done.
     #[must_use]
-    pub fn admit(&mut self, log: LogId, operation: Operation) -> Option<Operation> {
+    pub(crate) fn admit(&mut self, log: LogId, operation: Operation) -> Option<Operation> {
         let Some(pending) = self.by_log.get_mut(&log) else { return Some(operation) };
         if Flaw::SyncOvertakesWrite.is_planted()
             && matches!((&pending.job, &operation), (Awaited::Write(_), Operation::Sync { .. }))
@@ -178,12 +178,12 @@ impl<D: Disk> InFlightJobs<D> {
     }
 
     /// Stops queuing a log's operations. The caller runs them in order, until one starts the next job.
-    pub fn end(&mut self, log: LogId) -> Option<InFlightJob<D>> {
+    pub(crate) fn end(&mut self, log: LogId) -> Option<InFlightJob<D>> {
         self.by_log.remove(&log)
     }
 
     /// Takes released operations back if the log has a job again. Returns false if it has none.
-    pub fn requeue(&mut self, log: LogId, released: &mut VecDeque<Operation>) -> bool {
+    pub(crate) fn requeue(&mut self, log: LogId, released: &mut VecDeque<Operation>) -> bool {
         let Some(pending) = self.by_log.get_mut(&log) else { return false };
         // What is queued already is the rest of the operation that started the job.
         while let Some(operation) = pending.queued.pop_back() {
@@ -197,29 +197,29 @@ impl<D: Disk> InFlightJobs<D> {
     }
 
     /// The next log whose job has to be finished at shutdown. Drops its operations that do not run then.
-    pub fn next_at_shutdown(&mut self) -> Option<LogId> {
+    pub(crate) fn next_at_shutdown(&mut self) -> Option<LogId> {
         let (&log, pending) = self.by_log.iter_mut().next()?;
         pending.queued.retain(Operation::runs_at_shutdown);
         Some(log)
     }
 
     /// Like [`InFlightJobs::begin`], for a roll that counts as slow after `slow_ms`.
-    pub fn begin_roll(&mut self, log: LogId, generation: u32, slow_ms: Millis) -> u64 {
+    pub(crate) fn begin_roll(&mut self, log: LogId, generation: u32, slow_ms: Millis) -> u64 {
         self.check_rolls_at.get_or_insert(self.now + slow_ms);
         self.begin(log, generation, Awaited::Roll)
     }
 
     /// When [`InFlightJobs::take_rolls_to_check`] is due.
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.check_rolls_at
     }
 
-    pub fn check_rolls_by(&mut self, due: Millis) {
+    pub(crate) fn check_rolls_by(&mut self, due: Millis) {
         self.check_rolls_at = Some(self.check_rolls_at.map_or(due, |at| at.min(due)));
     }
 
     /// If a check is due: the rolls that may be postponed, each with the time at which it began.
-    pub fn take_rolls_to_check(&mut self, now: Millis) -> Vec<(LogId, Millis)> {
+    pub(crate) fn take_rolls_to_check(&mut self, now: Millis) -> Vec<(LogId, Millis)> {
         if self.check_rolls_at.take_if(|at| *at <= now).is_none() {
             return Vec::new();
         }
@@ -228,14 +228,14 @@ impl<D: Disk> InFlightJobs<D> {
     }
 
     /// Takes batches out of their pass. Their memory is counted until [`InFlightJobs::release_batches`].
-    pub fn take_batches(&mut self, batches: &mut [PendingAppend<'_>], buffers: &mut Buffers<'_>) -> Operation {
+    pub(crate) fn take_batches(&mut self, batches: &mut [PendingAppend<'_>], buffers: &mut Buffers<'_>) -> Operation {
         let kept: Vec<PendingAppend<'static>> = batches.iter_mut().map(|append| append.keep(buffers)).collect();
         self.unshared_bytes += kept.iter().map(PendingAppend::unshared_bytes).sum::<usize>();
         Operation::Appends(kept)
     }
 
     /// The writes and rolls that are queued or running.
-    pub fn jobs(&self) -> impl Iterator<Item = (LogId, Queue, Head)> {
+    pub(crate) fn jobs(&self) -> impl Iterator<Item = (LogId, Queue, Head)> {
         self.by_log.iter().filter_map(|(log, pending)| {
             let queue = match pending.job {
                 Awaited::Write(_) => Queue::Writes,
@@ -247,7 +247,7 @@ impl<D: Disk> InFlightJobs<D> {
     }
 
     /// [Detaches](super::detach) the batches of stalled logs, except those of a write that is running.
-    pub fn detach(&mut self, memory: &DetachedMemory, is_stalled: impl Fn(LogId) -> bool) {
+    pub(crate) fn detach(&mut self, memory: &DetachedMemory, is_stalled: impl Fn(LogId) -> bool) {
         for (_, pending) in self.by_log.iter_mut().filter(|(log, _)| is_stalled(**log)) {
             if let Awaited::Write(write) = &pending.job {
                 write.if_queued(|job| job.detach(memory));
@@ -260,7 +260,7 @@ impl<D: Disk> InFlightJobs<D> {
         }
     }
 
-    pub fn release_batches(&mut self, batches: &[PendingAppend<'_>]) {
+    pub(crate) fn release_batches(&mut self, batches: &[PendingAppend<'_>]) {
         self.unshared_bytes -= batches.iter().map(PendingAppend::unshared_bytes).sum::<usize>();
     }
 }

@@ -4,9 +4,9 @@
 //! reported instead, if dropping one operation costs users less than stopping the broker.
 
 use super::StorageOutput;
-use crate::event::Level;
-use crate::log::Disk;
-use crate::types::LogId;
+use kq_base::event::Level;
+use kq_base::types::LogId;
+use kq_log::Disk;
 
 impl<D: Disk> StorageOutput<D> {
     /// Logs an error, after which the caller goes on. In unit tests and in the simulator, which needs the feature

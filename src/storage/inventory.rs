@@ -3,9 +3,9 @@
 //! Those that were found at startup are unopened until the node asks for them. A node may stop before it knows its
 //! topics, so the checkpoints keep their entries meanwhile.
 
-use crate::collections::CollectMap;
-use crate::log::checkpoint::Offsets;
-use crate::log::parse_dir_name;
+use kq_base::collections::CollectMap;
+use kq_log::checkpoint::Offsets;
+use kq_log::parse_dir_name;
 use std::collections::BTreeSet;
 
 pub(super) struct Inventory {
@@ -14,49 +14,49 @@ pub(super) struct Inventory {
 }
 
 impl Inventory {
-    pub fn new(found: BTreeSet<String>) -> Inventory {
+    pub(crate) fn new(found: BTreeSet<String>) -> Inventory {
         Inventory { log_count: found.len(), unopened: found }
     }
 
-    pub fn unopened(&self) -> &BTreeSet<String> {
+    pub(crate) fn unopened(&self) -> &BTreeSet<String> {
         &self.unopened
     }
 
     /// The number of logs, opened or not. During a promotion, a log counts in both directories.
-    pub fn log_count(&self) -> usize {
+    pub(crate) fn log_count(&self) -> usize {
         self.log_count
     }
 
     /// The entries of `offsets` for the unopened logs.
-    pub fn of_unopened(&self, offsets: &Offsets) -> Offsets {
+    pub(crate) fn of_unopened(&self, offsets: &Offsets) -> Offsets {
         let keys = self.unopened.iter().filter_map(|name| parse_dir_name(name));
         let keys = keys.map(|(topic, partition)| (topic.to_owned(), partition));
         keys.filter_map(|key| offsets.get(&key).map(|offset| (key, *offset))).collect_map()
     }
 
     /// Takes a partition directory to open, rename or delete it. Returns false if it was not unopened.
-    pub fn claim(&mut self, name: &str) -> bool {
+    pub(crate) fn claim(&mut self, name: &str) -> bool {
         self.unopened.remove(name)
     }
 
     /// Takes back a claimed directory that belongs to another topic.
-    pub fn unclaim(&mut self, name: String) {
+    pub(crate) fn unclaim(&mut self, name: String) {
         self.unopened.insert(name);
     }
 
-    pub fn on_log_created(&mut self) {
+    pub(crate) fn on_log_created(&mut self) {
         self.log_count += 1;
     }
 
     /// A log is being promoted here. It replaces an unopened directory of the same name.
-    pub fn on_log_moved_in(&mut self, name: &str) {
+    pub(crate) fn on_log_moved_in(&mut self, name: &str) {
         if !self.claim(name) {
             self.log_count += 1;
         }
     }
 
     /// A log was deleted, or has moved away.
-    pub fn on_log_removed(&mut self) {
+    pub(crate) fn on_log_removed(&mut self) {
         self.log_count = self.log_count.saturating_sub(1);
     }
 }

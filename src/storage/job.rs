@@ -4,8 +4,7 @@ use super::compaction::{CompactJob, CompactResult};
 use super::delete::{DirRemoval, DiscardJob};
 use super::flush::{FlushJob, FlushResult};
 use super::lookup::Lookup;
-use super::moves::PromoteJob;
-use super::moves::{CopyJob, FutureLog};
+use super::moves::{CopyJob, FutureLog, PromoteJob};
 use super::open::OpenRequest;
 use super::read_job::ReadJob;
 use super::reads;
@@ -16,13 +15,11 @@ use super::set_aside::{SetAsideJob, SetAsideResult};
 use super::truncate::TruncatedLog;
 use super::wal::{BackgroundJob, BackgroundResult};
 use super::write::WriteJob;
-use crate::event::QueryResult;
-use crate::event::StorageError;
-use crate::log::{CheckpointWrite, Disk, DiskResult, PendingRoll, Transfer};
-use crate::record::inspect::LogValidator;
-use crate::record::job::{RecordJob, RecordJobResult};
-use crate::types::FileRange;
-use crate::types::LogId;
+use kq_base::event::{QueryResult, StorageError};
+use kq_base::record::inspect::LogValidator;
+use kq_base::record::job::{RecordJob, RecordJobResult};
+use kq_base::types::{FileRange, LogId};
+use kq_log::{CheckpointWrite, Disk, DiskResult, PendingRoll, Transfer};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The queue that a job belongs to. The numbers are log directory indexes.
@@ -62,7 +59,6 @@ pub struct Job<D: Disk> {
 
 /// What a driver needs to know to schedule a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct WriteInfo {
     /// The index of the log directory.
     pub dir: usize,
@@ -72,7 +68,7 @@ pub struct WriteInfo {
 }
 
 /// Work for a [`SharedJob`].
-pub(super) trait Blocking {
+pub(crate) trait Blocking {
     type Output;
 
     fn run(self) -> Self::Output;
@@ -80,7 +76,7 @@ pub(super) trait Blocking {
 
 /// A job that runs once: on its worker, or on the event loop if that needs the result first. The log manager keeps the
 /// result, so a driver may drop the completion at shutdown.
-pub(super) struct SharedJob<J: Blocking>(Arc<Mutex<JobState<J>>>);
+pub(crate) struct SharedJob<J: Blocking>(Arc<Mutex<JobState<J>>>);
 
 struct JobState<J: Blocking> {
     job: Option<J>,
@@ -94,12 +90,12 @@ impl<J: Blocking> Clone for SharedJob<J> {
 }
 
 impl<J: Blocking> SharedJob<J> {
-    pub fn new(job: J) -> Self {
+    pub(crate) fn new(job: J) -> Self {
         SharedJob(Arc::new(Mutex::new(JobState { job: Some(job), result: None })))
     }
 
     /// Does the work, or waits for the thread that is doing it.
-    pub fn run(&self) {
+    pub(crate) fn run(&self) {
         let mut state = self.lock();
         if let Some(job) = state.job.take() {
             state.result = Some(job.run());
@@ -107,12 +103,12 @@ impl<J: Blocking> SharedJob<J> {
     }
 
     /// Drops the work, or waits for the thread that is doing it.
-    pub fn cancel(&self) {
+    pub(crate) fn cancel(&self) {
         self.lock().job = None;
     }
 
     /// Changes the work unless it has begun. Does not block.
-    pub fn if_queued(&self, change: impl FnOnce(&mut J)) {
+    pub(crate) fn if_queued(&self, change: impl FnOnce(&mut J)) {
         if let Ok(mut state) = self.0.try_lock()
             && let Some(job) = &mut state.job
         {
@@ -120,7 +116,7 @@ impl<J: Blocking> SharedJob<J> {
         }
     }
 
-    pub fn into_result(self) -> J::Output {
+    pub(crate) fn into_result(self) -> J::Output {
         self.run();
         let result = self.lock().result.take();
         result.expect("a job has one result")
@@ -131,7 +127,7 @@ impl<J: Blocking> SharedJob<J> {
     }
 }
 
-pub(super) enum Work<D: Disk> {
+pub(crate) enum Work<D: Disk> {
     Write { info: WriteInfo, id: u64, job: SharedJob<WriteJob<D>> },
     Flush(FlushJob<D>),
     WriteAhead(Box<BackgroundJob<D>>),
@@ -158,7 +154,7 @@ pub(super) enum Work<D: Disk> {
 /// The result of a job, for [`StorageManager::complete`](super::StorageManager::complete).
 pub struct JobResult<D: Disk>(pub(super) Outcome<D>);
 
-pub(super) enum Outcome<D: Disk> {
+pub(crate) enum Outcome<D: Disk> {
     Opened(Box<OpenResult<D>>),
     /// The directory with the log's name belongs to another topic, and the log has not been created.
     Foreign {
@@ -303,10 +299,10 @@ impl<D: Disk> JobResult<D> {
     }
 
     /// The result is empty unless the job was a round of group commit.
-    pub fn round_size(&self) -> crate::flow::RoundSize {
+    pub fn round_size(&self) -> kq_flow::RoundSize {
         let Outcome::Flushed(result) = &self.0 else { return Default::default() };
         let written_logs = result.wal.as_ref().map_or(0, |wal| wal.logs);
-        crate::flow::RoundSize { synced_logs: result.synced.len(), written_logs }
+        kq_flow::RoundSize { synced_logs: result.synced.len(), written_logs }
     }
 
     /// For a round of group commit: the directory index and the duration in microseconds.

@@ -7,9 +7,9 @@ use super::in_flight::Operation;
 use super::job::{Work, Worker};
 use super::sync::sync_if_dirty;
 use super::write::write_side_files;
-use crate::log::{Disk, DiskErrorKind, DiskResult};
-use crate::step::Input;
-use crate::types::{LogId, META_LOG, Millis};
+use kq_base::types::{LogId, META_LOG, Millis};
+use kq_log::{Disk, DiskErrorKind, DiskResult};
+use kq_step::Input;
 use std::collections::VecDeque;
 
 /// The distance between two checkpoints of a log.
@@ -29,16 +29,16 @@ pub(super) struct CheckpointQueue {
 }
 
 impl CheckpointQueue {
-    pub fn recovery_points_recorded(&mut self) {
+    pub(crate) fn recovery_points_recorded(&mut self) {
         self.awaits_recovery_points = false;
     }
 
-    pub fn write_done(&mut self, now: Millis) {
+    pub(crate) fn write_done(&mut self, now: Millis) {
         self.is_writing = false;
         self.pause_end = now + PAUSE_MS;
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         if !self.logs.is_empty() && !self.is_writing && !self.awaits_recovery_points {
             Some(self.pause_end)
         } else {

@@ -10,13 +10,13 @@ use super::loss::Loss;
 use super::moves::DeferredMove;
 use super::open::OpenRequest;
 use super::start_reasons::KnownStart;
-use crate::event::{LogName, Opened, StorageError};
-use crate::log::{CopyRing, Disk, Log};
-use crate::planted::Flaw;
-use crate::types::{LogId, Offset};
+use kq_base::event::{LogName, Opened, StorageError};
+use kq_base::simulation::Flaw;
+use kq_base::types::{LogId, Offset};
+use kq_log::{CopyRing, Disk, Log};
 use std::collections::BTreeSet;
 
-pub(super) struct Logs<D: Disk> {
+pub(crate) struct Logs<D: Disk> {
     /// Indexed by [`LogId`].
     entries: Vec<Option<Box<Entry<D>>>>,
     /// Number of recovered logs that wait for their first sync.
@@ -27,7 +27,7 @@ pub(super) struct Logs<D: Disk> {
     copies: CopyRing,
 }
 
-pub(super) struct Entry<D: Disk> {
+pub(crate) struct Entry<D: Disk> {
     generation: u32,
     name: LogName,
     dir: usize,
@@ -53,61 +53,61 @@ pub(super) struct Entry<D: Disk> {
 
 /// The state.
 impl<D: Disk> Entry<D> {
-    pub fn generation(&self) -> u32 {
+    pub(crate) fn generation(&self) -> u32 {
         self.generation
     }
 
-    pub fn name(&self) -> &LogName {
+    pub(crate) fn name(&self) -> &LogName {
         &self.name
     }
 
     /// The index of the log's directory.
-    pub fn dir(&self) -> usize {
+    pub(crate) fn dir(&self) -> usize {
         self.dir
     }
 
     /// `None` unless the log is open.
-    pub fn log(&self) -> Option<&Log<D>> {
+    pub(crate) fn log(&self) -> Option<&Log<D>> {
         self.log.as_ref()
     }
 
-    pub fn log_mut(&mut self) -> Option<&mut Log<D>> {
+    pub(crate) fn log_mut(&mut self) -> Option<&mut Log<D>> {
         self.log.as_mut()
     }
 
     /// Whether a job is opening, truncating or promoting the log.
-    pub fn is_in_job(&self) -> bool {
+    pub(crate) fn is_in_job(&self) -> bool {
         self.in_job
     }
 
     /// Whether a start could find the log in `dir`. A crash during a promotion may leave it in either directory.
-    pub fn may_be_in(&self, dir: usize) -> bool {
+    pub(crate) fn may_be_in(&self, dir: usize) -> bool {
         self.dir == dir || self.leaving == Some(dir)
     }
 
     /// Counts the promotions, which reopen the log within a generation.
-    pub fn promotions(&self) -> u32 {
+    pub(crate) fn promotions(&self) -> u32 {
         self.promotions
     }
 
     /// The checkpointed log start offset. The log is reopened with it, and the checkpoint keeps it meanwhile.
-    pub fn checkpointed_start(&self) -> Option<Offset> {
+    pub(crate) fn checkpointed_start(&self) -> Option<Offset> {
         self.checkpointed_start
     }
 
     /// The recovery point that the checkpoint keeps while the log is not open, so that an interrupted startup does not
     /// make the next one scan the whole log.
-    pub fn kept_recovery_point(&self) -> Option<Offset> {
+    pub(crate) fn kept_recovery_point(&self) -> Option<Offset> {
         self.kept_recovery_point
     }
 
     /// Whether the result of the log's recovery is [withheld](Logs::withhold_recovery) from the node.
-    pub fn is_recovery_withheld(&self) -> bool {
+    pub(crate) fn is_recovery_withheld(&self) -> bool {
         self.unsynced_recovery.is_some()
     }
 
     /// Whether the log's records could vanish with its directory, and leave no trace.
-    pub fn needs_checkpoint(&self) -> bool {
+    pub(crate) fn needs_checkpoint(&self) -> bool {
         let is_sole_replica = self.log.as_ref().is_some_and(|log| log.config().is_sole_replica);
         is_sole_replica
             && !self.is_checkpointed
@@ -119,7 +119,7 @@ impl<D: Disk> Entry<D> {
 /// The transitions.
 impl<D: Disk> Entry<D> {
     /// The entry of a log that is about to be opened. It is not `in_job` if its directory is offline.
-    pub fn new(
+    pub(crate) fn new(
         request: &OpenRequest,
         dir: usize,
         previous: Option<&Entry<D>>,
@@ -146,14 +146,14 @@ impl<D: Disk> Entry<D> {
     }
 
     /// The checkpointed offsets have turned out to describe another topic of the same name.
-    pub fn on_foreign_log_found(&mut self) {
+    pub(crate) fn on_foreign_log_found(&mut self) {
         self.checkpointed_start = None;
         self.kept_recovery_point = None;
     }
 
     /// A job has opened, truncated or promoted the log in `dir`, or has failed to. Returns the directory in which a
     /// promotion has left no copy: its source, or its target if the log was not moved.
-    pub fn on_job_done(&mut self, dir: usize, has_failed: bool) -> Option<usize> {
+    pub(crate) fn on_job_done(&mut self, dir: usize, has_failed: bool) -> Option<usize> {
         let other = self.leaving.take().map(|source| if dir == source { self.dir } else { source });
         self.in_job = false;
         self.dir = dir;
@@ -166,7 +166,7 @@ impl<D: Disk> Entry<D> {
     }
 
     /// Takes the log from its job.
-    pub fn install(&mut self, log: Log<D>, opened: &Opened) {
+    pub(crate) fn install(&mut self, log: Log<D>, opened: &Opened) {
         let recovery_point = self.kept_recovery_point.take().unwrap_or(0);
         self.loss.on_opened(opened, recovery_point);
         self.checkpointed_start = Some(opened.start);
@@ -174,13 +174,13 @@ impl<D: Disk> Entry<D> {
     }
 
     /// Takes the log out for good: it is deleted, opened again with a new entry, or closed at shutdown.
-    pub fn close(&mut self) -> Option<Log<D>> {
+    pub(crate) fn close(&mut self) -> Option<Log<D>> {
         self.log.take()
     }
 
     /// Begins a generation, and returns the log for the job that truncates it. The checkpoint keeps `recovery_point`
     /// meanwhile. If the log is not open or its directory is not usable, the log ends up closed.
-    pub fn begin_truncation(
+    pub(crate) fn begin_truncation(
         &mut self,
         generation: u32,
         recovery_point: Option<Offset>,
@@ -195,22 +195,22 @@ impl<D: Disk> Entry<D> {
         log
     }
 
-    pub fn on_truncation_failed(&mut self) {
+    pub(crate) fn on_truncation_failed(&mut self) {
         self.in_job = false;
     }
 
     /// A truncation has emptied the log, which now begins at `start`.
-    pub fn on_restarted(&mut self, start: Offset) {
+    pub(crate) fn on_restarted(&mut self, start: Offset) {
         self.checkpointed_start = Some(start);
     }
 
     /// The node asks for a promotion in this generation. Returns the previous generation.
-    pub fn on_promotion_requested(&mut self, generation: u32) -> u32 {
+    pub(crate) fn on_promotion_requested(&mut self, generation: u32) -> u32 {
         std::mem::replace(&mut self.generation, generation)
     }
 
     /// Returns the log for the job that replaces it with its copy in `target`.
-    pub fn begin_promotion(&mut self, target: usize) -> Log<D> {
+    pub(crate) fn begin_promotion(&mut self, target: usize) -> Log<D> {
         let log = self.log.take().expect("only an open log is promoted");
         self.leaving = Some(self.dir);
         self.dir = target;
@@ -221,60 +221,60 @@ impl<D: Disk> Entry<D> {
     }
 
     /// A round has written this log start offset.
-    pub fn on_start_checkpointed(&mut self, start: Offset) {
+    pub(crate) fn on_start_checkpointed(&mut self, start: Offset) {
         self.checkpointed_start = self.checkpointed_start.max(Some(start));
     }
 
     /// A round has written a recovery point above 0.
-    pub fn on_first_sync_checkpointed(&mut self) {
+    pub(crate) fn on_first_sync_checkpointed(&mut self) {
         self.is_checkpointed = true;
     }
 }
 
 impl<D: Disk> Logs<D> {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Logs { entries: Vec::new(), awaiting_sync: 0, locked: BTreeSet::new(), copies: CopyRing::default() }
     }
 
-    pub fn get(&self, log: LogId) -> Option<&Entry<D>> {
+    pub(crate) fn get(&self, log: LogId) -> Option<&Entry<D>> {
         self.entries.get(log.0 as usize)?.as_deref()
     }
 
-    pub fn get_mut(&mut self, log: LogId) -> Option<&mut Entry<D>> {
+    pub(crate) fn get_mut(&mut self, log: LogId) -> Option<&mut Entry<D>> {
         self.entries.get_mut(log.0 as usize)?.as_deref_mut()
     }
 
-    pub fn log_mut(&mut self, log: LogId) -> Option<&mut Log<D>> {
+    pub(crate) fn log_mut(&mut self, log: LogId) -> Option<&mut Log<D>> {
         self.get_mut(log)?.log.as_mut()
     }
 
     /// The index of a log's directory.
-    pub fn dir_of(&self, log: LogId) -> Option<usize> {
+    pub(crate) fn dir_of(&self, log: LogId) -> Option<usize> {
         self.get(log).map(|entry| entry.dir)
     }
 
-    pub fn entries(&self) -> impl Iterator<Item = &Entry<D>> {
+    pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry<D>> {
         self.entries.iter().filter_map(|entry| entry.as_deref())
     }
 
-    pub fn entries_mut(&mut self) -> impl Iterator<Item = &mut Entry<D>> {
+    pub(crate) fn entries_mut(&mut self) -> impl Iterator<Item = &mut Entry<D>> {
         self.entries.iter_mut().filter_map(|entry| entry.as_deref_mut())
     }
 
-    pub fn with_ids(&self) -> impl Iterator<Item = (LogId, &Entry<D>)> {
+    pub(crate) fn with_ids(&self) -> impl Iterator<Item = (LogId, &Entry<D>)> {
         (0..).map(LogId).zip(&self.entries).filter_map(|(id, entry)| Some((id, entry.as_deref()?)))
     }
 
-    pub fn with_ids_mut(&mut self) -> impl Iterator<Item = (LogId, &mut Entry<D>)> {
+    pub(crate) fn with_ids_mut(&mut self) -> impl Iterator<Item = (LogId, &mut Entry<D>)> {
         (0..).map(LogId).zip(&mut self.entries).filter_map(|(id, entry)| Some((id, entry.as_deref_mut()?)))
     }
 
     /// Every open log, with the index of its directory.
-    pub fn open_logs(&self) -> impl Iterator<Item = (LogId, usize, &Log<D>)> {
+    pub(crate) fn open_logs(&self) -> impl Iterator<Item = (LogId, usize, &Log<D>)> {
         self.open_logs_from(LogId(0))
     }
 
-    pub fn open_logs_from(&self, first: LogId) -> impl Iterator<Item = (LogId, usize, &Log<D>)> {
+    pub(crate) fn open_logs_from(&self, first: LogId) -> impl Iterator<Item = (LogId, usize, &Log<D>)> {
         (first.0..).zip(self.entries.get(first.0 as usize..).unwrap_or_default()).filter_map(|(id, entry)| {
             let entry = entry.as_ref()?;
             Some((LogId(id), entry.dir, entry.log.as_ref()?))
@@ -285,7 +285,7 @@ impl<D: Disk> Logs<D> {
     ///
     /// An effect or a completion may arrive after its log was deleted, reopened or taken offline. The node learns of that
     /// separately, so work that needs no answer is dropped when this fails.
-    pub fn open_log(
+    pub(crate) fn open_log(
         &mut self,
         dirs: &[LogDir<D>],
         log: LogId,
@@ -307,7 +307,7 @@ impl<D: Disk> Logs<D> {
         }
     }
 
-    pub fn insert(&mut self, log: LogId, entry: Entry<D>) {
+    pub(crate) fn insert(&mut self, log: LogId, entry: Entry<D>) {
         let index = log.0 as usize;
         if self.entries.len() <= index {
             self.entries.resize_with(index + 1, || None);
@@ -316,55 +316,55 @@ impl<D: Disk> Logs<D> {
     }
 
     /// Removes the entry of a log that is about to be opened again.
-    pub fn take_for_reopening(&mut self, log: LogId) -> Option<Box<Entry<D>>> {
+    pub(crate) fn take_for_reopening(&mut self, log: LogId) -> Option<Box<Entry<D>>> {
         self.entries.get_mut(log.0 as usize)?.take()
     }
 
     /// Removes the entry of a deleted log.
-    pub fn remove(&mut self, log: LogId) -> Option<Box<Entry<D>>> {
+    pub(crate) fn remove(&mut self, log: LogId) -> Option<Box<Entry<D>>> {
         let entry = self.entries.get_mut(log.0 as usize)?.take()?;
         self.awaiting_sync -= usize::from(entry.unsynced_recovery.is_some());
         Some(entry)
     }
 
     /// The number of [withheld](Logs::withhold_recovery) results that were neither released nor deleted.
-    pub fn awaiting_sync(&self) -> usize {
+    pub(crate) fn awaiting_sync(&self) -> usize {
         self.awaiting_sync
     }
 
     /// Keeps the result of a log's recovery from the node until the recovered data is on disk.
-    pub fn withhold_recovery(&mut self, log: LogId, opened: Opened) {
+    pub(crate) fn withhold_recovery(&mut self, log: LogId, opened: Opened) {
         self.get_mut(log).expect("a recovered log has an entry").unsynced_recovery = Some(Box::new(opened));
         self.awaiting_sync += 1;
     }
 
     /// Takes the withheld result of that generation, after its sync.
-    pub fn release_recovery(&mut self, log: LogId, generation: u32) -> Option<Box<Opened>> {
+    pub(crate) fn release_recovery(&mut self, log: LogId, generation: u32) -> Option<Box<Opened>> {
         let opened = self.get_mut(log).filter(|entry| entry.generation == generation)?.unsynced_recovery.take()?;
         self.awaiting_sync -= 1;
         Some(opened)
     }
 
     /// Reserves a log's segments for one round of compaction or one copy. The lock outlasts a deletion of the log.
-    pub fn lock_segments(&mut self, log: LogId) {
+    pub(crate) fn lock_segments(&mut self, log: LogId) {
         self.locked.insert(log);
     }
 
-    pub fn unlock_segments(&mut self, log: LogId) {
+    pub(crate) fn unlock_segments(&mut self, log: LogId) {
         self.locked.remove(&log);
     }
 
-    pub fn are_segments_locked(&self, log: LogId) -> bool {
+    pub(crate) fn are_segments_locked(&self, log: LogId) -> bool {
         self.locked.contains(&log)
     }
 
     /// An open log, and the copies of recent writes.
-    pub fn with_copies(&mut self, log: LogId) -> Option<(&mut Log<D>, &mut CopyRing)> {
+    pub(crate) fn with_copies(&mut self, log: LogId) -> Option<(&mut Log<D>, &mut CopyRing)> {
         let open = self.entries.get_mut(log.0 as usize)?.as_mut()?.log.as_mut()?;
         Some((open, &mut self.copies))
     }
 
-    pub fn clear_copies(&mut self) {
+    pub(crate) fn clear_copies(&mut self) {
         self.copies.clear();
     }
 }

@@ -6,14 +6,14 @@ use super::context::Cx;
 use super::job::Outcome;
 use super::logs::Logs;
 use super::reads::LocateQuery;
-use crate::event::{DirUse, Read, StorageError};
-use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, FoundRecord, LogSnapshot, RecordSearch, TimeLookup};
-use crate::types::{LogId, Millis, Offset};
+use kq_base::event::{DirUse, Read, StorageError};
+use kq_base::types::{LogId, Millis, Offset};
+use kq_log::{Disk, DiskError, DiskErrorKind, DiskResult, FoundRecord, LogSnapshot, RecordSearch, TimeLookup};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// A read-only copy of an open log.
-pub(super) struct Snapshot<D: Disk> {
+pub(crate) struct Snapshot<D: Disk> {
     pub id: LogId,
     generation: u32,
     promotions: u32,
@@ -23,14 +23,14 @@ pub(super) struct Snapshot<D: Disk> {
 
 impl<D: Disk> Snapshot<D> {
     /// A snapshot of an open log, from the segment of offset `from` on.
-    pub fn take(cx: &mut Cx<'_, D>, id: LogId, from: Offset) -> Result<Snapshot<D>, StorageError> {
+    pub(crate) fn take(cx: &mut Cx<'_, D>, id: LogId, from: Offset) -> Result<Snapshot<D>, StorageError> {
         let (generation, promotions) = cx.entry(id).map_or((0, 0), |entry| (entry.generation(), entry.promotions()));
         let (dir, open) = cx.open_log(id, generation)?;
         Ok(Snapshot { id, generation, promotions, dir, log: open.segments.snapshot(from) })
     }
 
     /// Whether the log has changed since, so that what a job has verified in the snapshot no longer counts.
-    pub fn is_outdated(&self, logs: &Logs<D>) -> bool {
+    pub(crate) fn is_outdated(&self, logs: &Logs<D>) -> bool {
         logs.get(self.id).is_some_and(|entry| {
             (entry.generation(), entry.promotions()) != (self.generation, self.promotions)
                 || entry.log().is_some_and(|open| open.segments.was_rewritten_since(&self.log))
@@ -38,14 +38,14 @@ impl<D: Disk> Snapshot<D> {
     }
 
     /// Whether a promotion has begun since, so that the snapshot's files may be gone.
-    pub fn was_promoted(&self, logs: &Logs<D>) -> bool {
+    pub(crate) fn was_promoted(&self, logs: &Logs<D>) -> bool {
         logs.get(self.id)
             .is_some_and(|entry| entry.generation() == self.generation && entry.promotions() != self.promotions)
     }
 
     /// Gives the log the indexes that a job has loaded, and returns the damage that the job has found. Fails if the log
     /// was deleted, reopened or moved meanwhile.
-    pub fn adopt(&self, cx: &mut Cx<'_, D>) -> Result<Vec<Range<Offset>>, StorageError> {
+    pub(crate) fn adopt(&self, cx: &mut Cx<'_, D>) -> Result<Vec<Range<Offset>>, StorageError> {
         let was_promoted = self.was_promoted(cx.logs);
         let (dir, open) = cx.open_log(self.id, self.generation)?;
         if was_promoted || dir != self.dir || open.name() != self.log.name() {
@@ -58,22 +58,22 @@ impl<D: Disk> Snapshot<D> {
 
 /// A search for the first record at or after `timestamp`, or for the largest timestamp if that is `None`.
 #[derive(Clone, Copy)]
-pub(super) struct TimeQuery {
+pub(crate) struct TimeQuery {
     pub token: u64,
     pub timestamp: Option<Millis>,
     pub upto: Offset,
 }
 
-pub(super) enum Lookup<D: Disk> {
+pub(crate) enum Lookup<D: Disk> {
     /// Loads the cold reads of a fetch into the page cache.
     Locate { query: LocateQuery, cold: Vec<(Read, Snapshot<D>)>, ahead_bytes: u64 },
     /// Loads a cold read of the node's own into the page cache.
     Content { token: u64, read: Read, snapshot: Snapshot<D>, ahead_bytes: u64 },
     /// Searches a log by time, and sets `found`.
     Time { query: TimeQuery, snapshot: Snapshot<D>, found: DiskResult<Option<(Offset, Millis)>> },
-    /// Performs an [`Effect::FindRecord`](crate::step::Effect::FindRecord), and sets `found`.
+    /// Performs an [`Effect::FindRecord`](kq_step::Effect::FindRecord), and sets `found`.
     Record { token: u64, search: RecordSearch, snapshot: Snapshot<D>, found: DiskResult<Option<FoundRecord>> },
-    /// Loads the indexes that an [`Effect::Retain`](crate::step::Effect::Retain) needs.
+    /// Loads the indexes that an [`Effect::Retain`](kq_step::Effect::Retain) needs.
     Cleanup { snapshot: Snapshot<D>, clock: Millis, request: CleanRequest },
     /// Fills in the size of the file system of each of the first directories.
     Space { token: u64, dirs: Vec<DirUse>, disks: Vec<D> },
@@ -81,7 +81,7 @@ pub(super) enum Lookup<D: Disk> {
 
 impl<D: Disk> Lookup<D> {
     /// Whether the lookup or its completion reads `log` below the offset `end`.
-    pub fn reads_below(&self, log: LogId, end: Offset) -> bool {
+    pub(crate) fn reads_below(&self, log: LogId, end: Offset) -> bool {
         let overlaps = |read: &Read| read.log == log && read.offset < end;
         match self {
             Lookup::Locate { query, .. } => query.reads.iter().any(overlaps),
@@ -93,7 +93,7 @@ impl<D: Disk> Lookup<D> {
         }
     }
 
-    pub fn snapshots(&self) -> impl Iterator<Item = &Snapshot<D>> {
+    pub(crate) fn snapshots(&self) -> impl Iterator<Item = &Snapshot<D>> {
         let cold = match self {
             Lookup::Locate { cold, .. } => Some(cold),
             _ => None,
@@ -109,7 +109,7 @@ impl<D: Disk> Lookup<D> {
     }
 
     /// The reads that the job has loaded in vain, because their logs have changed meanwhile.
-    pub fn unverified_reads(&self, logs: &Logs<D>) -> Vec<Read> {
+    pub(crate) fn unverified_reads(&self, logs: &Logs<D>) -> Vec<Read> {
         match self {
             Lookup::Locate { cold, .. } => {
                 cold.iter().filter(|(_, snapshot)| snapshot.is_outdated(logs)).map(|(read, _)| *read).collect()
@@ -120,7 +120,7 @@ impl<D: Disk> Lookup<D> {
     }
 
     /// The directory that the lookup reads, if that is only one.
-    pub fn dir(&self) -> Option<usize> {
+    pub(crate) fn dir(&self) -> Option<usize> {
         match self {
             Lookup::Locate { cold, .. } => {
                 let dir = cold.first()?.1.dir;
@@ -132,7 +132,7 @@ impl<D: Disk> Lookup<D> {
     }
 
     /// Errors of a prefetch or an index load are dropped: the operation that follows meets and reports them.
-    pub fn run(mut self: Box<Self>) -> Outcome<D> {
+    pub(crate) fn run(mut self: Box<Self>) -> Outcome<D> {
         match &mut *self {
             Lookup::Locate { cold, ahead_bytes, .. } => {
                 for (read, snapshot) in cold {

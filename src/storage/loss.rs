@@ -3,13 +3,13 @@
 
 use super::context::Cx;
 use super::flush::Task;
-use crate::event::Opened;
-use crate::log::{DirEpoch, Disk, DiskErrorKind, DiskResult};
-use crate::types::{LogId, Offset};
+use kq_base::event::Opened;
+use kq_base::types::{LogId, Offset};
+use kq_log::{DirEpoch, Disk, DiskErrorKind, DiskResult};
 
 /// The flushed records that one log has lost.
 #[derive(Default)]
-pub(super) struct Loss {
+pub(crate) struct Loss {
     /// The log end offset, and the recovery point that proves the loss. The checkpoint keeps that recovery point until
     /// the log is written to.
     missing_range: Option<(Offset, Offset)>,
@@ -18,22 +18,22 @@ pub(super) struct Loss {
 
 impl Loss {
     /// Whether the log was found to lack flushed records when it was opened.
-    pub fn has_missing_records(&self) -> bool {
+    pub(crate) fn has_missing_records(&self) -> bool {
         self.missing_range.is_some()
     }
 
     /// Whether the node has asked to keep the evidence, because the loss is neither repaired nor accepted.
-    pub fn is_unresolved(&self) -> bool {
+    pub(crate) fn is_unresolved(&self) -> bool {
         self.is_unresolved
     }
 
     /// The recovery point to checkpoint for a log that ends at `end` and is synced up to `synced`.
-    pub fn recovery_point(&self, end: Offset, synced: Offset) -> Offset {
+    pub(crate) fn recovery_point(&self, end: Offset, synced: Offset) -> Offset {
         self.missing_range.filter(|range| range.0 == end).map_or(synced, |range| range.1)
     }
 
     /// `recovery_point` is the one that the checkpoint had before the log was opened.
-    pub fn on_opened(&mut self, opened: &Opened, recovery_point: Offset) {
+    pub(crate) fn on_opened(&mut self, opened: &Opened, recovery_point: Offset) {
         self.missing_range = if opened.damaged { Some((opened.end, recovery_point.max(opened.end + 1))) } else { None };
     }
 }
@@ -47,22 +47,22 @@ pub(super) struct EpochFile {
 }
 
 impl EpochFile {
-    pub fn new(found: Option<DirEpoch>) -> EpochFile {
+    pub(crate) fn new(found: Option<DirEpoch>) -> EpochFile {
         EpochFile { latest: found, is_due: false, written_epoch: None, has_outdated_logs: false }
     }
 
     /// As it was found, and then as the node wants it stored.
-    pub fn latest(&self) -> Option<&DirEpoch> {
+    pub(crate) fn latest(&self) -> Option<&DirEpoch> {
         self.latest.as_ref()
     }
 
     /// The broker epoch that this process has written.
-    pub fn written_epoch(&self) -> Option<i64> {
+    pub(crate) fn written_epoch(&self) -> Option<i64> {
         self.written_epoch
     }
 
     /// Whether that write has listed logs from an outdated copy of the directory.
-    pub fn has_outdated_logs(&self) -> bool {
+    pub(crate) fn has_outdated_logs(&self) -> bool {
         self.has_outdated_logs
     }
 }

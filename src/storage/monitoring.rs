@@ -1,9 +1,9 @@
 //! The metrics of the cleaner and the write-ahead logs, collected in slices of bounded size.
 
 use super::StorageManager;
-use crate::log::{Disk, Log};
-use crate::metrics::{self, Sink};
-use crate::types::{LogId, Millis};
+use kq_base::monitoring::metrics::{self, Sink};
+use kq_base::types::{LogId, Millis};
+use kq_log::{Disk, Log};
 
 /// The number of logs that one slice visits.
 const SLICE_LOGS_MAX: usize = 500;

@@ -10,11 +10,11 @@
 
 use super::flush::{LogOffset, Task};
 use super::recover::OpenJob;
-use crate::event::Opened;
-use crate::log::checkpoint::{HIGH_WATERMARKS, Offsets};
-use crate::log::start_reasons::StartReasons;
-use crate::log::{Disk, parse_dir_name};
-use crate::types::{LogId, Offset, Partition};
+use kq_base::event::Opened;
+use kq_base::types::{LogId, Offset, Partition};
+use kq_log::checkpoint::{HIGH_WATERMARKS, Offsets};
+use kq_log::start_reasons::StartReasons;
+use kq_log::{Disk, parse_dir_name};
 use std::collections::BTreeSet;
 
 /// A topic and a partition.
@@ -85,34 +85,34 @@ impl<D: Disk> Default for DueCheckpoints<D> {
 
 /// The state, and the writes of the files.
 impl<D: Disk> OffsetCheckpoints<D> {
-    pub fn new(stored: StoredOffsets, stale: BTreeSet<CheckpointKey>) -> Self {
+    pub(crate) fn new(stored: StoredOffsets, stale: BTreeSet<CheckpointKey>) -> Self {
         let due = DueCheckpoints::default();
         OffsetCheckpoints { stored, stale, due, is_writing_starts: false, postponed: Postponed::default() }
     }
 
-    pub fn stored(&self) -> &StoredOffsets {
+    pub(crate) fn stored(&self) -> &StoredOffsets {
         &self.stored
     }
 
     /// A log without a recorded high watermark has a single replica, and is never truncated.
-    pub fn recorded_high_watermark(&self, key: &CheckpointKey) -> Offset {
+    pub(crate) fn recorded_high_watermark(&self, key: &CheckpointKey) -> Offset {
         self.stored.high_watermarks.get(key).copied().unwrap_or(Offset::MAX)
     }
 
-    pub fn high_watermarks_task(&self) -> Task<D> {
+    pub(crate) fn high_watermarks_task(&self) -> Task<D> {
         Task::Checkpoint(HIGH_WATERMARKS, self.stored.high_watermarks.clone())
     }
 
-    pub fn request_recovery_points(&mut self) {
+    pub(crate) fn request_recovery_points(&mut self) {
         self.due.recovery_points = true;
     }
 
-    pub fn request_log_starts(&mut self) {
+    pub(crate) fn request_log_starts(&mut self) {
         self.due.log_starts = true;
     }
 
     /// The files for the next round. `None` if only advanced log start offsets are due, and must wait for earlier ones.
-    pub fn take_due(&mut self) -> Option<DueCheckpoints<D>> {
+    pub(crate) fn take_due(&mut self) -> Option<DueCheckpoints<D>> {
         let has_deletions = !self.due.deleted.is_empty() || !self.due.opens.is_empty();
         let has_other_files = self.due.recovery_points || self.due.log_starts || self.due.cleaner_offsets;
         if self.is_writing_starts && !has_deletions && !has_other_files {
@@ -133,30 +133,30 @@ impl<D: Disk> OffsetCheckpoints<D> {
     }
 
     /// A round has ended that had these `advanced` log start offsets.
-    pub fn on_round_done(&mut self, advanced: &[LogOffset]) {
+    pub(crate) fn on_round_done(&mut self, advanced: &[LogOffset]) {
         self.is_writing_starts &= advanced.is_empty();
     }
 
     /// A round could not write its checkpoints. The log start offsets in `advanced` are to be tried again.
-    pub fn on_write_failed(&mut self, advanced: Vec<LogOffset>) {
+    pub(crate) fn on_write_failed(&mut self, advanced: Vec<LogOffset>) {
         self.postponed.log_starts = true;
         self.postponed.advanced_starts.extend(advanced);
     }
 
     /// A round could not remove the entries of the deleted log of this name.
-    pub fn on_deletion_failed(&mut self, name: String) {
+    pub(crate) fn on_deletion_failed(&mut self, name: String) {
         self.postponed.deleted.push(name);
     }
 
     /// Makes the failed updates due again. A log start offset is dropped unless its log and generation `is_current`.
-    pub fn retry(&mut self, is_current: impl Fn(LogId, u32) -> bool) {
+    pub(crate) fn retry(&mut self, is_current: impl Fn(LogId, u32) -> bool) {
         let starts = std::mem::take(&mut self.postponed.advanced_starts).into_iter();
         self.due.advanced_starts.extend(starts.filter(|&(log, generation, _)| is_current(log, generation)));
         self.due.deleted.append(&mut self.postponed.deleted);
     }
 
     /// `log.flush.offset.checkpoint.interval.ms` has passed.
-    pub fn on_interval(&mut self) {
+    pub(crate) fn on_interval(&mut self) {
         self.due.recovery_points = true;
         self.due.log_starts |= std::mem::take(&mut self.postponed.log_starts);
     }
@@ -167,7 +167,7 @@ impl<D: Disk> OffsetCheckpoints<D> {
     /// Corrects the entries that contradict a log that was opened and ends at `end`. Returns the write that removes an
     /// earlier topic's high watermark, if there was one.
     #[must_use]
-    pub fn on_opened(&mut self, key: &CheckpointKey, opened: &Opened, end: Offset) -> Option<Task<D>> {
+    pub(crate) fn on_opened(&mut self, key: &CheckpointKey, opened: &Opened, end: Offset) -> Option<Task<D>> {
         let stored = &mut self.stored;
         let mut had_high_watermark = false;
         if end == 0 && !opened.damaged {
@@ -186,24 +186,24 @@ impl<D: Disk> OffsetCheckpoints<D> {
     }
 
     /// A sole replica has synced its first records.
-    pub fn on_first_sync(&mut self, synced: LogOffset) {
+    pub(crate) fn on_first_sync(&mut self, synced: LogOffset) {
         self.due.recovery_points = true;
         self.due.first_syncs.push(synced);
     }
 
-    pub fn on_start_advanced(&mut self, start: LogOffset) {
+    pub(crate) fn on_start_advanced(&mut self, start: LogOffset) {
         self.due.advanced_starts.push(start);
     }
 
     /// The next round removes the files of deleted segments. `is_checkpointed` is about their log's start offset.
-    pub fn on_sweep_queued(&mut self, is_checkpointed: bool) {
+    pub(crate) fn on_sweep_queued(&mut self, is_checkpointed: bool) {
         // The files must not go a round before their checkpoint.
         self.due.log_starts |= !is_checkpointed && !self.due.advanced_starts.is_empty();
         // There may then be space for a log start checkpoint that failed.
         self.due.log_starts |= std::mem::take(&mut self.postponed.log_starts);
     }
 
-    pub fn on_compacted(&mut self, key: CheckpointKey, cleaned_to: Offset) {
+    pub(crate) fn on_compacted(&mut self, key: CheckpointKey, cleaned_to: Offset) {
         self.stored.cleaner_offsets.insert(key, cleaned_to);
         self.due.cleaner_offsets = true;
     }
@@ -211,7 +211,7 @@ impl<D: Disk> OffsetCheckpoints<D> {
     /// A log is about to be truncated to `end`. Returns the write that lowers its high watermark, if that is needed:
     /// after a crash, a log that ends below it would count as damaged.
     #[must_use]
-    pub fn before_truncation(&mut self, key: &CheckpointKey, end: Offset) -> Option<Task<D>> {
+    pub(crate) fn before_truncation(&mut self, key: &CheckpointKey, end: Offset) -> Option<Task<D>> {
         self.due.recovery_points = true;
         let high_watermark = self.stored.high_watermarks.get_mut(key).filter(|offset| **offset > end)?;
         *high_watermark = end;
@@ -219,7 +219,7 @@ impl<D: Disk> OffsetCheckpoints<D> {
     }
 
     /// A log may have lost the records from `end` on. Those that replace them are not compacted.
-    pub fn on_tail_removed(&mut self, key: &CheckpointKey, end: Offset) {
+    pub(crate) fn on_tail_removed(&mut self, key: &CheckpointKey, end: Offset) {
         if let Some(cleaned_to) = self.stored.cleaner_offsets.get_mut(key).filter(|offset| **offset > end) {
             *cleaned_to = end;
             self.due.cleaner_offsets = true;
@@ -228,7 +228,7 @@ impl<D: Disk> OffsetCheckpoints<D> {
 
     /// Replaces all high watermarks. Returns their write, unless they are unchanged.
     #[must_use]
-    pub fn replace_high_watermarks(&mut self, offsets: Offsets) -> Option<Task<D>> {
+    pub(crate) fn replace_high_watermarks(&mut self, offsets: Offsets) -> Option<Task<D>> {
         if self.stored.high_watermarks == offsets {
             return None;
         }
@@ -240,7 +240,7 @@ impl<D: Disk> OffsetCheckpoints<D> {
 /// Logs that leave the directory, and the reuse of their names.
 impl<D: Disk> OffsetCheckpoints<D> {
     /// Drops a log's entries except its high watermark, so that a later log of the same name does not inherit them.
-    pub fn drop_entries(&mut self, key: &CheckpointKey) {
+    pub(crate) fn drop_entries(&mut self, key: &CheckpointKey) {
         let stored = &mut self.stored;
         stored.start_reasons.remove(key);
         let files = [&mut stored.recovery_points, &mut stored.log_starts, &mut stored.cleaner_offsets];
@@ -250,19 +250,19 @@ impl<D: Disk> OffsetCheckpoints<D> {
     }
 
     /// The files are rewritten before another log of this name is created.
-    pub fn rewrite_before_reuse(&mut self, key: CheckpointKey) {
+    pub(crate) fn rewrite_before_reuse(&mut self, key: CheckpointKey) {
         self.stale.insert(key);
     }
 
     /// Drops all entries of a name, because they describe no log that is here.
-    pub fn invalidate(&mut self, key: CheckpointKey) {
+    pub(crate) fn invalidate(&mut self, key: CheckpointKey) {
         self.drop_entries(&key);
         self.stored.high_watermarks.remove(&key);
         self.stale.insert(key);
     }
 
     /// Invalidates the entries of a new log's name, if they are those of a partition that was never flushed here.
-    pub fn invalidate_if_orphaned(&mut self, key: &CheckpointKey) {
+    pub(crate) fn invalidate_if_orphaned(&mut self, key: &CheckpointKey) {
         let StoredOffsets { recovery_points, log_starts, cleaner_offsets, high_watermarks, .. } = &self.stored;
         let has = |offsets: &Offsets| offsets.get(key).is_some_and(|offset| *offset > 0);
         if !has(recovery_points) && [log_starts, cleaner_offsets, high_watermarks].into_iter().any(has) {
@@ -271,12 +271,12 @@ impl<D: Disk> OffsetCheckpoints<D> {
     }
 
     /// A deleted log's directory, which had this name, has been renamed.
-    pub fn on_deleted(&mut self, name: String) {
+    pub(crate) fn on_deleted(&mut self, name: String) {
         self.due.deleted.push(name);
     }
 
     /// A move has taken a log or a future log away, or is about to bring one.
-    pub fn on_moved(&mut self, key: &CheckpointKey) {
+    pub(crate) fn on_moved(&mut self, key: &CheckpointKey) {
         self.drop_entries(key);
         self.stored.high_watermarks.remove(key);
         self.due.log_starts = true;
@@ -284,7 +284,7 @@ impl<D: Disk> OffsetCheckpoints<D> {
         self.due.cleaner_offsets = true;
     }
 
-    pub fn on_renamed_to_stray(&mut self, key: &CheckpointKey) {
+    pub(crate) fn on_renamed_to_stray(&mut self, key: &CheckpointKey) {
         self.drop_entries(key);
         self.due.recovery_points = true;
         self.due.log_starts = true;
@@ -292,7 +292,7 @@ impl<D: Disk> OffsetCheckpoints<D> {
 
     /// Returns the job if it may run now. Otherwise it follows the round that removes the stale entries of its name.
     #[must_use]
-    pub fn admit_open(&mut self, key: &CheckpointKey, job: Box<OpenJob<D>>) -> Option<Box<OpenJob<D>>> {
+    pub(crate) fn admit_open(&mut self, key: &CheckpointKey, job: Box<OpenJob<D>>) -> Option<Box<OpenJob<D>>> {
         if self.stale.contains(key) && job.is_empty_by_checkpoints() {
             self.due.opens.push(job);
             return None;
@@ -301,7 +301,7 @@ impl<D: Disk> OffsetCheckpoints<D> {
     }
 
     /// The round that such a job has waited for has succeeded.
-    pub fn on_stale_entries_removed(&mut self, key: &CheckpointKey) {
+    pub(crate) fn on_stale_entries_removed(&mut self, key: &CheckpointKey) {
         self.stale.remove(key);
     }
 }

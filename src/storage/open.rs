@@ -18,20 +18,19 @@ use super::roll::reserve_metadata_space;
 use super::set_aside::list_strays;
 use super::start_reasons::record_found_start;
 use super::{LogDir, checkpoint_key, storage_error};
-use crate::event::{Level, LogName, Opened, StorageError};
-use crate::log::{Checks, DiskErrorKind};
-use crate::log::{Disk, Log, LogConfig, Opening, aside_dir_name};
-use crate::removal::Cause;
-use crate::step::{Findings, Input};
-use crate::types::{LogId, META_LOG, Millis, Offset};
+use kq_base::event::{Level, LogName, Opened, StorageError};
+use kq_base::types::{LogId, META_LOG, Millis, Offset};
+use kq_log::removal::Cause;
+use kq_log::{Checks, Disk, DiskErrorKind, Log, LogConfig, Opening, aside_dir_name};
+use kq_step::{Findings, Input};
 use std::sync::Arc;
 
 /// The number of recovered logs whose files stay open until their first sync. Beyond it, everything is synced at once.
 const AWAITING_SYNC_MAX: usize = 1024;
 
-/// The fields of [`Effect::Open`](crate::step::Effect::Open).
+/// The fields of [`Effect::Open`](kq_step::Effect::Open).
 #[derive(Clone)]
-pub(super) struct OpenRequest {
+pub(crate) struct OpenRequest {
     pub log: LogId,
     pub generation: u32,
     pub name: LogName,
@@ -53,26 +52,26 @@ pub(super) struct Opener {
 }
 
 impl Opener {
-    pub fn new() -> Opener {
+    pub(crate) fn new() -> Opener {
         Opener { metadata_is_current: false, refuses_damaged_metadata: false, metadata_cause: Cause::Damage }
     }
 
-    pub fn is_metadata_current(&self) -> bool {
+    pub(crate) fn is_metadata_current(&self) -> bool {
         self.metadata_is_current
     }
 
-    pub fn metadata_caught_up(&mut self) {
+    pub(crate) fn metadata_caught_up(&mut self) {
         self.metadata_is_current = true;
     }
 
     /// For a node that has the only copy of the metadata.
-    pub fn guard_metadata(&mut self, accepts_damage: bool) {
+    pub(crate) fn guard_metadata(&mut self, accepts_damage: bool) {
         self.refuses_damaged_metadata = !accepts_damage;
         self.metadata_cause = if accepts_damage { Cause::DamagedMetadata } else { Cause::Damage };
     }
 
     /// Gives the log a new entry and starts its job, or reports that it has no directory. No deletion may have its name.
-    pub fn open<D: Disk>(&self, cx: &mut Cx<'_, D>, now: Millis, request: OpenRequest) {
+    pub(crate) fn open<D: Disk>(&self, cx: &mut Cx<'_, D>, now: Millis, request: OpenRequest) {
         let log = request.log;
         let generation = request.generation;
         let mut previous = cx.logs.take_for_reopening(log);

@@ -1,10 +1,11 @@
 //! The probe: a small synced write by the flusher, which shows that an idle log directory still works.
 
-use crate::log::{Disk, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
+use kq_base::types::DiskSpace;
+use kq_log::{Disk, DiskErrorKind, DiskFile, DiskResult};
 
 const PROBE_FILE: &str = ".kq_probe";
 
-pub(super) struct Probe {
+pub(crate) struct Probe {
     privileged_bytes: u64,
     /// The duration of the write and its sync.
     pub elapsed_us: DiskResult<u64>,
@@ -15,7 +16,7 @@ pub(super) struct Probe {
 
 impl Probe {
     /// Blocks.
-    pub fn run<D: Disk>(disk: &D) -> Probe {
+    pub(crate) fn run<D: Disk>(disk: &D) -> Probe {
         Probe {
             elapsed_us: write(disk),
             space: disk.space(),
@@ -26,7 +27,7 @@ impl Probe {
     }
 
     /// The size of the file system without the space for privileged users, if it is known.
-    pub fn unprivileged_space(&self) -> Option<DiskSpace> {
+    pub(crate) fn unprivileged_space(&self) -> Option<DiskSpace> {
         let Ok(Some(space)) = self.space else { return None };
         Some(space.without(self.privileged_bytes))
     }

@@ -4,13 +4,13 @@
 //! records into new batches, with new checksums.
 
 use super::job::Outcome;
-use crate::event::StorageError;
-use crate::log::{Disk, DiskFile};
-use crate::record::batch;
-use crate::types::{FileRange, Offset};
+use kq_base::event::StorageError;
+use kq_base::record::batch;
+use kq_base::types::{FileRange, Offset};
+use kq_log::{Disk, DiskFile};
 use std::ops::Range;
 
-pub(super) struct ReadJob<D: Disk> {
+pub(crate) struct ReadJob<D: Disk> {
     pub dir: Option<usize>,
     pub token: u64,
     pub dir_name: String,
@@ -21,7 +21,7 @@ pub(super) struct ReadJob<D: Disk> {
 }
 
 impl<D: Disk> ReadJob<D> {
-    pub fn run(self) -> Outcome<D> {
+    pub(crate) fn run(self) -> Outcome<D> {
         Outcome::Read { token: self.token, range: self.range, result: self.read().map_err(StorageError::new) }
     }
 
@@ -58,7 +58,7 @@ fn first_damage(batches: &[u8], offsets: &Range<Offset>) -> Option<Offset> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::compact::filler;
+    use kq_base::record::compact::filler;
 
     #[test]
     fn damage_is_found_inside_and_outside_the_checksum() {

@@ -13,12 +13,12 @@ use super::moves::Moves;
 use super::read_job::ReadJob;
 use super::storage_error;
 use super::watch::Watch;
-use crate::event::{DirUse, Level, QueryResult, Read, StorageError, StorageQuery, locate_each};
-use crate::log::{CopyRing, Disk, DiskErrorKind, DiskResult, Log, RecordSearch, unindexed_for_cleanup};
-use crate::record::RecordError;
-use crate::record::inspect::LogValidator;
-use crate::step::Input;
-use crate::types::{FileRange, LogId, Millis, Offset};
+use kq_base::event::{DirUse, Level, QueryResult, Read, StorageError, StorageQuery, locate_each};
+use kq_base::record::RecordError;
+use kq_base::record::inspect::LogValidator;
+use kq_base::types::{FileRange, LogId, Millis, Offset};
+use kq_log::{CopyRing, Disk, DiskErrorKind, DiskResult, Log, RecordSearch, unindexed_for_cleanup};
+use kq_step::Input;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -37,7 +37,7 @@ const AHEAD_BYTES_MIN: u64 = 256 << 10;
 const AHEAD_BYTES_MAX: u64 = 8 << 20;
 
 /// A [`StorageQuery::Locate`].
-pub(super) struct LocateQuery {
+pub(crate) struct LocateQuery {
     token: u64,
     pub reads: Vec<Read>,
     max_bytes: u32,
@@ -64,7 +64,7 @@ pub(super) struct Parts<'a, D: Disk> {
 /// Borrows a manager's [`Parts`].
 macro_rules! parts {
     ($manager:expr) => {
-        &$crate::storage::reads::Parts { cleaner: &$manager.cleaner, moves: &$manager.moves, watch: &$manager.watch }
+        &$crate::reads::Parts { cleaner: &$manager.cleaner, moves: &$manager.moves, watch: &$manager.watch }
     };
 }
 pub(super) use parts;
@@ -79,11 +79,18 @@ pub(super) struct FinishedLookup<D: Disk> {
 }
 
 impl<D: Disk> Reads<D> {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Reads { loaded: Vec::new(), awaiting_promotion: BTreeMap::new(), awaiting_swap: BTreeMap::new() }
     }
 
-    pub fn query(&mut self, cx: &mut Cx<'_, D>, parts: &Parts<'_, D>, now: Millis, token: u64, query: StorageQuery) {
+    pub(crate) fn query(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        parts: &Parts<'_, D>,
+        now: Millis,
+        token: u64,
+        query: StorageQuery,
+    ) {
         let promoted = match &query {
             StorageQuery::Locate { reads, .. } => first_promoted(parts.moves, reads),
             StorageQuery::FindTime { log, .. } | StorageQuery::MaxTimestamp { log, .. } => Some(*log),
@@ -125,7 +132,7 @@ impl<D: Disk> Reads<D> {
         }
     }
 
-    pub fn find_record(
+    pub(crate) fn find_record(
         &mut self,
         cx: &mut Cx<'_, D>,
         parts: &Parts<'_, D>,
@@ -140,7 +147,7 @@ impl<D: Disk> Reads<D> {
     }
 
     /// Starts a job that loads the indexes that a check of the log needs. Returns false if they are loaded already.
-    pub fn load_indexes_for(
+    pub(crate) fn load_indexes_for(
         &mut self,
         cx: &mut Cx<'_, D>,
         parts: &Parts<'_, D>,
@@ -157,31 +164,31 @@ impl<D: Disk> Reads<D> {
         true
     }
 
-    pub fn take_loaded(&mut self, range: &FileRange) -> Option<Vec<u8>> {
+    pub(crate) fn take_loaded(&mut self, range: &FileRange) -> Option<Vec<u8>> {
         let position = self.loaded.iter().position(|(loaded, _)| loaded == range)?;
         Some(self.loaded.swap_remove(position).1)
     }
 
-    pub fn drop_loaded(&mut self) {
+    pub(crate) fn drop_loaded(&mut self) {
         self.loaded.clear();
     }
 
     /// Runs the queries that have waited for a log's promotion.
-    pub fn promotion_done(&mut self, cx: &mut Cx<'_, D>, parts: &Parts<'_, D>, now: Millis, log: LogId) {
+    pub(crate) fn promotion_done(&mut self, cx: &mut Cx<'_, D>, parts: &Parts<'_, D>, now: Millis, log: LogId) {
         for (token, query) in self.awaiting_promotion.remove(&log).unwrap_or_default() {
             self.resume_query(cx, parts, now, token, query);
         }
     }
 
     /// Runs the lookups that have waited for a log's swap.
-    pub fn swap_done(&mut self, cx: &mut Cx<'_, D>, parts: &Parts<'_, D>, log: LogId) {
+    pub(crate) fn swap_done(&mut self, cx: &mut Cx<'_, D>, parts: &Parts<'_, D>, log: LogId) {
         for lookup in self.awaiting_swap.remove(&log).unwrap_or_default() {
             self.start_lookup(cx, parts, lookup);
         }
     }
 
     /// Returns the lookup unless it needs a segment that is being swapped. It is then run again after the swap.
-    pub fn admit(&mut self, cleaner: &Cleaner<D>, lookup: Lookup<D>) -> Option<Lookup<D>> {
+    pub(crate) fn admit(&mut self, cleaner: &Cleaner<D>, lookup: Lookup<D>) -> Option<Lookup<D>> {
         let Some(log) = cleaner.conflicting_swap(&lookup) else { return Some(lookup) };
         self.awaiting_swap.entry(log).or_default().push(lookup);
         None
@@ -189,7 +196,7 @@ impl<D: Disk> Reads<D> {
 
     /// Answers a lookup's query, or repeats it if the result no longer applies. Returns the check of a log that may go
     /// on, if the lookup has loaded its indexes.
-    pub fn lookup_done(
+    pub(crate) fn lookup_done(
         &mut self,
         cx: &mut Cx<'_, D>,
         parts: &Parts<'_, D>,

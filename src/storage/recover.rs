@@ -3,17 +3,16 @@
 use super::job::Outcome;
 use super::open::OpenRequest;
 use super::strays::{log_name, stray_warning};
-use crate::event::{LogName, Opened};
-use crate::log::{Checks, synced_end};
-use crate::log::{
-    Disk, DiskError, DiskFile, DiskResult, Log, Opening, Recovered, exists, is_aside_dir, is_same_topic, quarantine,
-    restore_aside, set_aside, stray_dir_name, topic_id_of,
+use kq_base::event::{LogName, Opened};
+use kq_base::types::{LogId, META_LOG, Millis, Offset, TopicId};
+use kq_log::{
+    Checks, Disk, DiskError, DiskFile, DiskResult, Log, Opening, Recovered, exists, is_aside_dir, is_same_topic,
+    quarantine, restore_aside, set_aside, stray_dir_name, synced_end, topic_id_of,
 };
-use crate::types::{LogId, META_LOG, Millis, Offset, TopicId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-pub(super) enum OpenMode<D: Disk> {
+pub(crate) enum OpenMode<D: Disk> {
     /// The log may exist from an earlier run; the checkpoints say how much of it to trust.
     Recover { opening: Opening, high_watermark: Offset, has_start: bool },
     /// The log was open until an append failed, so its bytes are what this process wrote. It has lost flushed data if
@@ -21,7 +20,7 @@ pub(super) enum OpenMode<D: Disk> {
     Reopen { log: Box<Log<D>>, start: Offset, expected_end: Offset },
 }
 
-pub(super) struct OpenJob<D: Disk> {
+pub(crate) struct OpenJob<D: Disk> {
     pub disk: D,
     pub dir: usize,
     pub request: OpenRequest,
@@ -36,7 +35,7 @@ pub(super) struct OpenJob<D: Disk> {
 }
 
 /// The result of any job that ends with an open log.
-pub(super) struct OpenResult<D: Disk> {
+pub(crate) struct OpenResult<D: Disk> {
     pub log: LogId,
     pub generation: u32,
     pub name: LogName,
@@ -52,7 +51,13 @@ pub(super) struct OpenResult<D: Disk> {
 }
 
 impl<D: Disk> OpenResult<D> {
-    pub fn new(log: LogId, generation: u32, name: LogName, dir: usize, result: DiskResult<(Log<D>, Opened)>) -> Self {
+    pub(crate) fn new(
+        log: LogId,
+        generation: u32,
+        name: LogName,
+        dir: usize,
+        result: DiskResult<(Log<D>, Opened)>,
+    ) -> Self {
         let warnings = Vec::new();
         OpenResult { log, generation, name, dir, result, restored: false, is_new: false, moved_from: None, warnings }
     }
@@ -65,7 +70,7 @@ pub(super) fn describe(dir: usize, found: Recovered) -> Opened {
 }
 
 impl<D: Disk> OpenJob<D> {
-    pub fn run(self) -> Outcome<D> {
+    pub(crate) fn run(self) -> Outcome<D> {
         let request = self.request.clone();
         let dir = self.dir;
         let mut restored = false;
@@ -79,7 +84,7 @@ impl<D: Disk> OpenJob<D> {
     }
 
     /// Whether the checkpoints say nothing about the log.
-    pub fn is_empty_by_checkpoints(&self) -> bool {
+    pub(crate) fn is_empty_by_checkpoints(&self) -> bool {
         let OpenMode::Recover { opening, high_watermark, .. } = &self.mode else { return false };
         opening.recovery_point.max(opening.log_start).max(*high_watermark) == 0
     }

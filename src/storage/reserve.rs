@@ -6,9 +6,9 @@
 
 use super::context::Cx;
 use super::job::{Work, Worker};
-use crate::event::Level;
-use crate::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
-use crate::types::Millis;
+use kq_base::event::Level;
+use kq_base::types::{DiskSpace, Millis};
+use kq_log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 
 const RESERVE_FILE: &str = ".kq_reserve";
 const FILE_BYTES_MIN: u64 = 2 << 20;
@@ -24,7 +24,7 @@ const SAMPLES_PER_PROBE: Millis = 10;
 
 /// One directory's free space, and the state of its reserve.
 #[derive(Default)]
-pub(super) struct Reserve {
+pub(crate) struct Reserve {
     space: Option<DiskSpace>,
     is_full: bool,
     /// The bytes that may be appended before the next sample. `None` while the directory is not watched.
@@ -43,28 +43,28 @@ pub(super) struct Reserve {
 
 impl Reserve {
     #[cfg(test)]
-    pub fn sampled(space: DiskSpace, is_full: bool) -> Reserve {
+    pub(crate) fn sampled(space: DiskSpace, is_full: bool) -> Reserve {
         Reserve { space: Some(space), is_full, ..Reserve::default() }
     }
 
     /// The latest sample, without the space for privileged users. `None` is unknown.
-    pub fn space(&self) -> Option<DiskSpace> {
+    pub(crate) fn space(&self) -> Option<DiskSpace> {
         self.space
     }
 
     /// Whether only the reserve is left, so that producers and replication must not use more space.
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.is_full
     }
 
     /// When a full directory is sampled next.
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.sample_at
     }
 }
 
 /// Samples the free space, and creates or releases the file accordingly.
-pub(super) struct SpaceJob<D: Disk> {
+pub(crate) struct SpaceJob<D: Disk> {
     dir: usize,
     disk: D,
     reserve_bytes: u64,
@@ -72,7 +72,7 @@ pub(super) struct SpaceJob<D: Disk> {
     file_bytes: Option<u64>,
 }
 
-pub(super) struct SpaceSample {
+pub(crate) struct SpaceSample {
     dir: usize,
     space: Option<DiskSpace>,
     file_bytes: Option<u64>,
@@ -80,7 +80,7 @@ pub(super) struct SpaceSample {
 
 impl<D: Disk> SpaceJob<D> {
     /// Errors are left to the directory's other work, and the next sample tries again.
-    pub fn run(self) -> SpaceSample {
+    pub(crate) fn run(self) -> SpaceSample {
         if self.is_needed {
             ensure_working_space(&self.disk, Purpose::Writing);
         }

@@ -4,12 +4,12 @@
 use super::context::Cx;
 use super::start_reasons::record_moved_start;
 use super::sync::sync_if_dirty;
-use crate::change_log::{Change, ChangeLog};
-use crate::config::key::declared;
-use crate::log::{Disk, DiskResult};
-use crate::removal::{Cleanup, Retention, Trim};
-use crate::step::Input;
-use crate::types::{LogId, Millis};
+use kq_base::monitoring::change_log::{Change, ChangeLog};
+use kq_base::types::{LogId, Millis};
+use kq_config::declared;
+use kq_log::removal::{Cleanup, Retention, Trim};
+use kq_log::{Disk, DiskResult};
+use kq_step::Input;
 
 pub(super) fn advance_log_start<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, generation: u32, trim: Trim) {
     match cx.open_log(log, generation) {

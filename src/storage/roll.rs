@@ -8,11 +8,11 @@ use super::job::{Work, Worker};
 use super::reserve::{release_part, release_space_after};
 use super::storage_error;
 use super::write::write_side_files;
-use crate::event::Appended;
-use crate::log::{Disk, DiskError, DiskErrorKind};
-use crate::removal::Cleanup;
-use crate::step::Input;
-use crate::types::{LogId, META_LOG, Millis};
+use kq_base::event::Appended;
+use kq_base::types::{LogId, META_LOG, Millis};
+use kq_log::removal::Cleanup;
+use kq_log::{Disk, DiskError, DiskErrorKind};
+use kq_step::Input;
 use std::collections::VecDeque;
 
 /// Starts the roll that retention or compaction would otherwise do on the event loop. Returns false if they have to wait

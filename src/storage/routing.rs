@@ -21,10 +21,10 @@ use super::truncate::{TruncatedLog, finish_truncation, start_truncation};
 use super::wal::BackgroundResult;
 use super::write::write_side_files;
 use super::{Pass, StorageManager, checkpoint_key, loss, reserve, set_aside, storage_error, sync};
-use crate::event::StorageError;
-use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Truncation};
-use crate::step::{Effect, SetAsideCommand};
-use crate::types::{LogId, Millis};
+use kq_base::event::StorageError;
+use kq_base::types::{LogId, Millis};
+use kq_log::{Disk, DiskError, DiskErrorKind, DiskResult, Truncation};
+use kq_step::{Effect, SetAsideCommand};
 use std::collections::VecDeque;
 
 /// Effects.

@@ -1,4 +1,4 @@
-//! Lists, reads and discards the records that are [set aside](crate::removal). The broker decides what goes.
+//! Lists, reads and discards the records that are [set aside](kq_log::removal). The broker decides what goes.
 //!
 //! A partition directory that the node has not opened counts too. It keeps its name, because later metadata may want it.
 
@@ -7,19 +7,18 @@ use super::flush::{FlushResult, Task};
 use super::job::{Work, Worker};
 use super::strays::quarantine_unwanted;
 use super::{checkpoint_key, storage_error};
-use crate::event::Level;
-use crate::log::parse_dir_name;
-use crate::log::{Disk, DiskErrorKind, Stray, StrayCursor, is_stray_dir};
-use crate::removal::Removal;
-use crate::step::{Input, SetAsideEvent};
-use crate::types::Millis;
+use kq_base::event::Level;
+use kq_base::types::Millis;
+use kq_log::removal::Removal;
+use kq_log::{Disk, DiskErrorKind, Stray, StrayCursor, is_stray_dir, parse_dir_name};
+use kq_step::{Input, SetAsideEvent};
 use std::collections::BTreeSet;
 
 const READ_BYTES: usize = 1 << 20;
 
 /// What a log directory has set aside.
 #[derive(Default)]
-pub(super) struct Strays {
+pub(crate) struct Strays {
     /// `None` until the node is ready.
     known: Option<Vec<Stray>>,
     is_listing: bool,
@@ -32,38 +31,38 @@ pub(super) struct Strays {
 
 impl Strays {
     /// `wanted` are the logs that another topic's log has displaced, and that an open may still restore.
-    pub fn begin(&mut self, wanted: BTreeSet<String>) {
+    pub(crate) fn begin(&mut self, wanted: BTreeSet<String>) {
         self.known = Some(Vec::new());
         self.wanted = Some(wanted);
     }
 
     /// The stray of this name in the latest listing.
-    pub fn find(&self, folder: &str) -> Option<&Stray> {
+    pub(crate) fn find(&self, folder: &str) -> Option<&Stray> {
         self.known.iter().flatten().find(|stray| stray.folder == folder)
     }
 
     /// The next job deletes the stray.
-    pub fn queue_discard(&mut self, stray: Stray, removal: Removal) {
+    pub(crate) fn queue_discard(&mut self, stray: Stray, removal: Removal) {
         self.discards.push((stray, removal));
     }
 
-    pub fn has_any(&self) -> bool {
+    pub(crate) fn has_any(&self) -> bool {
         self.known.as_ref().is_some_and(|known| !known.is_empty())
     }
 }
 
-pub(super) enum SetAsideJob<D: Disk> {
+pub(crate) enum SetAsideJob<D: Disk> {
     List { dir: usize, disk: D, strays: Strays, unopened: BTreeSet<String>, put_back: BTreeSet<String> },
     Read { token: u64, disk: D, folder: String, from: StrayCursor },
 }
 
-pub(super) struct SetAsideResult {
+pub(crate) struct SetAsideResult {
     event: SetAsideEvent,
     warnings: Vec<String>,
 }
 
 impl<D: Disk> SetAsideJob<D> {
-    pub fn run(self) -> SetAsideResult {
+    pub(crate) fn run(self) -> SetAsideResult {
         match self {
             SetAsideJob::Read { token, disk, folder, from } => {
                 let result = Stray::read(&disk, &folder, from, READ_BYTES).map_err(|error| storage_error(&error));

@@ -7,9 +7,9 @@ use super::flush::Flusher;
 use super::log_checkpoints::only_disk_failure;
 use super::moves::Moves;
 use super::{StorageManager, checkpoint_key};
-use crate::log::checkpoint::{LOG_STARTS, Offsets, RECOVERY_POINTS, write_clean_shutdown, write_offsets};
-use crate::log::{Disk, DiskErrorKind, DiskResult, start_reasons};
-use crate::types::META_LOG;
+use kq_base::types::META_LOG;
+use kq_log::checkpoint::{LOG_STARTS, Offsets, RECOVERY_POINTS, write_clean_shutdown, write_offsets};
+use kq_log::{Disk, DiskErrorKind, DiskResult, start_reasons};
 
 /// The number of logs from which a directory is synced as a whole.
 const SYNC_TOGETHER_LOGS: usize = 64;
@@ -23,11 +23,11 @@ impl<D: Disk> StorageManager<D> {
     }
 
     /// The oldest broker epoch in the clean-shutdown files that were found.
-    pub(crate) fn stopped_broker_epoch(&self) -> Option<i64> {
+    pub fn stopped_broker_epoch(&self) -> Option<i64> {
         self.dirs.iter().filter_map(|dir| dir.last_run.broker_epoch).min()
     }
 
-    pub(crate) fn has_lost_usage(&self) -> bool {
+    pub fn has_lost_usage(&self) -> bool {
         self.dirs.iter().any(|dir| dir.last_run.has_lost_usage)
     }
 

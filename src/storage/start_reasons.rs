@@ -2,19 +2,19 @@
 
 use super::checkpoint_key;
 use super::context::Cx;
-use crate::log::Disk;
-use crate::log::checkpoint::Offsets;
-use crate::log::start_reasons::StartReasons;
-use crate::removal::{LogStart, StartReason};
-use crate::step::Input;
-use crate::types::{LogId, META_LOG, Offset};
+use kq_base::types::{LogId, META_LOG, Offset};
+use kq_log::Disk;
+use kq_log::checkpoint::Offsets;
+use kq_log::removal::{LogStart, StartReason};
+use kq_log::start_reasons::StartReasons;
+use kq_step::Input;
 
 /// A log's start offset with its reason. `None` until the log has been open.
 #[derive(Clone, Copy, Default)]
-pub(super) struct KnownStart(Option<LogStart>);
+pub(crate) struct KnownStart(Option<LogStart>);
 
 impl KnownStart {
-    pub fn offset(self) -> Offset {
+    pub(crate) fn offset(self) -> Offset {
         self.0.unwrap_or_default().offset()
     }
 }

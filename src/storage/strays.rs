@@ -5,12 +5,12 @@ use super::checkpoint_key;
 use super::context::Cx;
 use super::dir::LogDir;
 use super::set_aside::list_strays;
-use crate::event::{Level, LogName};
-use crate::log::{
+use kq_base::event::{Level, LogName};
+use kq_base::types::TopicId;
+use kq_log::{
     Disk, DiskResult, aside_dir_name, is_aside_dir, parse_dir_name, quarantine, stray_dir_name, stray_of_aside,
     topic_id_of,
 };
-use crate::types::TopicId;
 use std::collections::BTreeSet;
 
 /// Turns the logs that another topic's log has displaced into strays, unless an open may still restore them. Returns

@@ -4,21 +4,21 @@
 //! in [`SUSPECT_INTERVAL_MS`].
 
 use super::logs::Logs;
-use crate::log::Disk;
-use crate::types::{LogId, Millis, Offset};
+use kq_base::types::{LogId, Millis, Offset};
+use kq_log::Disk;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 const SUSPECT_INTERVAL_MS: Millis = 10_000;
 
 #[derive(Default)]
-pub(super) struct Suspects {
+pub(crate) struct Suspects {
     /// When a failed read last caused a check, by log and segment.
     recent: BTreeMap<(LogId, Offset), Millis>,
     queued: Vec<Suspect>,
 }
 
-pub(super) struct Suspect {
+pub(crate) struct Suspect {
     pub log: LogId,
     pub dir: usize,
     /// The offsets of the whole segments.
@@ -28,7 +28,7 @@ pub(super) struct Suspect {
 
 impl Suspects {
     /// Queues the segments of `offsets`, unless the first offset is known to be damaged.
-    pub fn add<D: Disk>(&mut self, now: Millis, logs: &Logs<D>, log: LogId, offsets: &Range<Offset>) {
+    pub(crate) fn add<D: Disk>(&mut self, now: Millis, logs: &Logs<D>, log: LogId, offsets: &Range<Offset>) {
         let Some(entry) = logs.get(log) else { return };
         let first = offsets.start..offsets.start.saturating_add(1);
         let Some(open) = entry.log().filter(|open| open.segments.check_readable(first).is_ok()) else { return };
@@ -43,11 +43,11 @@ impl Suspects {
     }
 
     /// When the scrubber has to run, to take the queue.
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.queued.iter().map(|suspect| suspect.since).min()
     }
 
-    pub fn take(&mut self) -> Vec<Suspect> {
+    pub(crate) fn take(&mut self) -> Vec<Suspect> {
         std::mem::take(&mut self.queued)
     }
 }

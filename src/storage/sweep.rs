@@ -3,8 +3,8 @@
 
 use super::context::Cx;
 use super::flush::Task;
-use crate::log::Disk;
-use crate::types::Millis;
+use kq_base::types::Millis;
+use kq_log::Disk;
 
 /// The number of logs that one tick sweeps. Each adds directory syncs to a round of group commit.
 const SWEEP_LOGS_MAX: usize = 16;
@@ -17,24 +17,24 @@ pub(super) struct Sweeper {
 }
 
 impl Sweeper {
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.due_at
     }
 
-    pub fn tick<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis) {
+    pub(crate) fn tick<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis) {
         if self.due_at.is_some_and(|at| at <= now) {
             self.sweep_all_dirs(cx, now);
         }
     }
 
     /// Removes the files that are due. Call this when a log start offset has become durable, or a disk has become full.
-    pub fn sweep_all_dirs<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis) {
+    pub(crate) fn sweep_all_dirs<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis) {
         self.due_at = None;
         self.sweep(cx, now, now, None);
     }
 
     /// Removes one directory's files without their delay.
-    pub fn free_space<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, dir: usize) {
+    pub(crate) fn free_space<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, dir: usize) {
         self.sweep(cx, now, Millis::MAX, Some(dir));
     }
 

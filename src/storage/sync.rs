@@ -10,11 +10,11 @@ use super::log_checkpoints::request_checkpoint_if_due;
 use super::moves::Moves;
 use super::storage_error;
 use super::write::write_side_files;
-use crate::log::Disk;
-use crate::step::Input;
-use crate::types::{LogId, META_LOG, Millis, Offset};
+use kq_base::types::{LogId, META_LOG, Millis, Offset};
+use kq_log::Disk;
+use kq_step::Input;
 
-/// Takes an [`Effect::Sync`](crate::step::Effect::Sync). The directory may delay it, so that more logs share a round.
+/// Takes an [`Effect::Sync`](kq_step::Effect::Sync). The directory may delay it, so that more logs share a round.
 pub(super) fn request_sync<D: Disk>(cx: &mut Cx<'_, D>, now: Millis, log: LogId, generation: u32) {
     let dir = if log == META_LOG { None } else { cx.logs.dir_of(log) };
     if !dir.is_some_and(|dir| cx.dirs[dir].gathering.hold(now, log, generation)) {

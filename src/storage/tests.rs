@@ -2,15 +2,15 @@
 
 use super::reserve::{Purpose, ensure_working_space};
 use super::{Job, LogDir, Pass, StorageManager, Worker};
-use crate::config::BrokerSettings;
-use crate::event::{LogName, Tombstones};
-use crate::log::memory::MemoryDisk;
-use crate::log::{Disk, DiskErrorKind, DiskFile, LogConfig};
-use crate::record::builder::Builder;
-use crate::record::compress::Codec;
-use crate::removal::{Cleanup, Removal, Trim};
-use crate::step::{Effect, Input};
-use crate::types::{LogId, Millis, Offset, Uuid};
+use kq_base::event::{LogName, Tombstones};
+use kq_base::record::builder::Builder;
+use kq_base::record::compress::Codec;
+use kq_base::types::{LogId, Millis, Offset, Uuid};
+use kq_config::BrokerSettings;
+use kq_log::memory::MemoryDisk;
+use kq_log::removal::{Cleanup, Removal, Trim};
+use kq_log::{Disk, DiskErrorKind, DiskFile, LogConfig};
+use kq_step::{Effect, Input};
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::Arc;

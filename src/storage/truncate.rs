@@ -12,14 +12,14 @@ use super::reserve::release_space_after;
 use super::set_aside::report_set_aside;
 use super::start_reasons::record_moved_start;
 use super::{checkpoint_key, storage_error};
-use crate::event::{LogName, StorageError};
-use crate::log::{Disk, DiskResult, Log, LogSeed, Truncation};
-use crate::removal::{Cause, Removal, StartReason};
-use crate::step::Input;
-use crate::types::{LogId, Millis, Offset};
+use kq_base::event::{LogName, StorageError};
+use kq_base::types::{LogId, Millis, Offset};
+use kq_log::removal::{Cause, Removal, StartReason};
+use kq_log::{Disk, DiskResult, Log, LogSeed, Truncation};
+use kq_step::Input;
 
 /// A log on its way through truncation.
-pub(super) struct TruncatedLog<D: Disk> {
+pub(crate) struct TruncatedLog<D: Disk> {
     log: LogId,
     generation: u32,
     dir: usize,
@@ -32,7 +32,7 @@ pub(super) struct TruncatedLog<D: Disk> {
 }
 
 impl<D: Disk> TruncatedLog<D> {
-    pub fn truncate(&mut self) -> DiskResult<()> {
+    pub(crate) fn truncate(&mut self) -> DiskResult<()> {
         self.open.unsynced.sync_tail()?;
         let (Truncation::From(from) | Truncation::All(from)) = self.truncation;
         self.warning = match self.removal.cause() {
@@ -46,7 +46,7 @@ impl<D: Disk> TruncatedLog<D> {
         }
     }
 
-    pub fn reload(self) -> OpenResult<D> {
+    pub(crate) fn reload(self) -> OpenResult<D> {
         let TruncatedLog { log, generation, dir, mut open, .. } = self;
         let name = open.name().clone();
         OpenResult::new(log, generation, name, dir, open.reload_state().map(|found| (open, describe(dir, found))))

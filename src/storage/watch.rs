@@ -9,13 +9,13 @@ use super::context::Cx;
 use super::detach::DetachedMemory;
 use super::flush::{FlushResult, Task};
 use super::probe::Probe;
-use crate::config::BrokerSettings;
-use crate::event::DirUse;
-use crate::health::DirHealth;
-use crate::log::{Disk, DiskErrorKind};
-use crate::memory::MemoryLimit;
-use crate::step::Input;
-use crate::types::Millis;
+use kq_base::event::DirUse;
+use kq_base::limits::MemoryLimit;
+use kq_base::monitoring::health::DirHealth;
+use kq_base::types::Millis;
+use kq_config::BrokerSettings;
+use kq_log::{Disk, DiskErrorKind};
+use kq_step::Input;
 use std::collections::VecDeque;
 
 /// The number of probes whose median is reported.
@@ -82,21 +82,21 @@ pub(super) struct Observations {
 
 impl Observations {
     #[cfg(test)]
-    pub fn on_file_system(file_system: u64) -> Observations {
+    pub(crate) fn on_file_system(file_system: u64) -> Observations {
         Observations { file_system, ..Observations::default() }
     }
 
-    pub fn is_stalled(&self) -> bool {
+    pub(crate) fn is_stalled(&self) -> bool {
         self.stalled_since.is_some()
     }
 
     /// Equal for the directories on one file system.
-    pub fn file_system(&self) -> u64 {
+    pub(crate) fn file_system(&self) -> u64 {
         self.file_system
     }
 
     /// The watch's part of a health report.
-    pub fn health(&self) -> DirHealth {
+    pub(crate) fn health(&self) -> DirHealth {
         DirHealth {
             path: self.path.clone(),
             synced_at: self.synced_at,
@@ -111,11 +111,11 @@ impl Observations {
 }
 
 impl Watch {
-    pub fn new(dirs: usize) -> Watch {
+    pub(crate) fn new(dirs: usize) -> Watch {
         Watch { dirs: (0..dirs).map(|_| DirWatch::default()).collect(), ..Watch::default() }
     }
 
-    pub fn configure(&mut self, settings: &BrokerSettings) {
+    pub(crate) fn configure(&mut self, settings: &BrokerSettings) {
         let healing = settings.healing;
         self.timeout_ms = healing.stall_timeout_ms.max(1);
         self.interval_ms = healing.probe_interval_ms();
@@ -126,7 +126,7 @@ impl Watch {
         }
     }
 
-    pub fn flush_started(&mut self, now: Millis, dir: usize) {
+    pub(crate) fn flush_started(&mut self, now: Millis, dir: usize) {
         let watch = &mut self.dirs[dir];
         if watch.flushes_started == watch.flushes_done {
             watch.round_started_at = now;
@@ -134,7 +134,7 @@ impl Watch {
         watch.flushes_started += 1;
     }
 
-    pub fn job_done(&mut self, now: Millis, id: u64) {
+    pub(crate) fn job_done(&mut self, now: Millis, id: u64) {
         if self.stalled_jobs.contains(&id) {
             self.check_by(now);
         }
@@ -144,24 +144,24 @@ impl Watch {
         self.check_at = self.check_at.map(|at| at.min(time));
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.check_at
     }
 
-    pub fn stall_timeout_ms(&self) -> Millis {
+    pub(crate) fn stall_timeout_ms(&self) -> Millis {
         self.timeout_ms
     }
 
-    pub fn memory_limit(&self) -> MemoryLimit {
+    pub(crate) fn memory_limit(&self) -> MemoryLimit {
         self.detached.memory
     }
 
-    pub fn set_memory_limit(&mut self, limit: MemoryLimit) {
+    pub(crate) fn set_memory_limit(&mut self, limit: MemoryLimit) {
         self.detached.memory = limit;
     }
 
     /// Checks the directories from the next tick on.
-    pub fn start<D: Disk>(&mut self, cx: &mut Cx<'_, D>) {
+    pub(crate) fn start<D: Disk>(&mut self, cx: &mut Cx<'_, D>) {
         self.check_at = Some(0);
         for (index, dir) in (0..).zip(cx.dirs.iter_mut()) {
             dir.observed.path = dir.path.display().to_string();
@@ -171,7 +171,7 @@ impl Watch {
 
     /// Looks for stalls and starts probes, if that is due. The sizes of the logs are reported only with `has_all_logs`,
     /// which is false during startup.
-    pub fn tick<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, has_all_logs: bool) {
+    pub(crate) fn tick<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, has_all_logs: bool) {
         let Some(due) = self.check_at.filter(|at| *at <= now) else { return };
         let previous = self.checked_at.replace(now);
         let late_ms = now - due;
@@ -215,7 +215,7 @@ impl Watch {
         }
     }
 
-    pub fn round_done<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, result: &FlushResult<D>) {
+    pub(crate) fn round_done<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, result: &FlushResult<D>) {
         let watch = &mut self.dirs[result.dir];
         let observed = &mut cx.dirs[result.dir].observed;
         watch.flushes_done += result.jobs;
@@ -230,7 +230,7 @@ impl Watch {
     }
 
     /// Fills in the sizes from the last probes, because a hung file system may not answer. Returns false without them.
-    pub fn fill_probed_space<D: Disk>(&self, log_dirs: &[LogDir<D>], usages: &mut [DirUse]) -> bool {
+    pub(crate) fn fill_probed_space<D: Disk>(&self, log_dirs: &[LogDir<D>], usages: &mut [DirUse]) -> bool {
         let dirs = || log_dirs.iter().zip(&self.dirs);
         let is_starting = dirs().any(|(dir, watch)| dir.is_responsive() && watch.is_accessible.is_none());
         if self.check_at.is_none() || is_starting {
@@ -292,7 +292,7 @@ impl Watch {
     }
 
     /// Records a probe. Its sample of the free space is for the [reserve](super::reserve).
-    pub fn probe_done<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, dir: usize, probe: Probe) {
+    pub(crate) fn probe_done<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, dir: usize, probe: Probe) {
         let watch = &mut self.dirs[dir];
         let observed = &mut cx.dirs[dir].observed;
         watch.is_probing = false;
@@ -321,8 +321,8 @@ impl Watch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::memory::MemoryDisk;
-    use crate::storage::{Job, StorageManager, Worker};
+    use crate::{Job, StorageManager, Worker};
+    use kq_log::memory::MemoryDisk;
 
     const START: Millis = 1_000_000;
 

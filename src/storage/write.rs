@@ -9,24 +9,24 @@ use super::context::Cx;
 use super::detach::DetachedMemory;
 use super::in_flight::Awaited;
 use super::job::{Blocking, SharedJob, Work, Worker, WriteInfo};
-use crate::log::{AppendBatch, Disk, DiskResult, Log, SegmentWrite, SideResult, SideWrites, WrittenBatches};
-use crate::types::LogId;
+use kq_base::types::LogId;
+use kq_log::{AppendBatch, Disk, DiskResult, Log, SegmentWrite, SideResult, SideWrites, WrittenBatches};
 
 /// Batches, and where they go.
 type Appends<F> = (SegmentWrite<F>, Vec<PendingAppend<'static>>);
 
-pub(super) struct WriteJob<D: Disk> {
+pub(crate) struct WriteJob<D: Disk> {
     side: Option<SideWrites<D>>,
     appends: Option<Appends<D::File>>,
 }
 
-pub(super) struct WriteResult<D: Disk> {
+pub(crate) struct WriteResult<D: Disk> {
     pub side: Option<SideResult<D::File>>,
     pub appended: Option<DiskResult<WrittenBatches>>,
 }
 
 impl<D: Disk> WriteJob<D> {
-    pub fn detach(&mut self, memory: &DetachedMemory) {
+    pub(crate) fn detach(&mut self, memory: &DetachedMemory) {
         if let Some((_, batches)) = &mut self.appends {
             memory.take(batches);
         }

@@ -2,19 +2,18 @@
 
 use super::record::{self, Metadata, NO_PRODUCER_ID, State};
 use super::{AddPartitions, Cx, Protocol, TopicPartition};
-use crate::error::ErrorCode;
-use crate::types::{Millis, ProducerId};
+use kq_base::types::{ErrorCode, Millis, ProducerId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of partitions in one transaction.
-pub const TRANSACTION_PARTITIONS_MAX: usize = 100_000;
+pub(crate) const TRANSACTION_PARTITIONS_MAX: usize = 100_000;
 /// The highest epoch that a client gets. The one above it is kept for the markers that fence that client.
 pub(super) const EPOCH_MAX: i16 = i16::MAX - 1;
 /// The `transaction.version` from which every transaction ends with an epoch bump.
 const EPOCH_BUMP_VERSION: i16 = 2;
 
 /// A producer id and epoch.
-pub(super) type Producer = (ProducerId, i16);
+pub(crate) type Producer = (ProducerId, i16);
 
 /// Whether an operation changed the entry, which then needs a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,12 +33,12 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    pub fn loaded(metadata: Metadata) -> Entry {
+    pub(crate) fn loaded(metadata: Metadata) -> Entry {
         Entry { metadata, deadline: None, initialized_from: None }
     }
 
     /// Handles InitProducerId for an unknown id. `current` is accepted whatever it is, because the id may have expired.
-    pub fn new(cx: &mut Cx<'_>, timeout_ms: i32, current: Option<Producer>) -> Result<Entry, ErrorCode> {
+    pub(crate) fn new(cx: &mut Cx<'_>, timeout_ms: i32, current: Option<Producer>) -> Result<Entry, ErrorCode> {
         let metadata = Metadata {
             producer_id: take_producer_id(cx)?,
             epoch: 0,
@@ -56,7 +55,7 @@ impl Entry {
     }
 
     /// The id and epoch that the client uses. In a Prepare state, those of its next transaction.
-    pub fn producer(&self) -> Producer {
+    pub(crate) fn producer(&self) -> Producer {
         match self.metadata.next_producer_id {
             next if next != NO_PRODUCER_ID && self.metadata.state.is_prepare() => (next, 0),
             _ => (self.metadata.producer_id, self.metadata.epoch),
@@ -64,12 +63,17 @@ impl Entry {
     }
 
     /// The protocol with which the transaction was last extended or ended.
-    pub fn protocol(&self) -> Protocol {
+    pub(crate) fn protocol(&self) -> Protocol {
         if self.metadata.client_version >= EPOCH_BUMP_VERSION { Protocol::V2 } else { Protocol::V1 }
     }
 
     /// Handles InitProducerId. An ongoing transaction is aborted instead, and the client must then ask again.
-    pub fn init(&mut self, cx: &mut Cx<'_>, timeout_ms: i32, current: Option<Producer>) -> Result<(), ErrorCode> {
+    pub(crate) fn init(
+        &mut self,
+        cx: &mut Cx<'_>,
+        timeout_ms: i32,
+        current: Option<Producer>,
+    ) -> Result<(), ErrorCode> {
         if self.metadata.state.is_prepare() {
             return Err(ErrorCode::ConcurrentTransactions);
         }
@@ -94,7 +98,7 @@ impl Entry {
     }
 
     /// Returns a code for each partition: whether it is in the ongoing transaction.
-    pub fn verify(&self, request: &AddPartitions) -> Result<Vec<ErrorCode>, ErrorCode> {
+    pub(crate) fn verify(&self, request: &AddPartitions) -> Result<Vec<ErrorCode>, ErrorCode> {
         self.check_writable(request)?;
         let code = |partition: &TopicPartition| match self.contains(partition) {
             true => ErrorCode::None,
@@ -104,7 +108,12 @@ impl Entry {
     }
 
     /// Adds all partitions or none, and begins a transaction if none is ongoing.
-    pub fn add(&mut self, cx: &Cx<'_>, transactional_id: &str, request: &AddPartitions) -> Result<Changed, ErrorCode> {
+    pub(crate) fn add(
+        &mut self,
+        cx: &Cx<'_>,
+        transactional_id: &str,
+        request: &AddPartitions,
+    ) -> Result<Changed, ErrorCode> {
         self.check_writable(request)?;
         let added: BTreeSet<&TopicPartition> =
             request.partitions.iter().filter(|partition| !self.contains(partition)).collect();
@@ -131,7 +140,7 @@ impl Entry {
     }
 
     /// Handles EndTxn.
-    pub fn end(
+    pub(crate) fn end(
         &mut self,
         cx: &mut Cx<'_>,
         producer: Producer,
@@ -162,7 +171,7 @@ impl Entry {
     }
 
     /// Aborts the ongoing transaction under a higher epoch, without a request from its producer.
-    pub fn fence(&mut self, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
+    pub(crate) fn fence(&mut self, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
         if cx.level >= EPOCH_BUMP_VERSION && self.metadata.epoch <= EPOCH_MAX {
             return self.prepare(cx, false, Protocol::V2);
         }
@@ -171,7 +180,7 @@ impl Entry {
     }
 
     /// Notes that these partitions have their marker, and completes the transaction once all have.
-    pub fn on_markers_written(&mut self, partitions: &[TopicPartition]) -> Changed {
+    pub(crate) fn on_markers_written(&mut self, partitions: &[TopicPartition]) -> Changed {
         let producer = self.producer();
         let metadata = &mut self.metadata;
         for (topic, index) in partitions {

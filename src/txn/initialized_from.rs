@@ -6,7 +6,7 @@
 
 use super::entry::Producer;
 use super::record::{Record, State};
-use crate::wire::{Reader, Writer};
+use kq_base::wire::{Reader, Writer};
 
 /// Far above Kafka's tags, and so the last in a value.
 const TAG: u32 = 27_505;

@@ -2,10 +2,10 @@
 //! two-byte version. Each value holds the whole state of its transactional id, and a null value deletes the id.
 
 use super::TopicPartition;
-use crate::message;
-use crate::record::RecordError;
-use crate::types::{Millis, Partition, ProducerId};
-use crate::wire::{Message, Reader, Str, Writer};
+use kq_base::message;
+use kq_base::record::RecordError;
+use kq_base::types::{Millis, Partition, ProducerId};
+use kq_base::wire::{Message, Reader, Str, Writer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -38,7 +38,7 @@ message! {
 }
 
 /// The value of a producer id field that is not set.
-pub const NO_PRODUCER_ID: ProducerId = -1;
+pub(crate) const NO_PRODUCER_ID: ProducerId = -1;
 
 /// An upper bound on the size of a key and a value in any state and version, without the id and the topics.
 const FIXED_BYTES_MAX: usize = 72;
@@ -96,7 +96,7 @@ impl State {
     }
 
     /// Whether the outcome is decided and markers are being written.
-    pub fn is_prepare(self) -> bool {
+    pub(crate) fn is_prepare(self) -> bool {
         matches!(self, State::PrepareCommit | State::PrepareAbort)
     }
 

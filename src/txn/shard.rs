@@ -1,21 +1,21 @@
 //! [`Shard`]: the transactional ids of one partition of the state log, with their timers and limits.
 
 use super::entry::{Changed, Entry, Producer};
-use super::initialized_from;
 use super::record::{self, BadRecord, Metadata, Record, State};
 use super::waiting::WaitingAdds;
-use super::{AddPartitions, Command, Cx, Description, Markers, Outcome, Reply, Token, TopicPartition};
-use crate::error::ErrorCode;
-use crate::types::Millis;
+use super::{
+    AddPartitions, Command, Cx, Description, Markers, Outcome, Reply, Token, TopicPartition, initialized_from,
+};
+use kq_base::types::{ErrorCode, Millis};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 /// Maximum length of a transactional id. The record key stores it with a two-byte length.
 pub const ID_BYTES_MAX: usize = i16::MAX as usize;
 /// Maximum number of transactional ids in one shard. Flink uses a new id for every checkpoint of every task.
-pub const SHARD_IDS_MAX: usize = 250_000;
+pub(crate) const SHARD_IDS_MAX: usize = 250_000;
 /// Maximum total length of the transactional ids in one shard.
-pub const SHARD_ID_BYTES_MAX: usize = 64 << 20;
+pub(crate) const SHARD_ID_BYTES_MAX: usize = 64 << 20;
 /// Maximum number of ids that one check removes, so that their tombstones do not fill the queue of the log.
 pub(super) const EXPIRED_IDS_MAX: usize = 50_000;
 /// Delay before an abort that found no producer id is tried again.
@@ -45,7 +45,7 @@ impl Shard {
     }
 
     /// Decodes and applies a record from the log, with what [`Shard::encode`] has added to it.
-    pub(crate) fn replay_encoded(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), BadRecord> {
+    pub fn replay_encoded(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), BadRecord> {
         let Some(record) = Record::decode(key, value)? else { return Ok(()) };
         let initialized_from = value.and_then(|value| initialized_from::read(&record, value));
         match record.metadata {
@@ -58,7 +58,7 @@ impl Shard {
     }
 
     /// Serializes a record of the last operation, with what a retry of InitProducerId needs.
-    pub(crate) fn encode(&self, record: &Record) -> (Vec<u8>, Option<Vec<u8>>) {
+    pub fn encode(&self, record: &Record) -> (Vec<u8>, Option<Vec<u8>>) {
         let (key, mut value) = record.encode();
         let producer = self.entries.get(&record.transactional_id).and_then(|entry| entry.initialized_from);
         if let Some((value, producer)) = value.as_mut().zip(producer) {
@@ -76,17 +76,17 @@ impl Shard {
         self.entries.is_empty()
     }
 
-    pub(crate) fn contains(&self, transactional_id: &str) -> bool {
+    pub fn contains(&self, transactional_id: &str) -> bool {
         self.entries.contains_key(transactional_id)
     }
 
     /// Whether the ID's producer has not begun a transaction yet.
-    pub(crate) fn is_unused(&self, transactional_id: &str) -> bool {
+    pub fn is_unused(&self, transactional_id: &str) -> bool {
         self.entries.get(transactional_id).is_some_and(|entry| entry.metadata.state == State::Empty)
     }
 
     /// Estimates the memory. The map's nodes are half full.
-    pub(crate) fn memory_bytes(&self) -> usize {
+    pub fn memory_bytes(&self) -> usize {
         self.entries.len() * 2 * size_of::<(String, Entry)>() + self.id_bytes
     }
 
@@ -106,7 +106,7 @@ impl Shard {
     }
 
     /// Each transactional id from `first` on, with the start time of its transaction if that is not complete.
-    pub(crate) fn start_times_from(&self, first: &str) -> impl Iterator<Item = (&str, Option<Millis>)> {
+    pub fn start_times_from(&self, first: &str) -> impl Iterator<Item = (&str, Option<Millis>)> {
         self.entries.range::<str, _>((Bound::Included(first), Bound::Unbounded)).map(|(id, entry)| {
             let Metadata { state, start_time, update_time, .. } = entry.metadata;
             // A transaction without partitions can be aborted before it has a start time.
@@ -116,7 +116,7 @@ impl Shard {
     }
 
     /// Whether a committed transaction still lacks a marker.
-    pub(crate) fn is_committing(&self) -> bool {
+    pub fn is_committing(&self) -> bool {
         self.entries.values().any(|entry| entry.metadata.state == State::PrepareCommit)
     }
 

@@ -4,11 +4,11 @@
 //! next transaction begin as soon as the last marker is written.
 
 use super::{AddPartitions, Token};
-use crate::types::Millis;
+use kq_base::types::Millis;
 use std::collections::BTreeMap;
 
 /// Maximum number of waiting requests in one shard.
-pub const WAITING_ADDS_MAX: usize = 10_000;
+pub(crate) const WAITING_ADDS_MAX: usize = 10_000;
 
 #[derive(Debug, Default)]
 pub(super) struct WaitingAdds {
@@ -19,21 +19,21 @@ pub(super) struct WaitingAdds {
 }
 
 impl WaitingAdds {
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.by_deadline.len() >= WAITING_ADDS_MAX
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.by_deadline.first_key_value().map(|((at, _), _)| *at)
     }
 
-    pub fn insert(&mut self, transactional_id: &str, token: Token, deadline: Millis, request: AddPartitions) {
+    pub(crate) fn insert(&mut self, transactional_id: &str, token: Token, deadline: Millis, request: AddPartitions) {
         self.by_id.entry(transactional_id.to_owned()).or_default().insert(token, (deadline, request));
         self.by_deadline.insert((deadline, token), transactional_id.to_owned());
     }
 
     /// Removes the requests of one transactional id.
-    pub fn take(&mut self, transactional_id: &str) -> Vec<(Token, AddPartitions)> {
+    pub(crate) fn take(&mut self, transactional_id: &str) -> Vec<(Token, AddPartitions)> {
         let mut requests = Vec::new();
         for (token, (deadline, request)) in self.by_id.remove(transactional_id).unwrap_or_default() {
             self.by_deadline.remove(&(deadline, token));
@@ -43,7 +43,7 @@ impl WaitingAdds {
     }
 
     /// Removes the requests whose deadline is not after `now`.
-    pub fn take_due(&mut self, now: Millis) -> Vec<Token> {
+    pub(crate) fn take_due(&mut self, now: Millis) -> Vec<Token> {
         let mut tokens = Vec::new();
         while let Some(due) = self.by_deadline.first_entry().filter(|first| first.key().0 <= now) {
             let ((_, token), transactional_id) = due.remove_entry();

@@ -7,7 +7,7 @@ use kq::api::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceData,
     TopicProduceResponse,
 };
-use kq::wire::{Message, Records, Writer};
+use kq_base::wire::{Message, Records, Writer};
 
 /// The last versions that identify topics by name, as most clients do.
 const PRODUCE_VERSION: i16 = 12;

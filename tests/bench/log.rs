@@ -2,10 +2,10 @@
 
 use crate::build_batch;
 use divan::{Bencher, black_box};
-use kq::event::{LogName, Read};
-use kq::log::memory::MemoryDisk;
-use kq::log::{AppendBatch, Log, LogConfig};
-use kq::types::{LogId, Uuid};
+use kq_base::event::{LogName, Read};
+use kq_base::types::{LogId, Uuid};
+use kq_log::memory::MemoryDisk;
+use kq_log::{AppendBatch, Log, LogConfig};
 use std::sync::Arc;
 
 /// Builds a log of `batches` single-record batches in 64 KiB segments.

@@ -13,7 +13,7 @@ mod codec;
 mod log;
 mod node;
 
-use kq::record::{Builder, Codec};
+use kq_base::record::{Builder, Codec};
 
 fn main() {
     match &std::env::args().skip(1).collect::<Vec<_>>()[..] {

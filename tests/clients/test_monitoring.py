@@ -121,7 +121,7 @@ def test_the_shipped_configuration_is_valid():
 def test_every_query_has_data_and_a_killed_broker_fires_alerts(monitored):
     cluster, prometheus, targets, source = monitored
     queries = list(dashboard_queries())
-    declared = (ROOT / "src/metrics.rs").read_text()
+    declared = (ROOT / "src/base/monitoring/metrics.rs").read_text()
     assert queries and all(f'"{name}"' in declared for name in NOT_SCRAPED)
 
     def every_query_has_data():

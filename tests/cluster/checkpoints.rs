@@ -3,9 +3,9 @@
 use crate::broker::{Broker, eventually};
 use crate::client::Client;
 use kq::api::describe_producers::{DescribeProducers, DescribeProducersRequest, TopicRequest};
-use kq::error::ErrorCode;
-use kq::record::builder::Builder;
-use kq::record::compress::Codec;
+use kq_base::record::builder::Builder;
+use kq_base::record::compress::Codec;
+use kq_base::types::ErrorCode;
 use std::path::Path;
 
 const SETTINGS: &[&str] = &[

@@ -4,7 +4,7 @@ use crate::broker::{Broker, command, run_to_exit};
 use crate::client::Client;
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use kq::api::describe_log_dirs::{DescribeLogDirs, DescribeLogDirsRequest};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;

@@ -7,9 +7,9 @@ use kq::api::offset_for_leader_epoch::{
     OffsetForLeaderEpoch, OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use kq::api::produce::{Produce, ProduceResponse};
-use kq::record::BatchHeader;
-use kq::record::batch::set_max_timestamp;
-use kq::wire::Message;
+use kq_base::record::BatchHeader;
+use kq_base::record::batch::set_max_timestamp;
+use kq_base::wire::Message;
 use rustix::process::{Resource, Rlimit, getrlimit, prlimit};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};

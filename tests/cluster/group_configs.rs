@@ -7,7 +7,7 @@ use crate::member::{coordinator, join_heartbeat, keepalive_heartbeat};
 use kq::api::alter_configs::{self, AlterConfigs, AlterConfigsRequest};
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use kq::api::list_config_resources::{ListConfigResources, ListConfigResourcesRequest};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 
 /// Kafka's config resource type for groups.
 const GROUP: i8 = 32;

@@ -5,9 +5,8 @@ use crate::client::Client;
 use crate::member::{Committer, coordinator, join, join_heartbeat, keepalive_heartbeat};
 use kq::api::consumer_group_heartbeat::{ConsumerGroupHeartbeatRequest, TopicPartitions};
 use kq::api::join_group::{JoinGroup, JoinGroupRequest};
-use kq::error::ErrorCode;
-use kq::types::Uuid;
-use kq::wire::consumer_protocol::ConsumerProtocolSubscription;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_base::wire::consumer_protocol::ConsumerProtocolSubscription;
 
 /// Disables the initial rebalance delay.
 const NO_REBALANCE_DELAY: &str = "group.initial.rebalance.delay.ms=0";

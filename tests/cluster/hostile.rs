@@ -12,7 +12,7 @@ use kq::api::create_partitions::{CreatePartitions, CreatePartitionsRequest, Crea
 use kq::api::create_topics::{CreateTopics, CreateTopicsRequest};
 use kq::api::fetch::Fetch;
 use kq::api::produce::Produce;
-use kq::record::{Builder, Codec};
+use kq_base::record::{Builder, Codec};
 use std::io::{Read, Write};
 use std::time::{Duration, Instant};
 

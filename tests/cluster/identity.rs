@@ -3,7 +3,7 @@
 use crate::broker::{Broker, command, eventually, read_server_log, run_to_exit};
 use crate::probes::{CLUSTER_ID, describe};
 use crate::setup::ports;
-use kq::types::Uuid;
+use kq_base::types::Uuid;
 
 #[test]
 fn a_broker_of_a_quorum_can_change_its_id_while_it_has_no_partitions() {

@@ -5,7 +5,7 @@ use crate::client::batch;
 use crate::roles::start_all;
 use crate::setup::{ports, scratch};
 use kq::api::metadata::{Metadata, MetadataRequest};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 use rustix::process::{Signal, kill_process};
 
 #[test]

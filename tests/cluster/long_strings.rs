@@ -3,7 +3,7 @@
 use crate::broker::Broker;
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use kq::api::join_group::{JoinGroup, JoinGroupRequest};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 
 const BROKER_RESOURCE: i8 = 4;
 

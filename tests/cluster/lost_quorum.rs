@@ -3,7 +3,7 @@
 use crate::broker::{Broker, command, eventually, read_server_log, run_to_exit};
 use crate::roles::{quorum, start_all, start_together, topics};
 use crate::setup::{combined_settings, ports, scratch};
-use kq::types::Uuid;
+use kq_base::types::Uuid;
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};

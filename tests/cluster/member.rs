@@ -12,8 +12,8 @@ use kq::api::offset_commit::{
     OffsetCommit, OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use kq::api::sync_group::{SyncGroup, SyncGroupRequest, SyncGroupRequestAssignment};
-use kq::error::ErrorCode;
-use kq::wire::consumer_protocol::ConsumerProtocolAssignment;
+use kq_base::types::ErrorCode;
+use kq_base::wire::consumer_protocol::ConsumerProtocolAssignment;
 
 /// Connects to the broker and waits until its group coordinator is ready.
 pub fn coordinator(broker: &Broker) -> Client {

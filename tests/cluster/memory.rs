@@ -5,8 +5,8 @@ use crate::client::{Client, produce};
 use crate::member::{Committer, coordinator};
 use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};
 use kq::api::produce::Produce;
-use kq::error::ErrorCode;
-use kq::record::{Builder, Codec};
+use kq_base::record::{Builder, Codec};
+use kq_base::types::ErrorCode;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 

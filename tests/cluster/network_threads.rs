@@ -4,9 +4,9 @@ use crate::broker::{Broker, INLINE, THREADED, eventually};
 use crate::client::{Client, fetch, produce};
 use kq::api::fetch::Fetch;
 use kq::api::produce::Produce;
-use kq::error::ErrorCode;
-use kq::record::{Builder, Codec};
-use kq::wire::Records;
+use kq_base::record::{Builder, Codec};
+use kq_base::types::ErrorCode;
+use kq_base::wire::Records;
 use std::path::Path;
 
 const BROKER_RESOURCE: i8 = 4;

@@ -3,7 +3,7 @@
 use crate::broker::{Broker, eventually};
 use crate::client::{Client, batch, produce};
 use kq::api::produce::{PartitionProduceData, Produce};
-use kq::wire::Records;
+use kq_base::wire::Records;
 
 const FD_LIMIT: &str = "-n 128";
 /// Per topic.

@@ -4,7 +4,7 @@ use crate::broker::Broker;
 use crate::client::{Client, frame};
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
 use kq::api::{Api, OWN, TABLE, Visitor, visit};
-use kq::types::Uuid;
+use kq_base::types::Uuid;
 use std::io::{ErrorKind, Write};
 use std::net::TcpStream;
 use std::path::Path;

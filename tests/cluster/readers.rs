@@ -7,7 +7,7 @@ use kq::api::fetch::{Fetch, FetchRequest, FetchResponse};
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use kq::api::metadata::{Metadata, MetadataRequest};
 use kq::api::produce::Produce;
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 use rustix::process::{Signal, kill_process};
 
 /// With this setting, a lone replica commits a record as soon as it is written.

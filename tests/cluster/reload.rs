@@ -3,7 +3,7 @@
 use crate::broker::{Broker, command};
 use crate::client::Client;
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};

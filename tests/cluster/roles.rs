@@ -9,7 +9,7 @@ use kq::api::delete_topics::{DeleteTopics, DeleteTopicsRequest};
 use kq::api::describe_quorum::{DescribeQuorum, DescribeQuorumRequest, PartitionData, ReplicaState, TopicData};
 use kq::api::metadata::{Metadata, MetadataRequest};
 use kq::api::remove_raft_voter::{RemoveRaftVoter, RemoveRaftVoterRequest};
-use kq::types::Uuid;
+use kq_base::types::Uuid;
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeMap;
 use std::net::TcpListener;

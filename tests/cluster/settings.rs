@@ -7,7 +7,7 @@ use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, Describ
 use kq::api::fetch::Fetch;
 use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
 use kq::api::produce::Produce;
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 use std::io::Write;
 use std::net::TcpStream;
 use std::path::Path;
@@ -198,7 +198,7 @@ fn produced_batches_follow_the_broker_settings() {
         assert_eq!(client.create("t", 1, &[]), 0);
         assert_eq!(client.produce("t", 0, -1, &batch_at(1, &["v"])).0, 0);
         let fetched = client.fetch("t", 0, 0, 1000, 0);
-        let header = kq::record::batch::BatchHeader::peek(&fetched.bytes).unwrap();
+        let header = kq_base::record::batch::BatchHeader::peek(&fetched.bytes).unwrap();
         assert!(header.max_timestamp > 1_700_000_000_000, "{}", header.max_timestamp);
     });
     with(&["compression.type=gzip"], |_, client, _| {

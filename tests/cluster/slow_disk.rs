@@ -9,7 +9,7 @@ use crate::setup::{combined_settings, ports, scratch};
 use kq::api::describe_quorum::{DescribeQuorum, DescribeQuorumRequest, PartitionData, TopicData};
 use kq::api::metadata::{Metadata, MetadataRequest};
 use kq::api::produce::Produce;
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 

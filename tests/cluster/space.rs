@@ -3,7 +3,7 @@
 use crate::broker::{Broker, eventually};
 use crate::client::Client;
 use crate::dirs::move_replica;
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 use std::time::{Duration, Instant};
 
 fn set(client: &mut Client, name: &str, value: &str) {

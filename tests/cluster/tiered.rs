@@ -4,7 +4,7 @@ use crate::broker::{Broker, INLINE, THREADED, command, eventually, run_to_exit};
 use crate::client::{Client, batch_at, fetch};
 use kq::api::fetch::Fetch;
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::path::Path;

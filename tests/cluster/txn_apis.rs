@@ -16,7 +16,7 @@ use kq::api::txn_offset_commit::{
     TxnOffsetCommit, TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 use kq::api::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkers, WriteTxnMarkersRequest};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 use std::io::Write;
 
 /// Values of FindCoordinator's `key_type`.

@@ -2,9 +2,9 @@
 
 use crate::broker::{Broker, eventually};
 use crate::client::batch_at;
-use kq::error::ErrorCode;
-use kq::record::batch::set_max_timestamp;
-use kq::record::{Builder, Codec};
+use kq_base::record::batch::set_max_timestamp;
+use kq_base::record::{Builder, Codec};
+use kq_base::types::ErrorCode;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 fn now_ms() -> i64 {

@@ -11,10 +11,10 @@ use kq::api::describe_quorum::{DescribeQuorum, DescribeQuorumRequest, PartitionD
 use kq::api::fetch::Fetch;
 use kq::api::metadata::{Metadata, MetadataRequest};
 use kq::api::produce::Produce;
-use kq::record::batch::batches;
-use kq::record::records;
-use kq::wire::header::decode_response;
-use kq::wire::{Message, Reader, Records};
+use kq_base::record::batch::batches;
+use kq_base::record::records;
+use kq_base::wire::header::decode_response;
+use kq_base::wire::{Message, Reader, Records};
 use rustix::process::{Signal, kill_process};
 use std::collections::BTreeSet;
 use std::io::{Read, Write};

@@ -4,7 +4,7 @@ use crate::broker::{Broker, command, eventually, read_server_log, run_to_exit};
 use crate::probes::{CLUSTER_ACTION, CLUSTER_ID, NO_AUTHORIZER, SUPER_USER, check_internal_apis, describe};
 use crate::setup::ports;
 use crate::zookeeper::{connect_to, start_zookeeper};
-use kq::types::Uuid;
+use kq_base::types::Uuid;
 use std::fs;
 
 #[test]

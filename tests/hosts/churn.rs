@@ -7,7 +7,7 @@ use crate::rows::rounds;
 use crate::stage::BROKERS;
 use kq::api::create_topics::{CreatableTopic, CreateTopics, CreateTopicsRequest};
 use kq::api::delete_topics::{DeleteTopics, DeleteTopicsRequest};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 

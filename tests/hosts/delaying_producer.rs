@@ -15,10 +15,10 @@ use kq::api::end_txn::{EndTxn, EndTxnRequest};
 use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::client::Response;
-use kq::error::ErrorCode;
-use kq::record::builder::Builder;
-use kq::record::compress::Codec;
-use kq::wire::Records;
+use kq_base::record::builder::Builder;
+use kq_base::record::compress::Codec;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Records;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

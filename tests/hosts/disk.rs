@@ -1,6 +1,6 @@
 //! Checks that the replicas of a partition are byte-identical on disk (I7).
 
-use kq::record::batch::batches;
+use kq_base::record::batch::batches;
 use std::path::{Path, PathBuf};
 
 /// Concatenates the batches in a replica's segments.

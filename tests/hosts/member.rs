@@ -11,8 +11,7 @@ use kq::api::offset_commit::{
     OffsetCommit, OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use kq::api::offset_fetch::{OffsetFetch, OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics};
-use kq::error::ErrorCode;
-use kq::types::TopicId;
+use kq_base::types::{ErrorCode, TopicId};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

@@ -8,8 +8,7 @@ use crate::stage::{BROKERS, HEAL_TIMEOUT, Stage, until};
 use kq::api::add_raft_voter::{AddRaftVoter, AddRaftVoterRequest, Listener};
 use kq::api::describe_quorum::{DescribeQuorum, DescribeQuorumRequest, PartitionData, ReplicaState, TopicData};
 use kq::api::remove_raft_voter::{RemoveRaftVoter, RemoveRaftVoterRequest};
-use kq::error::ErrorCode;
-use kq::types::Uuid;
+use kq_base::types::{ErrorCode, Uuid};
 use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -6,10 +6,10 @@ use crate::writer::{TOPIC, leader};
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use kq::client::{Verdict, verdict};
-use kq::error::ErrorCode;
-use kq::record::batch::batches;
-use kq::record::records;
-use kq::wire::Records;
+use kq_base::record::batch::batches;
+use kq_base::record::records;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Records;
 use std::time::{Duration, Instant};
 
 /// The last version that identifies topics by name.

@@ -1,21 +1,19 @@
 //! The environment of one run: three broker hosts, the oracle's clients and the final checks.
 
 use crate::client_conn::{ClientConn, any};
-use crate::external_clients;
 use crate::external_clients::{ExternalProducer, Kind};
 use crate::history::History;
 use crate::host::Host;
-use crate::member;
 use crate::proxy::{Proxy, start_proxy};
 use crate::rows::{Disk, Row};
 use crate::watcher::topic_metadata;
 use crate::writer::{TOPIC, WriterConfig};
-use crate::{disk, reader, watcher, writer};
+use crate::{disk, external_clients, member, reader, watcher, writer};
 use kq::api::Api;
 use kq::api::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopics, CreateTopicsRequest};
 use kq::api::describe_quorum::{DescribeQuorum, DescribeQuorumRequest, PartitionData, TopicData};
 use kq::client::{Cluster, Response};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -17,10 +17,10 @@ use kq::api::delete_topics::{DeleteTopicState, DeleteTopics, DeleteTopicsRequest
 use kq::api::elect_leaders::{ElectLeaders, ElectLeadersRequest, TopicPartitions};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::client::{Cluster, Partition};
-use kq::error::ErrorCode;
-use kq::record::builder::Builder;
-use kq::record::compress::Codec;
-use kq::wire::Records;
+use kq_base::record::builder::Builder;
+use kq_base::record::compress::Codec;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Records;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 

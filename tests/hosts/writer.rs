@@ -7,10 +7,10 @@ use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};
 use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::client::{Cluster, Verdict, verdict};
-use kq::error::ErrorCode;
-use kq::record::builder::Builder;
-use kq::record::compress::Codec;
-use kq::wire::Records;
+use kq_base::record::builder::Builder;
+use kq_base::record::compress::Codec;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Records;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 

@@ -4,7 +4,7 @@ use crate::flaws::named;
 use crate::number;
 use crate::run::{Run, mix, on_all_cores};
 use crate::scenario::presets::Preset;
-use kq::engine::Flaw;
+use kq_base::simulation::Flaw;
 use rustix::time::{ClockId, clock_gettime};
 use std::fmt::{self, Display};
 use std::sync::Mutex;

@@ -3,7 +3,7 @@
 
 use crate::run::Run;
 use crate::scenario::presets::Preset;
-use kq::engine::{Flaw, Planted};
+use kq_base::simulation::{Flaw, Planted};
 
 /// The number of seeds within which a flaw must show. A change of timing in effect draws them again. Even a preset that
 /// detects its flaw in only a tenth of its runs then misses it once in 30,000 changes.

@@ -7,9 +7,9 @@
 //! check began; and all nodes converge once the faults end.
 
 use crate::rng::Rng;
-use kq::event::DisconnectReason;
-use kq::meta::quorum::{Entry, Index, Peer, Quorum, QuorumConfig, QuorumStatus, Ready, SnapshotData, Term, node_of};
-use kq::types::{Millis, NodeId, Uuid};
+use kq_base::event::DisconnectReason;
+use kq_base::types::{Millis, NodeId, Uuid};
+use kq_meta::quorum::{Entry, Index, Peer, Quorum, QuorumConfig, QuorumStatus, Ready, SnapshotData, Term, node_of};
 use std::collections::{BTreeMap, BTreeSet};
 
 const ELECTION_MS: i64 = 50;

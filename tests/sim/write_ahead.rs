@@ -4,17 +4,17 @@
 
 use crate::coverage::{self, Counter};
 use crate::rng::Rng;
-use kq::config::BrokerSettings;
-use kq::engine::{Effect, Input};
-use kq::event::{Level, LogName, Opened, Tombstones};
-use kq::flow::Tuning;
-use kq::log::checkpoint::{META_PROPERTIES, MetaProperties};
-use kq::log::memory::MemoryDisk;
-use kq::log::{Disk, DiskResult, LogConfig};
-use kq::record::{Builder, Codec, batches, decode};
-use kq::removal::{Cleanup, Removal};
-use kq::storage::{Job, LogDir, Pass, StorageManager, Worker};
-use kq::types::{Epoch, LogId, Millis, Offset, Uuid};
+use kq_base::event::{Level, LogName, Opened, Tombstones};
+use kq_base::record::{Builder, Codec, batches, decode};
+use kq_base::types::{Epoch, LogId, Millis, Offset, Uuid};
+use kq_config::BrokerSettings;
+use kq_flow::Tuning;
+use kq_log::checkpoint::{META_PROPERTIES, MetaProperties};
+use kq_log::memory::MemoryDisk;
+use kq_log::removal::{Cleanup, Removal};
+use kq_log::{Disk, DiskResult, LogConfig};
+use kq_step::{Effect, Input};
+use kq_storage::{Job, LogDir, Pass, StorageManager, Worker};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};

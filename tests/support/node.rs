@@ -1,9 +1,9 @@
 //! Builds an [`EngineConfig`] from the text of a configuration file. Each caller performs its effects in its own way.
 
 use kq::broker::Endpoint;
-use kq::config::{BrokerSettings, parse_properties};
 use kq::engine::EngineConfig;
-use kq::types::Uuid;
+use kq_base::types::Uuid;
+use kq_config::{BrokerSettings, parse_properties};
 use std::sync::Arc;
 
 /// Parses valid broker properties.

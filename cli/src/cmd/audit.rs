@@ -1,11 +1,11 @@
 //! `kq audit`: the history of runs that changed hosts from this machine.
 
 use crate::args::OutputArgs;
-use crate::failure::Failure;
-use crate::fleet::plan::journal::{Outcome, Run};
 use crate::output::{Column, OutputSchema, Ui, section};
-use crate::time::{format_time, now_ms};
 use clap::Subcommand;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::{format_time, now_ms};
+use kq_fleet::plan::journal::{Outcome, Run};
 use serde_json::json;
 
 /// List the runs that changed hosts, or show one run's command, plan and per-host results
@@ -15,7 +15,7 @@ use serde_json::json;
     after_help = "Secrets are never recorded.\n\nExamples:\n  kq audit\n  kq audit 20261217-3f2a\n  kq audit \
          cleanup --retain-days 60"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Id of the run to show
     id: Option<String>,
     #[command(subcommand)]
@@ -66,7 +66,7 @@ const OUTCOMES: &[Column<Outcome>] = &[
     Column::new("detail", "string: details of the result", |o| json!(o.detail)),
 ];
 
-pub fn schema(args: &Args) -> OutputSchema {
+pub(crate) fn schema(args: &Args) -> OutputSchema {
     match (&args.verb, &args.id) {
         (Some(Verb::Cleanup { .. }), _) => OutputSchema::None,
         (None, Some(_)) => OutputSchema::Deferred,
@@ -74,7 +74,7 @@ pub fn schema(args: &Args) -> OutputSchema {
     }
 }
 
-pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if let Some(Verb::Cleanup { retain_days }) = args.verb {
         let oldest = now_ms() - i64::from(retain_days) * 86_400_000;
         let old: Vec<Run> = Run::all().into_iter().filter(|run| run.began.at_ms < oldest).collect();

@@ -2,25 +2,25 @@
 
 use super::{Ctx, perform};
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::admin::backup::{
+use crate::output::{Column, OutputSchema, Ui, section};
+use kq::api::alter_backup::AlterBackupRequest;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::report::Reporter;
+use kq_cli_base::time::{format_time, now_ms};
+use kq_client::admin::backup::{
     Gap, Status, alter_backup, back_up_now, backup_status, inspect_backup, verify_partition,
 };
-use crate::client::admin::remote_logs::{describe_remote_logs, remote_store_error};
-use crate::client::connection::Kafka;
-use crate::client::procedures::health::fetch_health;
-use crate::client::procedures::restore::{self, select};
-use crate::client::records::offsets::{LATEST, list_offsets};
-use crate::failure::{Failure, Kind};
-use crate::output::{Column, OutputSchema, Ui, section};
-use crate::report::Reporter;
-use crate::time::{format_time, now_ms};
-use kq::api::alter_backup::AlterBackupRequest;
+use kq_client::admin::remote_logs::{describe_remote_logs, remote_store_error};
+use kq_client::connection::Kafka;
+use kq_client::procedures::health::fetch_health;
+use kq_client::procedures::restore::{self, select};
+use kq_client::records::offsets::{LATEST, list_offsets};
 use serde_json::json;
 use std::collections::BTreeMap;
 
 /// Subcommands of `kq backup`.
 #[derive(clap::Subcommand, Debug)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// Show what a restore would lose right now
     #[command(after_help = "Exits with 10 if the backup is too old or has a problem.\n\nExample:\n  kq backup status")]
     Status(Args),
@@ -38,13 +38,13 @@ pub enum Verb {
 }
 
 #[derive(clap::Args, Debug)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     common: CommonArgs,
 }
 
 #[derive(clap::Args, Debug)]
-pub struct VerifyArgs {
+pub(crate) struct VerifyArgs {
     /// Read every record and compare its checksum, instead of only listing the objects
     #[arg(long)]
     deep: bool,
@@ -56,7 +56,7 @@ pub struct VerifyArgs {
 }
 
 #[derive(clap::Args, Debug)]
-pub struct ResetArgs {
+pub(crate) struct ResetArgs {
     #[command(flatten)]
     change: ChangeArgs,
     #[command(flatten)]
@@ -90,7 +90,7 @@ const GAPS: &[Column<Gap>] = &[
 
 impl Verb {
     /// Runs the subcommand and returns the exit code.
-    pub fn run(self, ctx: &Ctx) -> u8 {
+    pub(crate) fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::Status(args) => {
                 perform("backup.status", args.common.settings(), status_schema(), |ui| status(ui, ctx, &args))

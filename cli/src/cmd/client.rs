@@ -2,22 +2,22 @@
 
 use super::{Ctx, perform};
 use crate::args::CommonArgs;
-use crate::client::admin::applications::{Application, Clients, Refused, Selection, list_clients};
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui, section};
-use crate::time::{format_time, now_ms};
 use clap::builder::NonEmptyStringValueParser;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::{format_time, now_ms};
+use kq_client::admin::applications::{Application, Clients, Refused, Selection, list_clients};
 use serde_json::json;
 
 #[derive(clap::Subcommand, Debug)]
-pub enum Verb {
+pub(crate) enum Verb {
     #[command(alias = "ls")]
     List(ListArgs),
 }
 
 impl Verb {
     /// Runs the subcommand and returns the exit code.
-    pub fn run(self, ctx: &Ctx) -> u8 {
+    pub(crate) fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::List(args) => {
                 perform("client.list", args.common.settings(), list_schema(), |ui| list(ui, ctx, &args))
@@ -31,7 +31,7 @@ impl Verb {
 #[command(after_help = "Connections with the same address, principal, client ID and library are one application. It \
     counts as a topic's writer or reader for five minutes after its last request. Refusals are kept for an \
     hour.\n\nExamples:\n  kq client list\n  kq client list -t orders\n  kq client list --user billing -o wide")]
-pub struct ListArgs {
+pub(crate) struct ListArgs {
     /// Only the connections that write or read this topic
     #[arg(short = 't', long = "topic", value_name = "NAME", value_delimiter = ',')]
     topics: Vec<String>,

@@ -3,15 +3,15 @@
 
 use crate::args::{DeployLossArgs, OutputArgs};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::fleet::distribute::{self, ClusterFiles, Copied, Row, STEP};
-use crate::fleet::plan::{Intent, Record, RunOptions};
-use crate::fleet::revision::RevisionArgs;
-use crate::fleet::sync::Options;
-use crate::fleet::topology::HostArgs;
 use crate::output::{Column, OutputSchema, Ui};
-use crate::target;
-use crate::units::parse_size;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::units::parse_size;
+use kq_fleet::distribute::{self, ClusterFiles, Copied, Row, STEP};
+use kq_fleet::plan::{Intent, Record, RunOptions};
+use kq_fleet::revision::RevisionArgs;
+use kq_fleet::sync::Options;
+use kq_fleet::target;
+use kq_fleet::topology::HostArgs;
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -34,7 +34,7 @@ Examples:
   kq dist --delete --dry-run --exclude-path '*.log' /srv/app
   kq dist --diff -N kq2 /etc/sysctl.d/kq.conf"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Local files and directories to copy
     #[arg(value_name = "PATH")]
     pub paths: Vec<PathBuf>,
@@ -94,11 +94,11 @@ const COLUMNS: &[Column<Row>] = &[
     }),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let options = Options {
         checksum: args.checksum,
         delete: args.delete,

@@ -1,14 +1,14 @@
 //! `kq doctor`: checks connectivity from this machine to the cluster, step by step, or collects a diagnostic bundle.
 
 use crate::args::CommonArgs;
-use crate::client::procedures::doctor::{Outcome, Row, diagnose};
 use crate::cmd::Ctx;
-use crate::failure::{Failure, Kind};
-use crate::fleet::bundle::{self, Item, Sources};
-use crate::fleet::host::SshArgs;
-use crate::fleet::topology::HostArgs;
 use crate::output::{Column, OutputSchema, Ui};
-use crate::target;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_client::procedures::doctor::{Outcome, Row, diagnose};
+use kq_fleet::bundle::{self, Item, Sources};
+use kq_fleet::host::SshArgs;
+use kq_fleet::target;
+use kq_fleet::topology::HostArgs;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
          selects a topology. If a host is unreachable, the bundle is written without it and the exit code is 4.\n\n\
          Examples:\n  kq doctor -b kq1:9092\n  kq doctor --topic demo      # writes one record and reads it back\n  \
          kq doctor --bundle prod.tar.gz -C prod\n  kq doctor --bundle bundle.tar.gz -b kq1:9092 -N kq1,kq2,kq3")]
-pub struct Args {
+pub(crate) struct Args {
     /// Write one record to this topic and read it back
     #[arg(long, value_name = "NAME")]
     topic: Option<String>,
@@ -52,11 +52,11 @@ const BUNDLE_COLUMNS: &[Column<Item>] = &[
     Column::new("error", "string or null: why it is missing", |item| json!(item.error)),
 ];
 
-pub fn schema(args: &Args) -> OutputSchema {
+pub(crate) fn schema(args: &Args) -> OutputSchema {
     if args.bundle.is_some() { OutputSchema::rows(BUNDLE_COLUMNS) } else { OutputSchema::rows(COLUMNS) }
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if let Some(path) = &args.bundle {
         return run_bundle(ui, ctx, args, path);
     }

@@ -4,11 +4,11 @@
 //! are verified against their log segment. Mismatches are reported on stderr and result in exit code 1.
 
 use crate::args::VerbosityArgs;
-use crate::client::records::console::decoder::Decoder;
 use crate::cmd::Ctx;
-use crate::failure::{FILES_MISMATCH, Failure};
 use crate::output::Ui;
 use crate::output::dump::{DumpOptions, IndexOptions, print_file};
+use kq_cli_base::failure::{FILES_MISMATCH, Failure};
+use kq_client::records::console::decoder::Decoder;
 use std::path::PathBuf;
 
 /// Print the contents of log segments, indexes and snapshots
@@ -19,7 +19,7 @@ use std::path::PathBuf;
 #[command(
     after_help = "Examples:\n  kq dump-log --files data/orders-0/00000000000000000000.log --print-data-log\n  kq dump-log --files data/orders-0/00000000000000000000.timeindex\n  kq dump-log --files data/__cluster_metadata-0/00000000000000000000.log \\\n    --cluster-metadata-decoder"
 )]
-pub struct DumpArgs {
+pub(crate) struct DumpArgs {
     /// Comma-separated list of files to dump
     #[arg(long, value_name = "FILE", value_delimiter = ',', required = true)]
     pub files: Vec<PathBuf>,
@@ -73,7 +73,7 @@ pub struct DumpArgs {
 ///
 /// # Errors
 /// Fails if a file cannot be read or an index does not match its log.
-pub fn run(ui: &mut Ui, _ctx: &Ctx, args: &DumpArgs) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, _ctx: &Ctx, args: &DumpArgs) -> Result<(), Failure> {
     let later = [
         ("--offsets-decoder", args.offsets_decoder),
         ("--remote-log-metadata-decoder", args.remote_log_metadata_decoder),

@@ -34,7 +34,7 @@ const HARMLESS: [&str; 24] = [
 const GROUP_FLAGS: [&str; 4] = ["delay", "ordering", "retry_backoff", "retry_backoff_max"];
 
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Effect {
+pub(crate) struct Effect {
     /// The command prints a plan of changes.
     pub prints_plan: bool,
     /// The command may delete or alter something.
@@ -42,7 +42,7 @@ pub struct Effect {
 }
 
 impl Effect {
-    pub fn of(matches: &ArgMatches) -> Effect {
+    pub(crate) fn of(matches: &ArgMatches) -> Effect {
         let mut words = Vec::new();
         let mut arguments = matches;
         while let Some((name, inner)) = arguments.subcommand() {

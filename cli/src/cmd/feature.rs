@@ -2,16 +2,16 @@
 
 use super::{Ctx, perform};
 use crate::args::{ChangeArgs, CommonArgs, key_value};
-use crate::client::admin::features::{Row, SAFE_DOWNGRADE, UPGRADE, fetch_features, update_features};
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
 use clap::Subcommand;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::features::{Row, SAFE_DOWNGRADE, UPGRADE, fetch_features, update_features};
+use kq_client::connection::Kafka;
 use serde_json::json;
 
 /// Subcommands of `kq feature`.
 #[derive(Subcommand, Debug)]
-pub enum Verb {
+pub(crate) enum Verb {
     #[command(alias = "describe")]
     List(ListArgs),
     Upgrade(UpgradeArgs),
@@ -21,7 +21,7 @@ pub enum Verb {
 /// Show each feature's current level and the levels the broker supports
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq feature list")]
-pub struct ListArgs {
+pub(crate) struct ListArgs {
     #[command(flatten)]
     pub common: CommonArgs,
 }
@@ -33,7 +33,7 @@ pub struct ListArgs {
          level. Either all changes are applied or none.\n\nExamples:\n  kq feature upgrade\n  kq feature upgrade \
          group.version=1 --dry-run"
 )]
-pub struct UpgradeArgs {
+pub(crate) struct UpgradeArgs {
     /// Features and their new levels
     #[arg(value_name = "NAME=LEVEL")]
     updates: Vec<String>,
@@ -51,7 +51,7 @@ pub struct UpgradeArgs {
          setting any level rules out a rollback to a release without them.\n\nExample:\n  kq feature downgrade \
          group.version=0"
 )]
-pub struct DowngradeArgs {
+pub(crate) struct DowngradeArgs {
     /// Features and their new levels
     #[arg(value_name = "NAME=LEVEL", required = true)]
     updates: Vec<String>,
@@ -63,7 +63,7 @@ pub struct DowngradeArgs {
 
 impl Verb {
     /// Runs the subcommand and returns the exit code.
-    pub fn run(self, ctx: &Ctx) -> u8 {
+    pub(crate) fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::List(args) => {
                 perform("feature.list", args.common.settings(), OutputSchema::rows(FEATURES), |ui| list(ui, ctx, &args))

@@ -1,11 +1,11 @@
 //! The lists of commands in `--help`, grouped by task. Their lines fit into 80 columns.
 
 /// The template of a command whose subcommands are listed in its `after_help`.
-pub const OWN_LIST: &str = "{about}\n\n{usage-heading} {usage}{after-help}\n";
+pub(crate) const OWN_LIST: &str = "{about}\n\n{usage-heading} {usage}{after-help}\n";
 /// The template of a command whose `before_help` has its examples.
-pub const EXAMPLES_FIRST: &str = "{about}\n\n{before-help}{usage-heading} {usage}\n\n{all-args}{after-help}\n";
+pub(crate) const EXAMPLES_FIRST: &str = "{about}\n\n{before-help}{usage-heading} {usage}\n\n{all-args}{after-help}\n";
 
-pub const COMMANDS: &str = "\
+pub(crate) const COMMANDS: &str = "\
 Your first cluster, after `kq cluster init --hosts kq1,kq2,kq3`
   kq dist
   kq cluster start
@@ -85,7 +85,7 @@ Exit codes: 0 success, 1 failed, 2 usage error, 3 check failed, 4 host
 unreachable, 5 failed on a host, 6 authentication failed, 10 unhealthy or over
 a limit, 124 timed out, 130 interrupted.";
 
-pub const CLUSTER_COMMANDS: &str = "\
+pub(crate) const CLUSTER_COMMANDS: &str = "\
 Describe a cluster
   init          write a cluster.toml for a list of hosts
   validate      find the mistakes in cluster.toml

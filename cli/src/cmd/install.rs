@@ -2,11 +2,11 @@
 
 use super::releases::{list_remote, remote_schema};
 use crate::args::OutputArgs;
-use crate::failure::Failure;
-use crate::fleet::release::{
+use crate::output::{Column, OutputSchema, Ui};
+use kq_cli_base::failure::Failure;
+use kq_fleet::release::{
     Home, Keys, Outcome, ReleaseRequirements, Repository, TARGETS, Version, links, target, unpack,
 };
-use crate::output::{Column, OutputSchema, Ui};
 use serde_json::json;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -26,7 +26,7 @@ Examples:
   kq install 0.5.0 --mirror /mnt/releases --target aarch64-linux
   kq install --mirror http://files.example.com/kq"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Release to install; `latest` is the newest available [default: latest]
     #[arg(value_name = "VERSION")]
     version: Option<String>,
@@ -70,11 +70,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("path", "string: directory of the release", |r| json!(r.path)),
 ];
 
-pub fn schema(args: &Args) -> OutputSchema {
+pub(crate) fn schema(args: &Args) -> OutputSchema {
     if args.list { remote_schema() } else { OutputSchema::rows(COLUMNS) }
 }
 
-pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let own = Home::find(args.dir.as_deref());
     let platform = args.target.clone().unwrap_or_else(target);
     let home = own.for_target(&platform);
@@ -142,7 +142,7 @@ fn from_file(
     home: &Home,
     path: &Path,
     wanted: &ReleaseRequirements,
-) -> Result<(crate::fleet::release::Manifest, Outcome), Failure> {
+) -> Result<(kq_fleet::release::Manifest, Outcome), Failure> {
     let unreadable = |error| Failure::new("ARCHIVE", format!("cannot read {}", path.display())).because(error);
     let progress = ui.transfer("Unpacking", 0);
     let done = std::cell::Cell::new(0);

@@ -1,15 +1,14 @@
 //! `kq logs`: the server logs of all hosts as one stream.
 
 use crate::args::VerbosityArgs;
-use crate::failure::Failure;
-use crate::fleet::agent::tail::{Level, Tail};
-use crate::fleet::logs::merge;
-use crate::fleet::logs::source;
-use crate::fleet::topology::{HostArgs, LOG_DIR, Topology};
 use crate::output::{Paint, Ui};
-use crate::report::Silent;
-use crate::target;
-use crate::time::{format_time, now_ms, parse_duration, parse_time};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Silent;
+use kq_cli_base::time::{format_time, now_ms, parse_duration, parse_time};
+use kq_fleet::agent::tail::{Level, Tail};
+use kq_fleet::logs::{merge, source};
+use kq_fleet::target;
+use kq_fleet::topology::{HostArgs, LOG_DIR, Topology};
 use std::io::stdout;
 use std::path::PathBuf;
 
@@ -25,7 +24,7 @@ const LINES: usize = 100;
          kq logs -f\n  kq logs --since 10m --level warn\n  kq logs -N kq2 -n 1000 --grep 'leader|ISR'\n  \
          kq logs --hosts kq1,kq2,kq3"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Keep printing new lines, and reconnect to hosts that become unreachable
     #[arg(short = 'f', long)]
     follow: bool,
@@ -93,9 +92,9 @@ fn parse_time_arg(text: &str) -> Result<i64, String> {
     }
 }
 
-pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if let Some(grep) = &args.grep {
-        crate::pattern::compile(grep).map_err(|error| Failure::usage(format!("--grep {grep}: {error}")))?;
+        kq_cli_base::pattern::compile(grep).map_err(|error| Failure::usage(format!("--grep {grep}: {error}")))?;
     }
     let nodes = [args.hosts.nodes.as_slice(), args.host_names.as_slice()].concat();
     let targets = target::hosts(ui, &HostArgs { nodes, ..args.hosts.clone() })?;

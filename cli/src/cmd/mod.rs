@@ -14,13 +14,12 @@ mod cluster;
 mod completion;
 mod config;
 mod console_consumer;
-pub mod console_producer;
-pub mod dist;
+pub(crate) mod console_producer;
+pub(crate) mod dist;
 mod doctor;
-pub mod dump_log;
+pub(crate) mod dump_log;
 mod effect;
 mod feature;
-mod flags;
 mod group;
 mod help;
 mod install;
@@ -31,6 +30,7 @@ mod plan_folding;
 mod plan_output;
 mod playground;
 mod profile;
+mod proto_args;
 mod ps;
 mod push;
 mod quorum;
@@ -54,15 +54,15 @@ mod uniform;
 mod uninstall;
 mod user;
 mod version;
-pub mod xcall;
+pub(crate) mod xcall;
 
 use crate::args::ConnectArgs;
-use crate::client::connection::{Kafka, known_settings};
-use crate::failure::Failure;
 use crate::output::{Format, OutputSchema, Settings as UiSettings, Ui};
-use crate::target;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use effect::Effect;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::{Kafka, known_settings};
+use kq_fleet::target;
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -79,7 +79,7 @@ use std::time::Duration;
     subcommand_required = true,
     arg_required_else_help = true
 )]
-pub struct Cli {
+pub(crate) struct Cli {
     #[command(subcommand)]
     command: Command,
     #[arg(skip)]
@@ -244,13 +244,13 @@ impl Cli {
     ///
     /// # Errors
     /// The command line is invalid, or asks for help.
-    pub fn from_words(words: &[OsString]) -> Result<Cli, clap::Error> {
+    pub(crate) fn from_words(words: &[OsString]) -> Result<Cli, clap::Error> {
         let matches = uniform::parse(Cli::command(), words)?;
         Ok(Cli { effect: Effect::of(&matches), ..Cli::from_arg_matches(&matches)? })
     }
 
     /// Runs the command and returns the exit code.
-    pub fn run(self) -> u8 {
+    pub(crate) fn run(self) -> u8 {
         self.run_in(None)
     }
 
@@ -356,7 +356,7 @@ impl Cli {
 
 /// State shared by all commands, other than the UI.
 #[derive(Debug, Default)]
-pub struct Ctx {
+pub(crate) struct Ctx {
     /// Id of the run that `kq resume` is continuing.
     pub resumes: Option<String>,
     effect: Effect,
@@ -367,7 +367,7 @@ impl Ctx {
     ///
     /// # Errors
     /// A usage error if a setting is invalid.
-    pub fn kafka(&self, ui: &Ui, connect: &ConnectArgs, timeout: Option<Duration>) -> Result<Kafka, Failure> {
+    pub(crate) fn kafka(&self, ui: &Ui, connect: &ConnectArgs, timeout: Option<Duration>) -> Result<Kafka, Failure> {
         let settings = target::client_settings(ui, &connect.sources(), timeout, self.effect.alters)?;
         self.begin_plan(ui);
         Ok(Kafka::new(settings))
@@ -383,7 +383,7 @@ impl Ctx {
 
 /// Runs one command with a new UI and returns the exit code. `name` is the dotted command name. With `-o schema`,
 /// prints `schema` instead.
-pub fn perform(
+pub(crate) fn perform(
     name: &'static str,
     settings: UiSettings,
     schema: OutputSchema,
@@ -409,17 +409,17 @@ fn without_timeout_flag(failure: Failure) -> Failure {
 }
 
 /// Handles the invocations that bypass clap: daemon, agent and supervisor modes, `--help-json` and `-X list`.
-pub fn run_before_parsing(words: &[OsString]) -> Option<ExitCode> {
+pub(crate) fn run_before_parsing(words: &[OsString]) -> Option<ExitCode> {
     if words.get(1).is_some_and(|word| word == completion::names::FLAG) {
         return Some(completion::names::run(Cli::command(), &words[2..]));
     }
-    if words.get(1).is_some_and(|word| word == crate::DAEMON_FLAG) {
+    if words.get(1).is_some_and(|word| word == kq_cli_base::DAEMON_FLAG) {
         return Some(kqd::main(words.iter().skip(2).cloned()));
     }
-    if words.get(1).is_some_and(|word| word == crate::fleet::agent::FLAG) {
-        return Some(crate::fleet::agent::serve(Box::new(std::io::stdin()), Box::new(std::io::stdout())));
+    if words.get(1).is_some_and(|word| word == kq_fleet::agent::FLAG) {
+        return Some(kq_fleet::agent::serve(Box::new(std::io::stdin()), Box::new(std::io::stdout())));
     }
-    if words.get(1).is_some_and(|word| word == crate::fleet::supervisor::FLAG) {
+    if words.get(1).is_some_and(|word| word == kq_fleet::supervisor::FLAG) {
         return Some(keep::run(words.iter().skip(2).cloned()));
     }
     let mine: Vec<&OsString> = words.iter().skip(1).take_while(|word| *word != "--").collect();
@@ -442,7 +442,7 @@ pub fn run_before_parsing(words: &[OsString]) -> Option<ExitCode> {
 }
 
 /// Prints clap's output: help on stdout, or a usage error on stderr (and in the JSON envelope if JSON was requested).
-pub fn usage(error: &clap::Error, words: &[OsString]) -> u8 {
+pub(crate) fn usage(error: &clap::Error, words: &[OsString]) -> u8 {
     let _ = error.print();
     if !error.use_stderr() {
         return 0;

@@ -1,29 +1,29 @@
 //! Folds a run's output for a terminal, so that hosts with equal results share a line.
 
-use crate::fleet::plan::journal::{Outcome, StepResult};
-use crate::fleet::topology::{group_hosts, host_ranges};
-use kq::collections::SharedSort;
+use kq_base::collections::SharedSort;
+use kq_fleet::plan::journal::{Outcome, StepResult};
+use kq_fleet::topology::{group_hosts, host_ranges};
 use std::ops::Range;
 
 /// A step's title and hosts.
 type Outline = (String, Vec<String>);
 
 /// A title without its position in a rolling restart, such as `(3/40)`.
-pub fn without_position(title: &str) -> &str {
+pub(crate) fn without_position(title: &str) -> &str {
     let is_position = |text: &str| text.contains('/') && text.chars().all(|c| c.is_ascii_digit() || c == '/');
     let parts = title.strip_suffix(')').and_then(|rest| rest.rsplit_once(" ("));
     parts.filter(|(_, position)| is_position(position)).map_or(title, |(name, _)| name)
 }
 
 /// Steps that are repeated for one host after another.
-pub struct Series {
+pub(crate) struct Series {
     pub steps: Range<usize>,
     /// The number of steps for each host.
     period: usize,
 }
 
 /// Splits a plan into series. A step that is not repeated is a series of its own.
-pub fn series(steps: &[Outline]) -> Vec<Series> {
+pub(crate) fn series(steps: &[Outline]) -> Vec<Series> {
     let mut all = Vec::new();
     let mut start = 0;
     while start < steps.len() {
@@ -47,7 +47,7 @@ pub fn series(steps: &[Outline]) -> Vec<Series> {
 
 impl Series {
     /// The step numbers, the titles and the hosts.
-    pub fn describe(&self, plan: &[Outline]) -> [String; 3] {
+    pub(crate) fn describe(&self, plan: &[Outline]) -> [String; 3] {
         let steps = &plan[self.steps.clone()];
         let hosts: Vec<&str> = steps.iter().step_by(self.period).flat_map(|step| &step.1).map(String::as_str).collect();
         if let [(title, _)] = steps {
@@ -61,7 +61,7 @@ impl Series {
 
 /// Folds the outcomes of one step, in the order of `hosts`. The first outcome of a group stands for all, with the longest
 /// time and without what names a single process.
-pub fn fold_outcomes(mut outcomes: Vec<Outcome>, hosts: &[String]) -> Vec<Outcome> {
+pub(crate) fn fold_outcomes(mut outcomes: Vec<Outcome>, hosts: &[String]) -> Vec<Outcome> {
     outcomes.shared_sort_by_key(|outcome| hosts.iter().position(|host| *host == outcome.host));
     let key = |outcome: &Outcome| -> (StepResult, String) { (outcome.result, without_pid(&outcome.detail)) };
     let groups = group_hosts(outcomes.iter().map(|outcome| (outcome.host.as_str(), key(outcome))));

@@ -2,12 +2,12 @@
 //! equal lines.
 
 use super::plan_folding::{fold_outcomes, series, without_position};
-use crate::failure::Failure;
-use crate::fleet::plan::journal::{Outcome, StepResult};
-use crate::fleet::plan::{Plan, PlanReporter, RunOptions, RunProgress, run};
-use crate::fleet::topology::Node;
-use crate::loss::{Consent, Loss};
 use crate::output::{Column, OutputSchema, Progress, Ui};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::{Consent, Loss};
+use kq_fleet::plan::journal::{Outcome, StepResult};
+use kq_fleet::plan::{Plan, PlanReporter, RunOptions, RunProgress, run};
+use kq_fleet::topology::Node;
 use serde_json::json;
 use std::collections::VecDeque;
 use std::io::{IsTerminal, stderr};
@@ -23,7 +23,7 @@ const OUTCOMES: &[Column<Outcome>] = &[
 ];
 
 /// Describes the output of a run.
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(OUTCOMES)
 }
 
@@ -31,7 +31,7 @@ pub fn schema() -> OutputSchema {
 ///
 /// # Errors
 /// The run cannot begin, a step fails, or the run is interrupted.
-pub fn run_and_print(ui: &mut Ui, plan: &Plan, options: &RunOptions<'_>) -> Result<(), Failure> {
+pub(crate) fn run_and_print(ui: &mut Ui, plan: &Plan, options: &RunOptions<'_>) -> Result<(), Failure> {
     schema().print_or_run(ui, |ui| {
         let finished = run(ui, plan, options)?;
         if !ui.is_for_people() {

@@ -2,12 +2,12 @@
 
 use super::{Ctx, perform};
 use crate::args::{ConnectArgs, OutputArgs, key_value};
-use crate::client::connection::profile::{Profile, Profiles, path, shown_value};
-use crate::client::connection::{Settings, check_name, known_settings, parse_seeds, read_client_config};
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
 use clap::Subcommand;
-use kq::config::client;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::profile::{Profile, Profiles, path, shown_value};
+use kq_client::connection::{Settings, check_name, known_settings, parse_seeds, read_client_config};
+use kq_config::client;
 use serde_json::json;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 /// Subcommands of `kq profile`.
 #[derive(Subcommand, Debug)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// Create or replace a profile. It becomes the current one if there is none
     #[command(after_help = "Examples:\n  kq profile create prod -b kq1:9092,kq2:9092 -X client.id=ops\n  \
         kq profile create secure -b kq1:9093 --command-config client.properties")]
@@ -75,7 +75,7 @@ pub enum Verb {
 
 impl Verb {
     /// Runs the subcommand and returns the exit code.
-    pub fn run(self, _ctx: &Ctx) -> u8 {
+    pub(crate) fn run(self, _ctx: &Ctx) -> u8 {
         match self {
             Verb::Create { name, bootstrap_server, settings, command_config, output } => {
                 perform("profile.create", output.settings(), OutputSchema::None, |ui| {
@@ -133,7 +133,7 @@ fn create(
         let warning = client::warning(&entry.key);
         if client::is_known(&entry.key) {
             profile.set(&entry.key, &entry.value);
-        } else if client::suggestion(&entry.key) == Some(kq::declared!(Client, "security.protocol")) {
+        } else if client::suggestion(&entry.key) == Some(kq_config::declared!(Client, "security.protocol")) {
             // Without this setting, the profile would connect in plaintext.
             return Err(Failure::usage(warning.unwrap_or_default()));
         }
@@ -145,7 +145,7 @@ fn create(
         client::warning(key).iter().for_each(|warning| ui.warn(warning));
         profile.set(key, value);
     }
-    let configured = profile.settings.remove(kq::declared!(Client, "bootstrap.servers"));
+    let configured = profile.settings.remove(kq_config::declared!(Client, "bootstrap.servers"));
     profile.bootstrap_server = servers.or(configured);
     if let Some(servers) = &profile.bootstrap_server {
         parse_seeds(servers)?;
@@ -195,7 +195,7 @@ fn print(ui: &mut Ui, name: Option<String>) -> Result<(), Failure> {
 fn print_resolved(ui: &mut Ui, name: Option<String>) -> Result<(), Failure> {
     let args = ConnectArgs { cluster: name, ..Default::default() };
     let settings = Settings::resolve(&args.sources(), None, &Profiles::load()?)?;
-    let row = |known: &kq::config::Setting| match settings.all.get(known.name) {
+    let row = |known: &kq_config::Setting| match settings.all.get(known.name) {
         Some(origin) => Resolved { name: known.name, value: origin.value.clone(), from: origin.from.clone() },
         None => Resolved { name: known.name, value: known.default.unwrap_or_default().into(), from: "default".into() },
     };

@@ -1,12 +1,12 @@
 //! `kq ps`: lists the kqd processes on all hosts, like `xcall.sh jps`.
 
 use crate::args::OutputArgs;
-use crate::failure::Failure;
-use crate::fleet::agent::daemons::{Daemon, Daemons};
-use crate::fleet::host::{Agent, connect, each};
-use crate::fleet::topology::{HostArgs, Target};
 use crate::output::{Column, OutputSchema, Ui};
-use crate::target;
+use kq_cli_base::failure::Failure;
+use kq_fleet::agent::daemons::{Daemon, Daemons};
+use kq_fleet::host::{Agent, connect, each};
+use kq_fleet::target;
+use kq_fleet::topology::{HostArgs, Target};
 use serde_json::json;
 
 /// List the kqd processes on every host, with version, uptime, memory and ports
@@ -15,7 +15,7 @@ use serde_json::json;
     after_help = "Exit codes: 0 every host responded, 4 a host is unreachable.\n\nExamples:\n  kq ps\n  kq ps -N \
          kq[1-3]\n  kq ps -o json"
 )]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     hosts: HostArgs,
     #[command(flatten)]
@@ -43,11 +43,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::wide("command", "string: command line", |r| json!(r.daemon.as_ref().map(|d| &d.command))),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let targets = target::hosts(ui, &args.hosts)?;
     let reach = args.hosts.connect_options();
     let answers = each(&targets, args.hosts.concurrency(), |target: &Target| {

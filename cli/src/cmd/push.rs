@@ -1,19 +1,19 @@
 //! `kq push`: delivers the records of a topic to an HTTP receiver.
 
 use crate::args::{ConnectArgs, DataLossArgs, RegistryArgs, VerbosityArgs};
-use crate::client::admin::share::group::ShareGroup;
-use crate::client::admin::share::new_group::{DeadLetters, configure_new_group};
-use crate::client::admin::share::start::prepare_group;
-use crate::client::admin::share::wait_settings::WaitOptions;
-use crate::client::records::registry::{Decoder, Part, Registry};
-use crate::client::records::share::{Attempts, ShareConsumer};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::Ui;
-use crate::push::{self, Endpoint, Limits};
-use crate::signal::stop_flag;
-use crate::time::parse_duration;
-use kq::config::security::Secret;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::signal::stop_flag;
+use kq_cli_base::time::parse_duration;
+use kq_client::admin::share::group::ShareGroup;
+use kq_client::admin::share::new_group::{DeadLetters, configure_new_group};
+use kq_client::admin::share::start::prepare_group;
+use kq_client::admin::share::wait_settings::WaitOptions;
+use kq_client::push::{self, Endpoint, Limits};
+use kq_client::records::registry::{Decoder, Part, Registry};
+use kq_client::records::share::{Attempts, ShareConsumer};
+use kq_config::security::Secret;
 use std::convert::Infallible;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -33,7 +33,7 @@ use std::time::Duration;
          Examples:\n  kq push -t orders -g hooks --url http://127.0.0.1:8080/orders\n  \
          kq push -t orders -g hooks --url https://example.com/in --batch 100 \\\n    --hmac-file key"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic to deliver
     #[arg(short = 't', long, value_name = "TOPIC")]
     topic: String,
@@ -121,7 +121,7 @@ fn positive_duration(text: &str) -> Result<Duration, String> {
     Ok(duration)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let headers = push::extra_headers(ui, &args.header, args.header_file.as_deref())?;
     let key = push::signing_key(ui, args.hmac_file.as_deref(), args.hmac_env.as_deref())?;
     let endpoint = Endpoint::new(&args.url, headers, key, args.request_timeout, args.reject_status.clone())?;

@@ -1,14 +1,14 @@
 //! Shows the progress of a plan of reassignments, and stops it on Ctrl-C or `--timeout`.
 
-use crate::client::procedures::rebalance::{Progress, RebalancePlan};
-use crate::failure::{Failure, Kind};
 use crate::output::Ui;
-use crate::signal::stop_flag;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::signal::stop_flag;
+use kq_client::procedures::rebalance::{Progress, RebalancePlan};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// Calls `execute` with the callback for its progress. `what` names the plan, and `hint` says how to finish it later.
-pub fn follow<T>(
+pub(crate) fn follow<T>(
     ui: &Ui,
     plan: &RebalancePlan,
     timeout: Option<Duration>,

@@ -1,16 +1,16 @@
 //! `kq releases`: lists installed releases, or those in a repository.
 
 use crate::args::OutputArgs;
-use crate::failure::Failure;
-use crate::fleet::release::{Home, Offer, Repository, Version, target};
 use crate::output::{Column, OutputSchema, Ui};
+use kq_cli_base::failure::Failure;
+use kq_fleet::release::{Home, Offer, Repository, Version, target};
 use serde_json::json;
 use std::path::PathBuf;
 
 /// Show which releases are installed on this machine, and which one is active
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  kq releases\n  kq releases --remote --mirror /mnt/releases")]
-pub struct Args {
+pub(crate) struct Args {
     /// List the releases on the mirror instead
     #[arg(long)]
     remote: bool,
@@ -52,11 +52,11 @@ const REMOTE: &[Column<Remote>] = &[
     Column::wide("sha256", "string: checksum of the archive", |r| json!(r.offer.sum)),
 ];
 
-pub fn schema(args: &Args) -> OutputSchema {
+pub(crate) fn schema(args: &Args) -> OutputSchema {
     if args.remote { remote_schema() } else { OutputSchema::rows(COLUMNS) }
 }
 
-pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let home = Home::find(args.dir.as_deref());
     if args.remote {
         return list_remote(ui, args.mirror.as_deref(), &home, &target());
@@ -82,7 +82,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     ui.rows(COLUMNS, &rows)
 }
 
-pub fn remote_schema() -> OutputSchema {
+pub(crate) fn remote_schema() -> OutputSchema {
     OutputSchema::rows(REMOTE)
 }
 
@@ -90,7 +90,7 @@ pub fn remote_schema() -> OutputSchema {
 ///
 /// # Errors
 /// If the repository cannot be read.
-pub fn list_remote(ui: &mut Ui, repository: Option<&str>, home: &Home, target: &str) -> Result<(), Failure> {
+pub(crate) fn list_remote(ui: &mut Ui, repository: Option<&str>, home: &Home, target: &str) -> Result<(), Failure> {
     let offers = Repository::find(repository)?.offers(target)?;
     let installed = home.installed()?;
     let row = |offer: Offer| Remote { installed: installed.contains(&offer.version), offer };

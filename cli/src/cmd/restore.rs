@@ -1,15 +1,15 @@
 //! `kq restore`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::admin::backup::{Topic, backup_status};
-use crate::client::admin::remote_logs::remote_store_error;
-use crate::client::connection::Kafka;
-use crate::client::procedures::restore::{self, Backup, GroupOutcome, Options, Outcome, preflight, select};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::loss::{Consent, LossKind};
 use crate::output::{Column, OutputSchema, Ui, section};
-use crate::time::{format_time, now_ms, parse_time};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::{Consent, LossKind};
+use kq_cli_base::time::{format_time, now_ms, parse_time};
+use kq_client::admin::backup::{Topic, backup_status};
+use kq_client::admin::remote_logs::remote_store_error;
+use kq_client::connection::Kafka;
+use kq_client::procedures::restore::{self, Backup, GroupOutcome, Options, Outcome, preflight, select};
 use serde_json::json;
 
 /// Restore topics, or a whole cluster, from the remote store
@@ -24,7 +24,7 @@ use serde_json::json;
         Examples:\n  kq restore --list\n  kq restore --all\n  kq restore orders\n  \
         kq restore orders --until 2026-11-23T09:00:00Z --as orders-morning"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic names or ids. A deleted topic can be restored during its grace period
     #[arg(value_name = "TOPIC")]
     topics: Vec<String>,
@@ -133,7 +133,7 @@ fn live_topics(backup: &Backup) -> Vec<Topic> {
     backup.topics.iter().filter(|topic| topic.deleted_at.is_none()).cloned().collect()
 }
 
-pub fn schema(args: &Args) -> OutputSchema {
+pub(crate) fn schema(args: &Args) -> OutputSchema {
     if args.list {
         OutputSchema::sections(&[section("backups", BACKUP_COLUMNS, &[]), section("topics", LIST_COLUMNS, &[])])
     } else {
@@ -141,7 +141,7 @@ pub fn schema(args: &Args) -> OutputSchema {
     }
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.new_name.is_some() && args.topics.len() != 1 {
         return Err(Failure::usage("--as needs exactly one topic"));
     }

@@ -2,24 +2,24 @@
 //! is already done.
 
 use super::{Cli, perform};
-use crate::failure::Failure;
-use crate::fleet::host::SshArgs;
-use crate::fleet::plan::journal::Run;
 use crate::output::{OutputSchema, Settings, Ui};
+use kq_cli_base::failure::Failure;
+use kq_fleet::host::SshArgs;
+use kq_fleet::plan::journal::Run;
 use std::ffi::OsString;
 
 /// Continue a run that was interrupted by Ctrl-C, kq exiting, a lost connection or a host failure
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Completed steps are skipped. The topology file is read again. The run keeps its ssh flags \
          unless they are given here.\n\nExamples:\n  kq resume\n  kq resume 20261217-3f2a")]
-pub struct Args {
+pub(crate) struct Args {
     /// Run id, as shown by the plan and `kq audit` [default: the last run, if it is unfinished]
     id: Option<String>,
     #[command(flatten)]
     ssh: SshArgs,
 }
 
-pub fn run(args: &Args) -> u8 {
+pub(crate) fn run(args: &Args) -> u8 {
     let mut found = None;
     let code = perform("resume", Settings::default(), OutputSchema::None, |ui| {
         found = Some(find(ui, args)?);
@@ -50,7 +50,7 @@ fn find(ui: &Ui, args: &Args) -> Result<(Cli, String), Failure> {
     }
     let began = run.began;
     let mut words = began.argv.clone();
-    if words.iter().any(|word| word.contains(crate::fleet::plan::HIDDEN)) {
+    if words.iter().any(|word| word.contains(kq_fleet::plan::HIDDEN)) {
         return Err(Failure::usage(format!("run {} used a secret, which was not recorded", began.id))
             .hint("run the same command again; completed steps are skipped"));
     }

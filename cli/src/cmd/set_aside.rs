@@ -2,19 +2,19 @@
 
 use super::{Ctx, perform};
 use crate::args::{ChangeArgs, CommonArgs, DataLossArgs};
-use crate::client::procedures::retention::unknown_loss;
-use crate::client::procedures::set_aside::copy::{Summary, copy};
-use crate::client::procedures::set_aside::{self, Entry};
-use crate::client::procedures::topics::copy::{Side, loss_of_adding};
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
-use crate::time::format_time;
-use kq::collections::CollectSet;
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::format_time;
+use kq_client::procedures::retention::unknown_loss;
+use kq_client::procedures::set_aside::copy::{Summary, copy};
+use kq_client::procedures::set_aside::{self, Entry};
+use kq_client::procedures::topics::copy::{Side, loss_of_adding};
 use serde_json::json;
 
 /// Subcommands of `kq set-aside`.
 #[derive(clap::Subcommand, Debug)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// List the records that brokers have removed from a log without deleting them
     #[command(after_help = "Exits with 1 if a broker cannot be asked.\n\nExample:\n  kq set-aside list --topic orders")]
     List(ListArgs),
@@ -30,7 +30,7 @@ pub enum Verb {
 }
 
 #[derive(clap::Args, Debug)]
-pub struct ListArgs {
+pub(crate) struct ListArgs {
     /// List only the records of this topic
     #[arg(long, value_name = "TOPIC")]
     topic: Option<String>,
@@ -39,7 +39,7 @@ pub struct ListArgs {
 }
 
 #[derive(clap::Args, Debug)]
-pub struct CopyArgs {
+pub(crate) struct CopyArgs {
     /// An ID from `kq set-aside list`
     #[arg(value_name = "ID")]
     id: String,
@@ -59,7 +59,7 @@ pub struct CopyArgs {
 }
 
 #[derive(clap::Args, Debug)]
-pub struct DiscardArgs {
+pub(crate) struct DiscardArgs {
     /// IDs from `kq set-aside list`
     #[arg(required = true, value_name = "ID")]
     ids: Vec<String>,
@@ -99,7 +99,7 @@ const COPIED: &[Column<Summary>] = &[
 
 impl Verb {
     /// Runs the subcommand and returns the exit code.
-    pub fn run(self, ctx: &Ctx) -> u8 {
+    pub(crate) fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::List(args) => perform("set-aside.list", args.common.settings(), OutputSchema::rows(ENTRIES), |ui| {
                 list(ui, ctx, &args)

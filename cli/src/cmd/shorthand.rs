@@ -10,7 +10,7 @@ use std::ffi::OsString;
 /// Moves connection flags behind the subcommand, drops `topic` before `produce` and `consume`, and expands the
 /// arguments of those two and of the `topic` and `cluster` commands. Sizes become numbers of bytes. `words` starts
 /// with the program's name.
-pub fn expand(root: &Command, words: &[OsString]) -> Vec<OsString> {
+pub(crate) fn expand(root: &Command, words: &[OsString]) -> Vec<OsString> {
     let connection = TimeoutArgs::augment_args(ConnectArgs::augment_args(Command::new("connection")));
     let (program, mut rest) = words.split_at(words.len().min(1));
     let mut command = root;

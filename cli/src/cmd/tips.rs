@@ -24,7 +24,7 @@ const HABITS: &[(&[&str], &str, &str)] = &[
     (SEEK, "--all-topics", "all topics with a committed offset are the default, so leave the flag out"),
 ];
 
-pub fn correct(mut error: clap::Error, words: &[OsString]) -> clap::Error {
+pub(crate) fn correct(mut error: clap::Error, words: &[OsString]) -> clap::Error {
     let typed = error.get(ContextKind::InvalidArg).map(ToString::to_string);
     let Some(typed) = typed.filter(|_| error.kind() == ErrorKind::UnknownArgument) else { return error };
 

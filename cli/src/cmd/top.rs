@@ -2,18 +2,18 @@
 //! works with any cluster. Broker metrics are added if kq can reach the hosts.
 
 use crate::args::{ConnectArgs, OutputArgs};
-use crate::client::procedures::activity::{Sample, Sampler};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::fleet::gauges::Gauges;
-use crate::fleet::host::{ConnectOptions, SshArgs};
-use crate::output::top::sample::{BROKERS, GROUPS, Sort, TOPICS};
+use crate::output::top::sample::{BROKERS, GROUPS, Sort, TOPICS, sort_tables};
 use crate::output::top::screen;
 use crate::output::{OutputSchema, Ui, section};
-use crate::report::Silent;
-use crate::target;
-use crate::time::parse_duration;
-use crate::wait;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Silent;
+use kq_cli_base::time::parse_duration;
+use kq_cli_base::wait;
+use kq_client::procedures::activity::{Sample, Sampler};
+use kq_fleet::gauges::Gauges;
+use kq_fleet::host::{ConnectOptions, SshArgs};
+use kq_fleet::target;
 use std::io::{IsTerminal, stdout};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -26,7 +26,7 @@ const ONCE_INTERVAL: Duration = Duration::from_secs(1);
 #[command(after_help = "Keys: q quits, s changes the sort order, the arrows scroll. Broker traffic, requests and \
          connections require a topology (./cluster.toml or --topology) and ssh access to its hosts. Everything \
          else works with any Kafka cluster.\n\nExamples:\n  kq top\n  kq top --sort lag\n  kq top --once -o json")]
-pub struct Args {
+pub(crate) struct Args {
     /// Sort by bytes-in, lag or size (largest first), or by name
     #[arg(long, value_enum, default_value_t, value_name = "WHAT", hide_possible_values = true)]
     sort: Sort,
@@ -47,7 +47,7 @@ pub struct Args {
     ssh: SshArgs,
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::sections(&[
         section("brokers", BROKERS, &[]),
         section("topics", TOPICS, &[]),
@@ -55,7 +55,7 @@ pub fn schema() -> OutputSchema {
     ])
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let live = stdout().is_terminal() && ui.is_for_people();
     if !args.once && !live {
         return Err(Failure::usage("kq top requires a terminal")
@@ -85,7 +85,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     wait::pause(interval);
     gauges.wait_for_first_readings();
     let mut picture = sample()?;
-    picture.sort(args.sort);
+    sort_tables(&mut picture, args.sort);
     show(ui, &picture)
 }
 

@@ -1,14 +1,14 @@
 //! `kq ui`: the web console.
 
 use crate::args::{ConnectArgs, RegistryArgs, VerbosityArgs};
-use crate::client::records::registry::Registry;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::Ui;
-use crate::password;
-use crate::signal::stop_flag;
-use crate::time::parse_duration;
 use crate::web::{Login, Server};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::password;
+use kq_cli_base::signal::stop_flag;
+use kq_cli_base::time::parse_duration;
+use kq_client::records::registry::Registry;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
@@ -23,7 +23,7 @@ const PASSWORD_VARIABLE: &str = "KQ_UI_PASSWORD";
          console as a service with --login and --listen.\n\n\
          Examples:\n  kq ui\n  kq ui -C prod --read-only\n  kq ui -b kafka1:9092 --registry http://kafka1:8081\n  \
          kq ui --listen 0.0.0.0 --port 8080 --login admin --login-password-file secret")]
-pub struct Args {
+pub(crate) struct Args {
     /// Port to listen on [default: any free port]
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
@@ -53,7 +53,7 @@ pub struct Args {
     pub verbosity: VerbosityArgs,
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let login = args.login.as_deref().map(|user| login(user, args)).transpose()?;
     let connect = args.schemas.add_to(args.connect.clone());
     let settings = ctx.kafka(ui, &connect, Some(args.timeout))?.settings().clone();

@@ -1,16 +1,16 @@
 //! Rules for every command: each accepts `-y`, and each flag whose value is named `BYTES` accepts a size with a unit.
 
 use super::{shorthand, tips};
-use crate::units::{SIZE_EXPECTED, whole_bytes};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, Command};
+use kq_cli_base::units::{SIZE_EXPECTED, whole_bytes};
 use std::ffi::OsString;
 
 /// Parses a command line, which starts with the program's name.
 ///
 /// # Errors
 /// The command line is invalid, or asks for help.
-pub fn parse(tree: Command, words: &[OsString]) -> Result<ArgMatches, clap::Error> {
+pub(crate) fn parse(tree: Command, words: &[OsString]) -> Result<ArgMatches, clap::Error> {
     let words = shorthand::expand(&tree, words);
     accept_yes(tree).try_get_matches_from(&words).map_err(|error| tips::correct(explain_sizes(error), &words))
 }
@@ -26,7 +26,7 @@ fn accept_yes(command: Command) -> Command {
 
 /// If `word` is a size flag of `command` and its `value` has a unit, returns the flag with a number of bytes. The
 /// flag's own parser then checks the range.
-pub fn size_in_bytes(command: &Command, word: &str, value: &str) -> Option<String> {
+pub(crate) fn size_in_bytes(command: &Command, word: &str, value: &str) -> Option<String> {
     let long = word.strip_prefix("--")?.split('=').next()?;
     let flag = command.get_arguments().find(|arg| arg.get_long() == Some(long) && takes_bytes(arg))?;
     if value.parse::<f64>().is_ok() {

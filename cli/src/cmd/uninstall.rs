@@ -1,15 +1,15 @@
 //! `kq uninstall`: removes a release from this machine.
 
 use crate::args::{ChangeArgs, VerbosityArgs};
-use crate::failure::Failure;
-use crate::fleet::release::{Home, Version};
 use crate::output::Ui;
+use kq_cli_base::failure::Failure;
+use kq_fleet::release::{Home, Version};
 use std::path::PathBuf;
 
 /// Remove a release from this machine; the active one requires confirmation
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  kq uninstall 0.3.1\n  kq uninstall 0.5.0 -y")]
-pub struct Args {
+pub(crate) struct Args {
     /// Release to remove
     #[arg(value_name = "VERSION")]
     version: String,
@@ -22,7 +22,7 @@ pub struct Args {
     pub verbosity: VerbosityArgs,
 }
 
-pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let home = Home::find(args.dir.as_deref());
     let version = args.version.parse::<Version>()?;
     let homes = home.targets_with(&version)?;

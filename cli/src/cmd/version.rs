@@ -1,13 +1,13 @@
 //! `kq version`.
 
 use crate::args::OutputArgs;
-use crate::failure::Failure;
 use crate::output::{Format, OutputSchema, Settings, Ui};
+use kq_cli_base::failure::Failure;
 use serde_json::json;
 
 /// Print the version
 #[derive(clap::Args, Debug)]
-pub struct Args {
+pub(crate) struct Args {
     /// Print JSON (the same as -o json)
     #[arg(long)]
     json: bool,
@@ -17,7 +17,7 @@ pub struct Args {
 
 impl Args {
     /// Returns the output settings.
-    pub fn settings(&self) -> Settings {
+    pub(crate) fn settings(&self) -> Settings {
         let mut settings = self.output.settings();
         if self.json {
             settings.format = Format::Json;
@@ -26,13 +26,13 @@ impl Args {
     }
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     let fields = "version  string: kq's version\nos       string\narch     string\napis     \
                   integer: number of supported Kafka APIs\n";
     OutputSchema::Text(fields.to_owned())
 }
 
-pub fn run(ui: &mut Ui) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui) -> Result<(), Failure> {
     let version = env!("CARGO_PKG_VERSION");
     let os = std::env::consts::OS;
     let arch = std::env::consts::ARCH;

@@ -1,11 +1,11 @@
 //! Polls the brokers' own metrics. Each host has its own thread, so that an unreachable host does not block the others.
 
-use crate::failure::Failure;
-use crate::fleet::agent::metrics::{Counts, ReadMetrics};
-use crate::fleet::host::ConnectOptions;
-use crate::fleet::plan::start_agent_read_only;
-use crate::fleet::topology::{Node, Role, Topology};
-use crate::wait::{self, Wait};
+use crate::agent::metrics::{Counts, ReadMetrics};
+use crate::host::ConnectOptions;
+use crate::plan::start_agent_read_only;
+use crate::topology::{Node, Role, Topology};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::wait::{self, Wait};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};

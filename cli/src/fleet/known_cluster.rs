@@ -4,8 +4,8 @@
 use super::profile_values::ProfileValues;
 use super::revision::Revision;
 use super::topology::Topology;
-use crate::client::connection::profile::{config_home, write_private};
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::profile::{config_home, write_private};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -42,7 +42,7 @@ impl KnownCluster {
     }
 
     /// The latest revision of each cluster that this file has described, whatever hosts the file lists now.
-    pub fn revisions_of_file(topology: &Topology) -> Vec<Revision> {
+    pub(crate) fn revisions_of_file(topology: &Topology) -> Vec<Revision> {
         records_of_file(topology).into_iter().filter_map(|(_, known)| known.latest).collect()
     }
 
@@ -101,7 +101,7 @@ impl KnownCluster {
     ///
     /// # Errors
     /// kq saved the profile for a cluster that has none of the file's hosts.
-    pub fn check_profile(profile: &str, topology: &Topology) -> Result<(), Failure> {
+    pub(crate) fn check_profile(profile: &str, topology: &Topology) -> Result<(), Failure> {
         let owners = records().map(|(.., known)| known).filter(|known| known.profile.as_deref() == Some(profile));
         let owners: Vec<KnownCluster> = owners.collect();
         if owners.is_empty() || owners.iter().any(|known| known.shared_hosts(topology) > 0) {

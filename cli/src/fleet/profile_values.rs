@@ -2,18 +2,18 @@
 //! replace those later and keep the user's.
 
 use super::secrets::{ADMIN, ADMIN_MECHANISM};
-use crate::client::connection::URL_SETTING;
-use crate::client::connection::profile::Profile;
 use aws_lc_rs::digest::{SHA256, digest};
-use kq::config::security::Secret;
+use kq_client::connection::URL_SETTING;
+use kq_client::connection::profile::Profile;
+use kq_config::security::Secret;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
-const PROTOCOL: &str = kq::declared!(Client, "security.protocol");
-const TRUST_STORE: &str = kq::declared!(Client, "ssl.truststore.location");
+const PROTOCOL: &str = kq_config::declared!(Client, "security.protocol");
+const TRUST_STORE: &str = kq_config::declared!(Client, "ssl.truststore.location");
 
 /// How clients reach a cluster, according to its topology file.
-pub struct Connection {
+pub(crate) struct Connection {
     pub topology: Option<PathBuf>,
     pub bootstrap: String,
     /// The URLs of the schema registry. Empty if it is off.
@@ -21,7 +21,7 @@ pub struct Connection {
     pub login: Login,
 }
 
-pub enum Login {
+pub(crate) enum Login {
     /// kq does not manage the cluster's security, or this machine lacks the secrets.
     Unknown,
     Plaintext,
@@ -43,7 +43,7 @@ pub struct ProfileValues {
 
 impl Connection {
     /// Applies the changes since `saved` to the profile, and returns the record for the next time.
-    pub fn merge_into(&self, profile: &mut Profile, saved: Option<ProfileValues>) -> ProfileValues {
+    pub(crate) fn merge_into(&self, profile: &mut Profile, saved: Option<ProfileValues>) -> ProfileValues {
         let mut saved = saved.unwrap_or_else(|| self.presumed_values(profile));
         profile.topology.clone_from(&self.topology);
 
@@ -98,17 +98,17 @@ impl Connection {
                     profile,
                     &[
                         TRUST_STORE,
-                        kq::declared!(Client, "ssl.truststore.certificates"),
-                        kq::declared!(Client, "ssl.ca.location"),
+                        kq_config::declared!(Client, "ssl.truststore.certificates"),
+                        kq_config::declared!(Client, "ssl.ca.location"),
                     ],
                 ) {
                     profile.set(TRUST_STORE, trust_store);
                 }
                 if !has_any(
                     profile,
-                    &[kq::declared!(Client, "sasl.mechanism"), kq::declared!(Client, "sasl.mechanisms")],
+                    &[kq_config::declared!(Client, "sasl.mechanism"), kq_config::declared!(Client, "sasl.mechanisms")],
                 ) {
-                    profile.set(kq::declared!(Client, "sasl.mechanism"), ADMIN_MECHANISM.name());
+                    profile.set(kq_config::declared!(Client, "sasl.mechanism"), ADMIN_MECHANISM.name());
                     profile.set_scram_login(ADMIN, password);
                 }
             }

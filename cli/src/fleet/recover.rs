@@ -1,22 +1,22 @@
 //! The plan of `kq cluster recover`. It depends only on the data that the hosts hold now. Once the first node has a new
 //! formation, that node is a quorum by itself, so a resumed or repeated run only makes the others join it.
 
-use crate::failure::Failure;
-use crate::fleet::agent::service::{self, AssessLoss, MetadataCopy, PartitionSample};
-use crate::fleet::host::{each, is_down};
-use crate::fleet::plan::{Plan, start_agent_read_only};
-use crate::fleet::release::{Release, Version};
-use crate::fleet::step::{
+use crate::agent::service::{self, AssessLoss, MetadataCopy, PartitionSample};
+use crate::host::{each, is_down};
+use crate::plan::{Plan, start_agent_read_only};
+use crate::release::{Release, Version};
+use crate::step::{
     Boot, Check, CheckSecurity, DropMetadata, ElectLeaders, IsUnchanged, IssueCertificate, Prepare, PushConfig,
     PushRelease, RebuildQuorum, Rejoined, Service, SetAside, Start, Stop, Switch,
 };
-use crate::fleet::survey::DataState::{Current, Damaged, Empty, Foreign, Stale, Unknown};
-use crate::fleet::survey::{Survey, SurveyedHost, cluster_id};
-use crate::fleet::topology::{HostArgs, Node, Role, Topology, host_list, node_ids};
-use crate::report::Reporter;
-use crate::time::format_time;
-use kq::collections::CollectMap;
-use kq::meta::METADATA_TOPIC;
+use crate::survey::DataState::{Current, Damaged, Empty, Foreign, Stale, Unknown};
+use crate::survey::{Survey, SurveyedHost, cluster_id};
+use crate::topology::{HostArgs, Node, Role, Topology, host_list, node_ids};
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_cli_base::time::format_time;
+use kq_meta::METADATA_TOPIC;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

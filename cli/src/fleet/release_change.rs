@@ -3,12 +3,12 @@
 //! A release reads the data of all earlier ones, but runs only beside those from [`OLDEST_PEER`] on. No release before
 //! that one can be trusted with what a later one has stored.
 
-use crate::failure::Failure;
-use crate::fleet::agent::service::State;
-use crate::fleet::host::each;
-use crate::fleet::plan::start_agent_read_only;
-use crate::fleet::release::Version;
-use crate::fleet::topology::{HostArgs, Topology};
+use crate::agent::service::State;
+use crate::host::each;
+use crate::plan::start_agent_read_only;
+use crate::release::Version;
+use crate::topology::{HostArgs, Topology};
+use kq_cli_base::failure::Failure;
 
 const OLDEST_PEER: &str = "0.8.0";
 
@@ -57,7 +57,7 @@ pub fn check_rolling(host: &str, running: &Version, next: &Version) -> Result<()
 
 /// An earlier kqd cannot log in to ZooKeeper, and so cannot read the protected znodes.
 fn check_digest_login(topology: &Topology, version: &Version) -> Result<(), Failure> {
-    const SETTING: &str = kq::declared!(Broker, "zookeeper.digest.login");
+    const SETTING: &str = kq_config::declared!(Broker, "zookeeper.digest.login");
     let has_login = topology.nodes.iter().flat_map(|node| topology.entries(node)).any(|entry| entry.key == SETTING);
     if !has_login || !is_before(version, "0.9.0") {
         return Ok(());

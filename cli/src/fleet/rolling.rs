@@ -1,12 +1,11 @@
 //! The turns of a rolling restart: single hosts, or whole racks.
 
-use crate::failure::Failure;
-use crate::fleet::plan::Plan;
-use crate::fleet::step::Drain;
-use crate::fleet::step::{Restart, SpareRack};
-use crate::fleet::topology::{Node, Topology, group_hosts, node_ids};
-use crate::safety::Override;
-use kq::collections::SharedSort;
+use crate::plan::Plan;
+use crate::step::{Drain, Restart, SpareRack};
+use crate::topology::{Node, Topology, group_hosts, node_ids};
+use kq_base::collections::SharedSort;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::safety::Override;
 
 /// Nodes that restart together.
 pub struct Turn<'a> {

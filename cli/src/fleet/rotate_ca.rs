@@ -7,10 +7,10 @@ use super::secrets::Trust;
 use super::step::certificate::{inspect, other_authority, trusted};
 use super::step::{IssueCertificate, ServeCertificate};
 use super::topology::{Node, Security, Topology};
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use std::time::Duration;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum RotationStep {
     /// Create a new CA, and make the hosts trust both
     Trust,

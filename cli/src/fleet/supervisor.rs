@@ -2,9 +2,9 @@
 //! parent. It restarts a crashed kqd with exponential backoff, but not one that was stopped or has an invalid
 //! configuration. Only the first start of kqd gets the flags. SIGTERM stops both processes.
 
-use crate::time::{format_time, now_ms};
-use crate::wait::Wait;
-use kq::pacing::Backoff;
+use kq_base::limits::Backoff;
+use kq_cli_base::time::{format_time, now_ms};
+use kq_cli_base::wait::Wait;
 use rustix::process::{Pid, Signal, kill_process, setsid};
 use signal_hook::consts::{SIGCHLD, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 /// The first argument that runs this executable as the supervisor.
 pub const FLAG: &str = "--keep";
 /// Prefix of the supervisor's own lines in kqd's stderr file.
-pub const LINE_PREFIX: &str = "kept: ";
+pub(crate) const LINE_PREFIX: &str = "kept: ";
 
 const RESTART_BACKOFF: Backoff = Backoff::new(500, 30_000);
 /// The backoff is reset after kqd has run for this long.

@@ -1,17 +1,16 @@
 //! Plans a switch to another release: the state of the hosts, their order and the restarts.
 
-use crate::failure::Failure;
-use crate::fleet::agent::service::{Probe, Releases, ServiceStatus, State};
-use crate::fleet::host::{each, split_results};
-use crate::fleet::plan::{Plan, start_agent_read_only};
-use crate::fleet::release::Version;
-use crate::fleet::rolling::{Turn, add_turns, by_host, by_rack};
-use crate::fleet::step::Drain;
-use crate::fleet::step::{ElectLeaders, Healthy, Hooks, Restart, RestartPolicy, Start, Stop, Switch};
-use crate::fleet::topology::{HostArgs, Node, Role, Topology};
-use crate::report::Reporter;
-use crate::safety::Override;
-use kq::collections::{CollectSet, SharedSort};
+use crate::agent::service::{Probe, Releases, ServiceStatus, State};
+use crate::host::{each, split_results};
+use crate::plan::{Plan, start_agent_read_only};
+use crate::release::Version;
+use crate::rolling::{Turn, add_turns, by_host, by_rack};
+use crate::step::{Drain, ElectLeaders, Healthy, Hooks, Restart, RestartPolicy, Start, Stop, Switch};
+use crate::topology::{HostArgs, Node, Role, Topology};
+use kq_base::collections::{CollectSet, SharedSort};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_cli_base::safety::Override;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

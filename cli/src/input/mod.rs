@@ -1,4 +1,4 @@
 //! Reads the user's input for the front ends: records from standard input or a file, and passwords.
 
-pub mod password;
-pub mod records;
+pub(crate) mod password;
+pub(crate) mod records;

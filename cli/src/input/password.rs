@@ -1,9 +1,9 @@
 //! Reads a new password from a hidden prompt or standard input.
 
-use crate::failure::{Failure, INTERRUPTED, Kind};
 use crate::output::{Ui, printable};
-use crate::password::{read, unreadable};
-use kq::config::security::Secret;
+use kq_cli_base::failure::{Failure, INTERRUPTED, Kind};
+use kq_cli_base::password::{read, unreadable};
+use kq_config::security::Secret;
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 use std::io::{self, Read};
 
@@ -13,7 +13,7 @@ const TERMINAL_LINE_BYTES_MAX: usize = 4096;
 ///
 /// # Errors
 /// It cannot be read, or is not one line of text.
-pub fn from_stdin() -> Result<Secret, Failure> {
+pub(crate) fn from_stdin() -> Result<Secret, Failure> {
     read(io::stdin(), "standard input")
 }
 
@@ -21,7 +21,7 @@ pub fn from_stdin() -> Result<Secret, Failure> {
 ///
 /// # Errors
 /// The user presses Ctrl-C, or the answers are empty or differ.
-pub fn prompt(ui: &Ui, user: &str) -> Result<Secret, Failure> {
+pub(crate) fn prompt(ui: &Ui, user: &str) -> Result<Secret, Failure> {
     let password = read_hidden(&printable(&ui.with_cluster(&format!("New password for {user}:"))))?;
     if read_hidden("Repeat the password:")? != password {
         return Err(Failure::usage("the passwords differ; nothing was changed"));

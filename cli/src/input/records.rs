@@ -1,11 +1,11 @@
 //! Reads standard input or a file, splits it into records, and reports whether more input is available.
 
-use crate::client::records::producer::csv;
-use crate::client::records::producer::message::find;
-use crate::client::records::producer::sender::Sender;
-use crate::failure::{BAD_INPUT, Failure};
 use csv_core::ReadFieldResult;
 use encoding_rs::{Decoder, DecoderResult, UTF_8};
+use kq_cli_base::failure::{BAD_INPUT, Failure};
+use kq_client::records::producer::csv;
+use kq_client::records::producer::message::find;
+use kq_client::records::producer::sender::Sender;
 use kq_connect::input::refuse_cut_lines;
 use memchr::memchr2;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -26,7 +26,7 @@ const TEXT_BYTES_MAX: usize = 64 << 20;
 
 /// How records are delimited.
 #[derive(Debug)]
-pub enum Delimiter {
+pub(crate) enum Delimiter {
     /// By LF or CRLF.
     Line,
     /// By LF, CR or CRLF, as in Java's `BufferedReader`.
@@ -52,7 +52,7 @@ enum Encoding {
 }
 
 /// The input stream.
-pub struct Source {
+pub(crate) struct Source {
     file: File,
     delimiter: Delimiter,
     encoding: Encoding,
@@ -73,7 +73,7 @@ impl Source {
     ///
     /// # Errors
     /// Fails if it cannot be opened.
-    pub fn open(path: Option<&Path>, cut: Delimiter) -> Result<Source, Failure> {
+    pub(crate) fn open(path: Option<&Path>, cut: Delimiter) -> Result<Source, Failure> {
         let file = match path {
             Some(path) => File::open(path)
                 .map_err(|error| Failure::usage(format!("--file {}: cannot be read", path.display())).because(error))?,
@@ -108,7 +108,7 @@ impl Source {
     ///
     /// # Errors
     /// The failure of `flush_some`.
-    pub fn flush_until_input(
+    pub(crate) fn flush_until_input(
         &self,
         sender: &mut Sender,
         linger: Duration,
@@ -125,17 +125,17 @@ impl Source {
     }
 
     /// Switches to splitting the remaining input into CSV rows.
-    pub fn use_csv_rows(&mut self, delimiter: u8) {
+    pub(crate) fn use_csv_rows(&mut self, delimiter: u8) {
         self.delimiter = Delimiter::CsvRow(Box::new(csv::parser(delimiter)));
     }
 
     /// The input size, if it is a regular file.
-    pub fn size(&self) -> Option<u64> {
+    pub(crate) fn size(&self) -> Option<u64> {
         self.file.metadata().ok().filter(|metadata| metadata.is_file()).map(|metadata| metadata.len())
     }
 
     /// The buffer range of the next complete record, if there is one. Read it with [`Source::bytes`].
-    pub fn next(&mut self) -> Option<Range<usize>> {
+    pub(crate) fn next(&mut self) -> Option<Range<usize>> {
         if self.start < self.end && std::mem::take(&mut self.after_cr) && self.buffer[self.start] == b'\n' {
             self.start += 1;
         }
@@ -185,18 +185,18 @@ impl Source {
     }
 
     /// The bytes of a record returned by [`Source::next`]. The range is valid until the next read.
-    pub fn bytes(&self, range: Range<usize>) -> &[u8] {
+    pub(crate) fn bytes(&self, range: Range<usize>) -> &[u8] {
         &self.buffer[range]
     }
 
     /// Whether all input has been consumed.
-    pub fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.ended && self.start == self.end
     }
 
     /// Whether data or end of file is available within `wait`. With `None`, blocks until then or until a signal
     /// arrives.
-    pub fn is_ready(&self, wait: Option<Duration>) -> bool {
+    pub(crate) fn is_ready(&self, wait: Option<Duration>) -> bool {
         let timeout = wait.and_then(|wait| Timespec::try_from(wait).ok());
         let mut fds = [PollFd::new(&self.file, PollFlags::IN)];
         // Files that cannot be polled are always ready. Errors also count as ready, so that the read reports them.
@@ -210,7 +210,7 @@ impl Source {
     ///
     /// # Errors
     /// Fails if the read fails, a record exceeds the size limit, or a terminal may have cut a line.
-    pub fn fill(&mut self) -> Result<(), Failure> {
+    pub(crate) fn fill(&mut self) -> Result<(), Failure> {
         if self.start > 0 {
             self.buffer.copy_within(self.start..self.end, 0);
             self.end -= self.start;

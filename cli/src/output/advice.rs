@@ -20,7 +20,7 @@ const COMMANDS: [&str; 14] = [
 const CLUSTER_FLAGS: [&str; 5] = ["-C", "--cluster", "-b", "--bootstrap-server", "--topology"];
 
 /// Inserts `flag`, such as `-C prod`, into each command between backticks that names no cluster.
-pub fn with_flag(text: &str, flag: &str) -> String {
+pub(crate) fn with_flag(text: &str, flag: &str) -> String {
     let parts = text.split('`').map(|part| match part.strip_prefix("kq ") {
         Some(command) if needs_flag(command) => format!("kq {flag} {command}"),
         _ => part.to_owned(),

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 /// A column for rows of type `T`.
-pub struct Column<T> {
+pub(crate) struct Column<T> {
     /// The JSON field name. The table heading is its upper-case form, with `-` for `_`.
     pub name: &'static str,
     /// The description shown by `-o schema`.
@@ -16,24 +16,24 @@ pub struct Column<T> {
 
 impl<T> Column<T> {
     /// A column shown in every format.
-    pub const fn new(name: &'static str, about: &'static str, value: fn(&T) -> Value) -> Self {
+    pub(crate) const fn new(name: &'static str, about: &'static str, value: fn(&T) -> Value) -> Self {
         Column { name, about, wide: false, value }
     }
 
     /// A column that tables only show with `-o wide`.
-    pub const fn wide(name: &'static str, about: &'static str, value: fn(&T) -> Value) -> Self {
+    pub(crate) const fn wide(name: &'static str, about: &'static str, value: fn(&T) -> Value) -> Self {
         Column { name, about, wide: true, value }
     }
 }
 
 /// Drops the last column, which is the result of a change, for a command that only lists.
-pub fn without_result<T>(columns: &[Column<T>]) -> &[Column<T>] {
+pub(crate) fn without_result<T>(columns: &[Column<T>]) -> &[Column<T>] {
     &columns[..columns.len() - 1]
 }
 
 /// A named, type-erased set of rows.
 #[derive(Clone, Debug)]
-pub struct Section {
+pub(crate) struct Section {
     pub name: String,
     /// The name, description and `wide` flag of each column.
     pub columns: Vec<(&'static str, &'static str, bool)>,
@@ -42,7 +42,7 @@ pub struct Section {
 }
 
 /// Builds a section from typed rows.
-pub fn section<T>(name: &str, columns: &[Column<T>], rows: &[T]) -> Section {
+pub(crate) fn section<T>(name: &str, columns: &[Column<T>], rows: &[T]) -> Section {
     Section {
         name: name.into(),
         columns: columns.iter().map(|column| (column.name, column.about, column.wide)).collect(),
@@ -52,7 +52,7 @@ pub fn section<T>(name: &str, columns: &[Column<T>], rows: &[T]) -> Section {
 
 impl Section {
     /// An array of objects.
-    pub fn to_json(&self) -> Value {
+    pub(crate) fn to_json(&self) -> Value {
         let object = |row: &Vec<Value>| -> Value {
             Value::Object(
                 self.columns

@@ -2,7 +2,7 @@
 //! columns that still do not fit continue in another table.
 
 use comfy_table::{ColumnConstraint, ContentArrangement, Table, Width, presets};
-use kq::collections::CollectSet;
+use kq_base::collections::CollectSet;
 use ratatui::text::Span;
 use std::collections::BTreeSet;
 
@@ -15,15 +15,15 @@ const WRAP_WIDTH_MIN: usize = 20;
 const BREAK: char = '\u{feff}';
 
 /// The heading and the cells of one column.
-pub type Cells = Vec<String>;
+pub(crate) type Cells = Vec<String>;
 
 /// Returns the lines of a table of any width.
-pub fn align(columns: &[Cells]) -> Vec<String> {
+pub(crate) fn align(columns: &[Cells]) -> Vec<String> {
     lines(&new_table(columns))
 }
 
 /// Returns the lines of one or more tables that are at most `width` terminal columns wide.
-pub fn fit(columns: &[Cells], width: usize) -> Vec<Vec<String>> {
+pub(crate) fn fit(columns: &[Cells], width: usize) -> Vec<Vec<String>> {
     let marked = columns.iter().map(|column| column.iter().map(|cell| mark_breaks(cell)).collect()).collect();
     split(marked, width).iter().map(|columns| wrap(columns, width)).collect()
 }
@@ -180,7 +180,7 @@ mod tests {
     #[test]
     fn the_break_has_no_width_and_is_in_no_cell() {
         assert_eq!(display_width(&format!("a{BREAK}b")), 2);
-        assert!(crate::report::is_unprintable(BREAK));
+        assert!(kq_cli_base::report::is_unprintable(BREAK));
     }
 
     #[test]

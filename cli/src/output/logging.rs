@@ -11,12 +11,15 @@ use tracing::subscriber::Interest;
 use tracing::{Event, Level, Metadata, Subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
+/// The crates of the CLI, as the targets of their events begin.
+const OWN_CRATES: [&str; 5] = ["kq_cli", "kq_cli_base", "kq_client", "kq_fleet", "kq_perf"];
+
 /// The discriminant of the current [`Verbosity`].
 static VERBOSITY: AtomicU8 = AtomicU8::new(Verbosity::Normal as u8);
 static COLORED: AtomicBool = AtomicBool::new(false);
 
 /// Sends the events of this process to stderr. A later call replaces the settings, as when `kq resume` runs a command.
-pub fn install(verbosity: Verbosity, colored: bool) {
+pub(crate) fn install(verbosity: Verbosity, colored: bool) {
     VERBOSITY.store(verbosity as u8, Ordering::Relaxed);
     COLORED.store(colored, Ordering::Relaxed);
     let _ = tracing::subscriber::set_global_default(tracing_subscriber::registry().with(StderrLog));
@@ -31,7 +34,8 @@ fn verbosity_needed(target: &str, level: Level) -> Option<Verbosity> {
         Level::DEBUG => Verbosity::Verbose,
         _ => Verbosity::Normal,
     };
-    (target.split("::").next() == Some(env!("CARGO_CRATE_NAME"))).then_some(needed)
+    let origin = target.split("::").next().unwrap_or_default();
+    if OWN_CRATES.contains(&origin) { Some(needed) } else { None }
 }
 
 impl<S: Subscriber> Layer<S> for StderrLog {
@@ -81,5 +85,14 @@ mod tests {
         assert_eq!(verbosity_needed(module_path!(), Level::DEBUG), Some(Verbosity::Verbose));
         assert_eq!(verbosity_needed(module_path!(), Level::TRACE), Some(Verbosity::Trace));
         assert_eq!(verbosity_needed("hyper_util::client", Level::ERROR), None);
+    }
+
+    #[test]
+    fn every_crate_of_the_cli_is_our_own() {
+        for folder in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src")).unwrap() {
+            let Ok(manifest) = std::fs::read_to_string(folder.unwrap().path().join("Cargo.toml")) else { continue };
+            let name = manifest.split('"').nth(1).unwrap().replace('-', "_");
+            assert_eq!(verbosity_needed(&name, Level::INFO), Some(Verbosity::Normal), "{name}");
+        }
     }
 }

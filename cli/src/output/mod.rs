@@ -6,37 +6,37 @@
 
 mod advice;
 mod column;
-pub mod dump;
+pub(crate) mod dump;
 mod fit;
-pub mod logging;
+pub(crate) mod logging;
 mod paint;
 mod progress;
-pub mod reassignment;
+pub(crate) mod reassignment;
 mod schema;
-pub mod stdout;
+pub(crate) mod stdout;
 mod text;
-pub mod top;
+pub(crate) mod top;
 
-pub use crate::report::printable;
-pub use column::{Column, Section, section, without_result};
-pub use paint::Paint;
-pub use progress::{LoggedProgress, Progress};
-pub use schema::OutputSchema;
+pub(crate) use column::{Column, Section, section, without_result};
+pub(crate) use kq_cli_base::report::printable;
+pub(crate) use paint::Paint;
+pub(crate) use progress::{LoggedProgress, Progress};
+pub(crate) use schema::OutputSchema;
 #[cfg(test)]
-pub use text::table as text_table;
-pub use text::{fitted_table, printable_field, printable_lines};
+pub(crate) use text::table as text_table;
+pub(crate) use text::{fitted_table, printable_field, printable_lines};
 
-use crate::failure::{ALREADY_REPORTED, Failure};
-use crate::loss::{Consent, Loss};
-use crate::report::{ProgressFn, Reporter};
 use clap::ValueEnum;
+use kq_cli_base::failure::{ALREADY_REPORTED, Failure};
+use kq_cli_base::loss::{Consent, Loss};
+use kq_cli_base::report::{ProgressFn, Reporter};
 use serde_json::{Map, Value, json};
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 /// The output format.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
-pub enum Format {
+pub(crate) enum Format {
     /// Aligned columns
     #[default]
     Table,
@@ -54,7 +54,7 @@ pub enum Format {
 
 /// When to use colours.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
-pub enum Color {
+pub(crate) enum Color {
     /// On a terminal, unless NO_COLOR is set
     #[default]
     Auto,
@@ -66,7 +66,7 @@ pub enum Color {
 
 /// How much is printed to stderr.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub enum Verbosity {
+pub(crate) enum Verbosity {
     /// Errors only.
     Quiet,
     /// Also notices and warnings.
@@ -80,14 +80,14 @@ pub enum Verbosity {
 
 /// Output settings from the command line.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Settings {
+pub(crate) struct Settings {
     pub format: Format,
     pub color: Color,
     pub verbosity: Verbosity,
 }
 
 /// A command's interface for output and prompts.
-pub struct Ui {
+pub(crate) struct Ui {
     command: &'static str,
     settings: Settings,
     out: BufWriter<io::Stdout>,
@@ -104,7 +104,7 @@ pub struct Ui {
 const NO_READER: &str = "NO_READER";
 
 /// The failure that a command writing directly to stdout returns on a broken pipe. It makes kq exit quietly.
-pub fn no_reader() -> Failure {
+pub(crate) fn no_reader() -> Failure {
     Failure::new(NO_READER, "standard output was closed")
 }
 
@@ -127,7 +127,7 @@ fn print_message(line: &str) {
 
 impl Ui {
     /// Creates the UI for `command`, the dotted name used in the JSON envelope.
-    pub fn new(command: &'static str, settings: Settings) -> Self {
+    pub(crate) fn new(command: &'static str, settings: Settings) -> Self {
         let out = BufWriter::with_capacity(64 << 10, io::stdout());
         Ui {
             command,
@@ -140,28 +140,28 @@ impl Ui {
         }
     }
 
-    pub fn format(&self) -> Format {
+    pub(crate) fn format(&self) -> Format {
         self.settings.format
     }
 
     /// Whether the output format is meant for humans.
-    pub fn is_for_people(&self) -> bool {
+    pub(crate) fn is_for_people(&self) -> bool {
         matches!(self.settings.format, Format::Table | Format::Wide)
     }
 
     /// True for `-o schema`. Only a command whose schema is [`OutputSchema::Deferred`] needs to ask.
-    pub fn wants_schema(&self) -> bool {
+    pub(crate) fn wants_schema(&self) -> bool {
         self.settings.format == Format::Schema
     }
 
     /// Switches table output to wide output, for a command's `--detailed` flag.
-    pub fn widen(&mut self) {
+    pub(crate) fn widen(&mut self) {
         if self.settings.format == Format::Table {
             self.settings.format = Format::Wide;
         }
     }
 
-    pub fn verbosity(&self) -> Verbosity {
+    pub(crate) fn verbosity(&self) -> Verbosity {
         self.settings.verbosity
     }
 
@@ -169,7 +169,7 @@ impl Ui {
     ///
     /// # Errors
     /// Writing to stdout fails.
-    pub fn rows<T>(&mut self, columns: &[Column<T>], rows: &[T]) -> Result<(), Failure> {
+    pub(crate) fn rows<T>(&mut self, columns: &[Column<T>], rows: &[T]) -> Result<(), Failure> {
         self.unnamed(&section("", columns, rows))
     }
 
@@ -177,7 +177,7 @@ impl Ui {
     ///
     /// # Errors
     /// Writing to stdout fails.
-    pub fn unnamed(&mut self, section: &Section) -> Result<(), Failure> {
+    pub(crate) fn unnamed(&mut self, section: &Section) -> Result<(), Failure> {
         match self.settings.format {
             Format::Json | Format::Yaml => self.document(section.to_json()),
             Format::Table | Format::Wide => {
@@ -194,7 +194,7 @@ impl Ui {
     ///
     /// # Errors
     /// Writing to stdout fails.
-    pub fn sections(&mut self, sections: &[Section]) -> Result<(), Failure> {
+    pub(crate) fn sections(&mut self, sections: &[Section]) -> Result<(), Failure> {
         match self.settings.format {
             Format::Json | Format::Yaml => {
                 let all: Map<String, Value> = sections.iter().map(|s| (s.name.clone(), s.to_json())).collect();
@@ -227,7 +227,7 @@ impl Ui {
     ///
     /// # Errors
     /// Writing to stdout fails.
-    pub fn text(&mut self, text: &str) -> Result<(), Failure> {
+    pub(crate) fn text(&mut self, text: &str) -> Result<(), Failure> {
         self.bytes(text.as_bytes())
     }
 
@@ -235,7 +235,7 @@ impl Ui {
     ///
     /// # Errors
     /// Writing to stdout fails.
-    pub fn bytes(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+    pub(crate) fn bytes(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         written(self.out.write_all(bytes))
     }
 
@@ -243,7 +243,7 @@ impl Ui {
     ///
     /// # Errors
     /// Writing to stdout fails.
-    pub fn flush(&mut self) -> Result<(), Failure> {
+    pub(crate) fn flush(&mut self) -> Result<(), Failure> {
         written(self.out.flush())
     }
 
@@ -251,42 +251,42 @@ impl Ui {
     ///
     /// # Errors
     /// Never fails. The `Result` matches the methods that write to stdout.
-    pub fn document(&mut self, data: Value) -> Result<(), Failure> {
+    pub(crate) fn document(&mut self, data: Value) -> Result<(), Failure> {
         self.documents = Some(data);
         Ok(())
     }
 
     /// Prints a notice to stderr.
-    pub fn note(&self, text: impl AsRef<str>) {
+    pub(crate) fn note(&self, text: impl AsRef<str>) {
         if self.settings.verbosity >= Verbosity::Normal {
             print_message(&printable(&self.advice(text.as_ref())));
         }
     }
 
     /// Prints a multi-line notice.
-    pub fn note_lines(&self, text: impl AsRef<str>) {
+    pub(crate) fn note_lines(&self, text: impl AsRef<str>) {
         text.as_ref().lines().for_each(|line| self.note(line));
     }
 
     /// Whether notices are printed.
-    pub fn prints_notices(&self) -> bool {
+    pub(crate) fn prints_notices(&self) -> bool {
         self.settings.verbosity >= Verbosity::Normal
     }
 
     /// Whether hosts with equal results share a notice.
-    pub fn folds_notices(&self) -> bool {
+    pub(crate) fn folds_notices(&self) -> bool {
         self.is_for_people() && io::stderr().is_terminal()
     }
 
     /// Prints a warning to stderr.
-    pub fn warn(&self, text: impl AsRef<str>) {
+    pub(crate) fn warn(&self, text: impl AsRef<str>) {
         if self.settings.verbosity >= Verbosity::Normal {
             print_message(&format!("{} {}", self.painted("33", "warning:"), printable(&self.advice(text.as_ref()))));
         }
     }
 
     /// Prints an error to stderr without ending the command.
-    pub fn error(&self, failure: &Failure) {
+    pub(crate) fn error(&self, failure: &Failure) {
         print_message(&format!(
             "{} {}",
             self.painted("1;31", "error:"),
@@ -301,22 +301,22 @@ impl Ui {
     }
 
     /// A progress bar on stderr, hidden unless stderr is a terminal.
-    pub fn progress(&self, what: &str, total: u64) -> Progress {
+    pub(crate) fn progress(&self, what: &str, total: u64) -> Progress {
         Progress::new(what, total, self.settings.verbosity > Verbosity::Quiet && io::stderr().is_terminal())
     }
 
     /// Like [`Ui::progress`], for a byte count.
-    pub fn transfer(&self, what: &str, total: u64) -> Progress {
+    pub(crate) fn transfer(&self, what: &str, total: u64) -> Progress {
         Progress::bytes(what, total, self.settings.verbosity > Verbosity::Quiet && io::stderr().is_terminal())
     }
 
     /// Whether a user at a terminal can answer a prompt.
-    pub fn can_prompt(&self) -> bool {
+    pub(crate) fn can_prompt(&self) -> bool {
         io::stdin().is_terminal() && io::stderr().is_terminal()
     }
 
     /// Prefixes a question or the title of a plan with the command's cluster, unless the text names it.
-    pub fn with_cluster(&self, text: &str) -> String {
+    pub(crate) fn with_cluster(&self, text: &str) -> String {
         match self.cluster.get() {
             Some(cluster) if !text.to_lowercase().contains(&cluster.to_lowercase()) => format!("[{cluster}] {text}"),
             _ => text.to_owned(),
@@ -324,12 +324,12 @@ impl Ui {
     }
 
     /// Makes the commands that a message advises act on this command's cluster.
-    pub fn advice(&self, text: &str) -> String {
+    pub(crate) fn advice(&self, text: &str) -> String {
         self.cluster_flag.get().map_or_else(|| text.to_owned(), |flag| advice::with_flag(text, flag))
     }
 
     /// Prints the heading of a plan that has no title of its own.
-    pub fn begin_plan(&self) {
+    pub(crate) fn begin_plan(&self) {
         if let Some(cluster) = self.cluster.get() {
             self.note(format!("Plan for {cluster}"));
         }
@@ -339,7 +339,7 @@ impl Ui {
     ///
     /// # Errors
     /// A usage failure if there is no terminal or the user declines.
-    pub fn confirm(&self, question: &str) -> Result<(), Failure> {
+    pub(crate) fn confirm(&self, question: &str) -> Result<(), Failure> {
         if !self.can_prompt() {
             let action = question.trim_end_matches('?');
             return Err(Failure::usage(format!("{action}: cannot ask for confirmation without a terminal"))
@@ -360,7 +360,7 @@ impl Ui {
     ///
     /// # Errors
     /// The user declines, or there is no terminal.
-    pub fn accept(&self, losses: impl IntoIterator<Item = Loss>, consent: &Consent) -> Result<(), Failure> {
+    pub(crate) fn accept(&self, losses: impl IntoIterator<Item = Loss>, consent: &Consent) -> Result<(), Failure> {
         for loss in losses {
             let must_ask = !(consent.covers(&loss) || consent.is_dry_run);
             if must_ask && !self.can_prompt() {
@@ -384,7 +384,7 @@ impl Ui {
     ///
     /// # Errors
     /// A usage failure with `instead` as the hint if there is no terminal.
-    pub fn ask(&mut self, question: &str, instead: &str) -> Result<String, Failure> {
+    pub(crate) fn ask(&mut self, question: &str, instead: &str) -> Result<String, Failure> {
         if !self.can_prompt() {
             return Err(Failure::usage(format!("{question} cannot prompt without a terminal")).hint(instead));
         }
@@ -397,7 +397,7 @@ impl Ui {
     }
 
     /// Ends the command: prints the remaining output and any failure. Returns the exit code.
-    pub fn finish(mut self, result: Result<(), Failure>) -> u8 {
+    pub(crate) fn finish(mut self, result: Result<(), Failure>) -> u8 {
         let quiet = |result: Result<(), Failure>| match result {
             Err(failure) if failure.code == NO_READER => Ok(()),
             result => result,
@@ -418,7 +418,7 @@ impl Ui {
 
     /// Ends the process from any thread, reporting `result` as [`Ui::finish`] does. Output that is still buffered is
     /// lost.
-    pub fn exit(&self, result: Result<(), Failure>) -> ! {
+    pub(crate) fn exit(&self, result: Result<(), Failure>) -> ! {
         std::process::exit(Ui::new(self.command, self.settings).finish(result).into())
     }
 
@@ -448,7 +448,7 @@ impl Ui {
     }
 
     /// Whether to use colours on `stream`.
-    pub fn colored(&self, stream: &impl IsTerminal) -> bool {
+    pub(crate) fn colored(&self, stream: &impl IsTerminal) -> bool {
         match self.settings.color {
             Color::Always => true,
             Color::Never => false,

@@ -1,9 +1,9 @@
 //! Progress bars on stderr, shown only on a terminal, and progress lines for logs.
 
 use super::{Ui, print_message, printable};
-use crate::failure::Failure;
-use crate::report::{ProgressFn, Reporter};
 use indicatif::{HumanDuration, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle, WeakProgressBar};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::{ProgressFn, Reporter};
 use std::fmt::Write;
 use std::io::IsTerminal;
 use std::sync::{Mutex, PoisonError};
@@ -16,7 +16,7 @@ const LINE_INTERVAL: Duration = Duration::from_secs(5);
 static BARS: Mutex<Vec<WeakProgressBar>> = Mutex::new(Vec::new());
 
 /// Hides the current bar, if any, while `print` writes to stderr.
-pub fn suspend(print: impl FnOnce()) {
+pub(crate) fn suspend(print: impl FnOnce()) {
     let bar = BARS.lock().unwrap_or_else(PoisonError::into_inner).iter().rev().find_map(WeakProgressBar::upgrade);
     match bar {
         Some(bar) => bar.suspend(print),
@@ -25,13 +25,13 @@ pub fn suspend(print: impl FnOnce()) {
 }
 
 /// A progress display that is cleared on drop.
-pub struct Progress {
+pub(crate) struct Progress {
     bar: Option<ProgressBar>,
 }
 
 impl Progress {
     /// A bar to `total`, or a spinner when `total` is 0.
-    pub fn new(what: &str, total: u64, visible: bool) -> Self {
+    pub(crate) fn new(what: &str, total: u64, visible: bool) -> Self {
         if !visible {
             return Progress { bar: None };
         }
@@ -50,7 +50,7 @@ impl Progress {
     }
 
     /// Like [`Progress::new`], formatted as bytes.
-    pub fn bytes(what: &str, total: u64, visible: bool) -> Self {
+    pub(crate) fn bytes(what: &str, total: u64, visible: bool) -> Self {
         let progress = Progress::new(what, total, visible);
         let template = match total {
             0 => "{msg} {bytes} ({bytes_per_sec}, {elapsed})",
@@ -63,14 +63,14 @@ impl Progress {
     }
 
     /// Sets the position.
-    pub fn at(&self, done: u64) {
+    pub(crate) fn at(&self, done: u64) {
         if let Some(bar) = &self.bar {
             bar.set_position(done);
         }
     }
 
     /// Prints a line above the bar.
-    pub fn line(&self, text: &str) {
+    pub(crate) fn line(&self, text: &str) {
         let text = printable(text);
         match &self.bar {
             Some(bar) => bar.println(text),
@@ -105,7 +105,7 @@ fn time_left(estimate: Duration) -> String {
 }
 
 /// For a command that usually runs in CI: without a terminal, progress is a line every few seconds.
-pub struct LoggedProgress<'a>(pub &'a Ui);
+pub(crate) struct LoggedProgress<'a>(pub &'a Ui);
 
 impl Reporter for LoggedProgress<'_> {
     fn note(&self, text: &str) {

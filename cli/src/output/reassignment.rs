@@ -1,10 +1,10 @@
 //! The table of the commands that reassign partitions.
 
 use super::Column;
-use crate::client::procedures::reassignment::Row;
+use kq_client::procedures::reassignment::Row;
 use serde_json::json;
 
-pub const COLUMNS: &[Column<Row>] = &[
+pub(crate) const COLUMNS: &[Column<Row>] = &[
     Column::new("topic", "string: topic name", |r| json!(r.partition.0)),
     Column::new("partition", "integer: partition index", |r| json!(r.partition.1)),
     Column::new("replicas", "list of integers: current replicas, preferred leader first", |r| json!(r.before)),

@@ -1,10 +1,10 @@
 //! The answer to `-o schema`. Each command declares it apart from its body, so that the body need not run.
 
 use super::{Column, Section, Ui, section, text};
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 
 /// The description of a command's output.
-pub enum OutputSchema {
+pub(crate) enum OutputSchema {
     /// The fields, as they are printed.
     Text(String),
     /// The flags that select the fields are invalid.
@@ -17,17 +17,17 @@ pub enum OutputSchema {
 
 impl OutputSchema {
     /// Describes the output of [`Ui::rows`].
-    pub fn rows<T>(columns: &[Column<T>]) -> Self {
+    pub(crate) fn rows<T>(columns: &[Column<T>]) -> Self {
         OutputSchema::unnamed(&section("", columns, &[]))
     }
 
     /// Describes the output of [`Ui::unnamed`].
-    pub fn unnamed(section: &Section) -> Self {
+    pub(crate) fn unnamed(section: &Section) -> Self {
         OutputSchema::Text(text::schema(section))
     }
 
     /// Describes the output of [`Ui::sections`].
-    pub fn sections(sections: &[Section]) -> Self {
+    pub(crate) fn sections(sections: &[Section]) -> Self {
         OutputSchema::Text(text::section_schemas(sections))
     }
 
@@ -35,7 +35,11 @@ impl OutputSchema {
     ///
     /// # Errors
     /// The flags are invalid, writing to stdout fails, or the command fails.
-    pub fn print_or_run(self, ui: &mut Ui, run: impl FnOnce(&mut Ui) -> Result<(), Failure>) -> Result<(), Failure> {
+    pub(crate) fn print_or_run(
+        self,
+        ui: &mut Ui,
+        run: impl FnOnce(&mut Ui) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
         match self {
             OutputSchema::Text(text) if ui.wants_schema() => ui.text(&text),
             OutputSchema::Invalid(failure) if ui.wants_schema() => Err(failure),

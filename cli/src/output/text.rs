@@ -2,7 +2,7 @@
 
 use super::Section;
 use super::fit::{Cells, align, fit};
-use crate::report::{is_unprintable, printable};
+use kq_cli_base::report::{is_unprintable, printable};
 use serde_json::Value;
 use std::fmt::Write;
 use std::os::fd::AsFd;
@@ -24,12 +24,12 @@ fn cell(value: &Value, absent: &str) -> String {
 }
 
 /// Aligns columns by display width. Headings are upper case without spaces, so that awk can count fields.
-pub fn table(section: &Section, wide: bool, color: bool) -> String {
+pub(crate) fn table(section: &Section, wide: bool, color: bool) -> String {
     join_lines(&align(&table_columns(section, wide)), color)
 }
 
 /// Like [`table`], but within the width of `stream` if that is a terminal. A wide table keeps one line for each row.
-pub fn fitted_table(section: &Section, wide: bool, color: bool, stream: impl AsFd) -> String {
+pub(crate) fn fitted_table(section: &Section, wide: bool, color: bool, stream: impl AsFd) -> String {
     match rustix::termios::tcgetwinsize(stream) {
         Ok(size) if size.ws_col > 0 && !wide => {
             let tables = fit(&table_columns(section, wide), usize::from(size.ws_col));
@@ -64,23 +64,23 @@ fn one_line(text: &str) -> String {
 }
 
 /// Like [`printable`], but also escapes tabs, for text in a line whose fields a script may split.
-pub fn printable_field(text: &str) -> String {
+pub(crate) fn printable_field(text: &str) -> String {
     printable(text).replace('\t', "\\t")
 }
 
 /// Like [`printable`], for text whose line breaks are its own.
-pub fn printable_lines(text: &str) -> String {
+pub(crate) fn printable_lines(text: &str) -> String {
     text.split('\n').map(printable).collect::<Vec<_>>().join("\n")
 }
 
 /// Formats multi-line text inside a message. Continuation lines are indented so that they cannot pass for separate
 /// messages.
-pub fn indented(text: &str) -> String {
+pub(crate) fn indented(text: &str) -> String {
     text.lines().map(|line| printable(line.strip_prefix("    ").unwrap_or(line))).collect::<Vec<_>>().join("\n    ")
 }
 
 /// Serialized JSON with every unprintable character in its strings escaped; `serde_json` escapes only those below 0x20.
-pub fn escape_json(json: &str) -> String {
+pub(crate) fn escape_json(json: &str) -> String {
     let mut out = String::with_capacity(json.len());
     for c in json.chars() {
         if is_unprintable(c) && c != '\n' { _ = write!(out, "\\u{:04x}", u32::from(c)) } else { out.push(c) }
@@ -89,7 +89,7 @@ pub fn escape_json(json: &str) -> String {
 }
 
 /// Renders one tab-separated line per row, with all columns. Absent values are empty.
-pub fn tsv(section: &Section) -> String {
+pub(crate) fn tsv(section: &Section) -> String {
     let mut text = String::new();
     for row in &section.rows {
         let cells: Vec<String> = row.iter().map(|value| one_line(&cell(value, ""))).collect();
@@ -100,7 +100,7 @@ pub fn tsv(section: &Section) -> String {
 }
 
 /// Lists each column with its description.
-pub fn schema(section: &Section) -> String {
+pub(crate) fn schema(section: &Section) -> String {
     let width = section.columns.iter().map(|column| column.0.len()).max().unwrap_or(0);
     let mut text = String::new();
     for (name, about, _) in &section.columns {
@@ -110,7 +110,7 @@ pub fn schema(section: &Section) -> String {
 }
 
 /// Lists the columns of each section below its name.
-pub fn section_schemas(sections: &[Section]) -> String {
+pub(crate) fn section_schemas(sections: &[Section]) -> String {
     let mut text = String::new();
     for section in sections {
         let _ = write!(text, "{}:\n{}", section.name, schema(section));
@@ -119,7 +119,7 @@ pub fn section_schemas(sections: &[Section]) -> String {
 }
 
 /// A JSON value as YAML.
-pub fn yaml(value: &Value) -> String {
+pub(crate) fn yaml(value: &Value) -> String {
     let mut text = String::new();
     yaml_at(value, 0, &mut text);
     text

@@ -4,9 +4,9 @@
 //! between threads.
 
 use super::outbox::Outbox;
-use crate::client::connection::Stream;
-use crate::failure::Failure;
 use kq::client::{Login, LoginStep, frame_length};
+use kq_cli_base::failure::Failure;
+use kq_client::connection::Stream;
 use rustix::event::{PollFd, PollFlags, Timespec, epoll, poll};
 use rustix::fd::OwnedFd;
 use rustix::io::Errno;

@@ -2,14 +2,14 @@
 //! ID, partition and, for idempotent producers, sequence number and checksum.
 
 use super::outbox::Outbox;
-use crate::failure::Failure;
 use kq::api::Api;
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::client::ClientError;
-use kq::record::HEADER_BYTES;
-use kq::record::crc::crc32c;
-use kq::wire::header::{RequestHeader, decode_response};
-use kq::wire::{Message, Reader, Records, Writer};
+use kq_base::record::HEADER_BYTES;
+use kq_base::record::crc::crc32c;
+use kq_base::wire::header::{RequestHeader, decode_response};
+use kq_base::wire::{Message, Reader, Records, Writer};
+use kq_cli_base::failure::Failure;
 use std::rc::Rc;
 
 const CORRELATION_AT: usize = 8;
@@ -34,7 +34,7 @@ pub struct FixedFields {
 
 /// The idempotent producer fields of a batch.
 #[derive(Clone, Copy, Debug)]
-pub struct Producer {
+pub(crate) struct Producer {
     pub id: i64,
     pub epoch: i16,
     /// Sequence number of the batch's first record.
@@ -42,7 +42,7 @@ pub struct Producer {
 }
 
 /// An encoded Produce request that contains one batch.
-pub struct Template {
+pub(crate) struct Template {
     /// Everything up to the first record.
     head: Vec<u8>,
     /// The records and the rest of the frame.
@@ -68,7 +68,7 @@ fn uvarint_bytes(value: usize) -> usize {
 }
 
 /// Encodes a request frame, including its length prefix.
-pub fn encode<A: Api>(request: &A::Request<'_>, version: i16, correlation_id: i32, client_id: &str) -> Vec<u8> {
+pub(crate) fn encode<A: Api>(request: &A::Request<'_>, version: i16, correlation_id: i32, client_id: &str) -> Vec<u8> {
     let header =
         RequestHeader { api_key: A::KEY, api_version: version, correlation_id, client_id: Some(client_id.into()) };
     let mut writer = Writer::with_capacity(ENCODE_BYTES);
@@ -84,7 +84,7 @@ pub fn encode<A: Api>(request: &A::Request<'_>, version: i16, correlation_id: i3
 ///
 /// # Errors
 /// Fails if the frame is malformed or has another correlation ID.
-pub fn decode<A: Api>(frame: &[u8], version: i16, correlation_id: i32) -> Result<A::Response<'_>, Failure> {
+pub(crate) fn decode<A: Api>(frame: &[u8], version: i16, correlation_id: i32) -> Result<A::Response<'_>, Failure> {
     let mut reader = Reader::new(frame);
     let got = decode_response(&mut reader, A::KEY, version >= <A::Request<'_> as Message>::FLEXIBLE_FROM)?;
     if got != correlation_id {
@@ -96,7 +96,7 @@ pub fn decode<A: Api>(frame: &[u8], version: i16, correlation_id: i32) -> Result
 
 impl Template {
     /// Builds a frame that contains `batch`.
-    pub fn new(fixed: &FixedFields, batch: Vec<u8>, records: u64, value_bytes: u64) -> Template {
+    pub(crate) fn new(fixed: &FixedFields, batch: Vec<u8>, records: u64, value_bytes: u64) -> Template {
         let flexible = is_flexible(fixed.version);
         let request = ProduceRequest {
             acks: fixed.acks,
@@ -121,12 +121,12 @@ impl Template {
     }
 
     /// The frame's length in bytes.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.head.len() + self.tail.len()
     }
 
     /// Patches the frame and appends it to `out`.
-    pub fn put(&mut self, correlation_id: i32, partition: i32, producer: Option<Producer>, out: &mut Outbox) {
+    pub(crate) fn put(&mut self, correlation_id: i32, partition: i32, producer: Option<Producer>, out: &mut Outbox) {
         self.head[CORRELATION_AT..][..4].copy_from_slice(&correlation_id.to_be_bytes());
         self.head[self.partition_at..][..4].copy_from_slice(&partition.to_be_bytes());
         if let Some(producer) = producer {
@@ -144,7 +144,7 @@ impl Template {
 }
 
 /// Byte position of the partition's error code in the response to such a frame, relative to the correlation ID.
-pub fn error_at(topic: &str, version: i16) -> usize {
+pub(crate) fn error_at(topic: &str, version: i16) -> usize {
     match is_flexible(version) {
         true => 4 + 1 + 1 + uvarint_bytes(topic.len() + 1) + topic.len() + 1 + 4,
         false => 4 + 4 + 2 + topic.len() + 4 + 4,
@@ -154,10 +154,11 @@ pub fn error_at(topic: &str, version: i16) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::connection::PRODUCE_VERSION_MAX;
     use kq::api::produce::{PartitionProduceResponse, ProduceResponse, TopicProduceResponse};
-    use kq::record::{Builder, Codec, batch::check_produced};
-    use kq::wire::header::encode_response;
+    use kq_base::record::batch::check_produced;
+    use kq_base::record::{Builder, Codec};
+    use kq_base::wire::header::encode_response;
+    use kq_client::connection::PRODUCE_VERSION_MAX;
 
     fn fixed(version: i16) -> FixedFields {
         FixedFields { topic: "a-topic".into(), client_id: "kq".into(), acks: -1, timeout_ms: 1_000, version }

@@ -59,11 +59,11 @@ impl Histogram {
         if self.count() == 0 { 0.0 } else { self.sum_ns as f64 / self.count() as f64 / 1e6 }
     }
 
-    pub fn min_ms(&self) -> f64 {
+    pub(crate) fn min_ms(&self) -> f64 {
         if self.count() == 0 { 0.0 } else { ms(self.min_ns) }
     }
 
-    pub fn max_ms(&self) -> f64 {
+    pub(crate) fn max_ms(&self) -> f64 {
         ms(self.max_ns)
     }
 

@@ -34,7 +34,7 @@ pub struct Outbox {
 
 impl Outbox {
     /// Appends a copy of `bytes`.
-    pub fn put(&mut self, bytes: &[u8]) {
+    pub(crate) fn put(&mut self, bytes: &[u8]) {
         match self.pieces.back_mut() {
             Some(Piece::Own(last)) => last.extend_from_slice(bytes),
             _ => {

@@ -1,8 +1,8 @@
 //! Builds record batches from generated text of a given size, the values in a payload file, or a counter.
 
-use crate::failure::Failure;
-use crate::time::now_ms;
-use kq::record::{Builder, Codec};
+use kq_base::record::{Builder, Codec};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_ms;
 use std::path::Path;
 
 /// Maximum total size of the prebuilt batches.
@@ -71,7 +71,7 @@ impl Values {
     }
 
     /// Length of the longest value.
-    pub fn longest(&self) -> usize {
+    pub(crate) fn longest(&self) -> usize {
         self.values.iter().map(Vec::len).max().unwrap_or(NUMBER_BYTES_MAX)
     }
 
@@ -121,7 +121,7 @@ fn split<'a>(bytes: &'a [u8], delimiter: &'a [u8]) -> impl Iterator<Item = &'a [
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::record::{check, decode};
+    use kq_base::record::{check, decode};
 
     #[test]
     fn files_are_cut_at_the_delimiter() {

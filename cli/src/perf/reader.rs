@@ -4,14 +4,14 @@
 use super::engine::Load;
 use super::outbox::Outbox;
 use super::stats::{Errors, Reporter, Stats};
-use crate::failure::Failure;
 use kq::api::Api;
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData};
 use kq::client::ClientError;
-use kq::error::ErrorCode;
-use kq::record::{batches, check};
-use kq::wire::header::{RequestHeader, decode_response};
-use kq::wire::{Message, Reader, Writer};
+use kq_base::record::{batches, check};
+use kq_base::types::ErrorCode;
+use kq_base::wire::header::{RequestHeader, decode_response};
+use kq_base::wire::{Message, Reader, Writer};
+use kq_cli_base::failure::Failure;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
@@ -287,10 +287,11 @@ impl Load for ConsumeLoad {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::connection::FETCH_VERSION_MAX;
     use kq::api::fetch::FetchableTopicResponse;
-    use kq::record::{Builder, Codec};
-    use kq::wire::{Records, header::encode_response};
+    use kq_base::record::{Builder, Codec};
+    use kq_base::wire::Records;
+    use kq_base::wire::header::encode_response;
+    use kq_client::connection::FETCH_VERSION_MAX;
 
     fn reading(records: u64, verify: Verify, at_end: AtEnd) -> ConsumeLoad {
         let plan = Plan {

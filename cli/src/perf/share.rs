@@ -8,12 +8,11 @@ use super::engine::{Engine, Load};
 use super::frame::{decode, encode};
 use super::histogram::Histogram;
 use super::outbox::Outbox;
-use crate::failure::Failure;
 use kq::api::share_fetch::{
     AcknowledgementBatch, FetchPartition, FetchTopic, PartitionData, ShareFetch, ShareFetchRequest,
 };
-use kq::error::ErrorCode;
-use kq::types::TopicId;
+use kq_base::types::{ErrorCode, TopicId};
+use kq_cli_base::failure::Failure;
 use std::collections::VecDeque;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
@@ -37,7 +36,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The partition that the consumers read, which is partition 0 of its topic.
 #[derive(Clone, Copy, Debug)]
-pub struct FilledPartition {
+pub(crate) struct FilledPartition {
     pub topic_id: TopicId,
     /// The number of records, from offset 0 on.
     pub records: usize,
@@ -47,7 +46,7 @@ pub struct FilledPartition {
 
 /// The totals of one or more groups.
 #[derive(Default)]
-pub struct Totals {
+pub(crate) struct Totals {
     /// Records whose acknowledgement the broker has confirmed.
     pub acknowledged: usize,
     /// The latency of each request.
@@ -59,13 +58,13 @@ pub struct Totals {
 
 impl Totals {
     /// Acknowledged records per second.
-    pub fn rate(&self) -> f64 {
+    pub(crate) fn rate(&self) -> f64 {
         self.acknowledged as f64 / self.elapsed.as_secs_f64()
     }
 }
 
 /// The key of an offset, below `keys`. It is pseudo-random, because keys that take turns would never block a record.
-pub fn key_of(offset: usize, keys: usize) -> usize {
+pub(crate) fn key_of(offset: usize, keys: usize) -> usize {
     let mixed = (offset as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     ((mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9) >> 32) as usize % keys
 }
@@ -80,7 +79,7 @@ struct Consumer {
 }
 
 /// The state of one group's consumers. A consumer has the index of its connection.
-pub struct ShareLoad<'a> {
+pub(crate) struct ShareLoad<'a> {
     /// Whether offset 0 is released. The group's back-off must outlast the run.
     pub releases_first: bool,
     /// The number of keys for [`key_of`], if the group orders by key.
@@ -108,7 +107,7 @@ pub struct ShareLoad<'a> {
 
 impl<'a> ShareLoad<'a> {
     /// Creates the consumers of a group whose start offset is 0. They add their results to `totals`.
-    pub fn new(
+    pub(crate) fn new(
         group: &'a str,
         client_id: &'a str,
         partition: FilledPartition,
@@ -118,7 +117,7 @@ impl<'a> ShareLoad<'a> {
         let now = Instant::now();
         let consumer = |index: usize| Consumer {
             // Kafka 4.1 accepts only a UUID.
-            member_id: kq::types::Uuid((index as u128 + 1).to_be_bytes()).to_text(),
+            member_id: kq_base::types::Uuid((index as u128 + 1).to_be_bytes()).to_text(),
             epoch: 0,
             acquired: Vec::new(),
             sent_at: now,
@@ -147,7 +146,7 @@ impl<'a> ShareLoad<'a> {
     ///
     /// # Errors
     /// Fails on a lost connection, a stall or a rejected request, or if an offset is delivered twice or skipped.
-    pub fn run(mut self, engine: &mut Engine, duration: Duration, stop: &AtomicBool) -> Result<(), Failure> {
+    pub(crate) fn run(mut self, engine: &mut Engine, duration: Duration, stop: &AtomicBool) -> Result<(), Failure> {
         let began = Instant::now();
         self.until = began + duration;
         engine.run(&mut self, stop)?;
@@ -327,7 +326,7 @@ impl Load for ShareLoad<'_> {
 mod tests {
     use super::*;
     use kq::api::share_fetch::AcquiredRecords;
-    use kq::wire::Records;
+    use kq_base::wire::Records;
 
     /// Delivers these ranges of a partition with 30 records, and returns the error.
     fn deliver(ranges: &[(i64, i64)]) -> Option<String> {

@@ -38,17 +38,17 @@ impl Stats {
         self.began.zip(self.ended).map_or(Duration::ZERO, |(began, ended)| ended.saturating_duration_since(began))
     }
 
-    pub fn records_per_sec(&self) -> f64 {
+    pub(crate) fn records_per_sec(&self) -> f64 {
         self.records as f64 / self.elapsed().as_secs_f64().max(1e-9)
     }
 
     /// Megabytes (1048576 bytes) per second.
-    pub fn mb_per_sec(&self) -> f64 {
+    pub(crate) fn mb_per_sec(&self) -> f64 {
         self.bytes as f64 / MB / self.elapsed().as_secs_f64().max(1e-9)
     }
 
     /// Total megabytes (1048576 bytes).
-    pub fn mb(&self) -> f64 {
+    pub(crate) fn mb(&self) -> f64 {
         self.bytes as f64 / MB
     }
 

@@ -1,10 +1,9 @@
 //! Assigns a benchmark's connections to the leaders of a topic.
 
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::records::offsets::{LATEST, list_offsets};
-use crate::failure::Failure;
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
+use kq_client::connection::{Kafka, TopicPartition};
+use kq_client::records::offsets::{LATEST, list_offsets};
 
 /// The broker and partitions assigned to one connection.
 #[derive(Clone, Debug, PartialEq, Eq)]

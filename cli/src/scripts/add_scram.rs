@@ -1,11 +1,11 @@
 //! Parses the values of `kafka-storage.sh format --add-scram`. No error quotes a value, because it contains a secret.
 
-use crate::password::random_bytes;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kq::config::security::{ScramEntry, ScramEntryError};
-use kq::meta::InitialCredential;
-use kq::security::sasl::scram::{self, ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential};
+use kq_cli_base::password::random_bytes;
+use kq_config::security::{ScramEntry, ScramEntryError};
+use kq_meta::InitialCredential;
+use kq_security::sasl::scram::{self, ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential};
 use std::collections::BTreeMap;
 
 const FORM: &str =
@@ -16,7 +16,7 @@ const INVALID_NAME: &str = "the name is missing or has a control character";
 ///
 /// # Errors
 /// A message that gives the position of the invalid value.
-pub fn parse_all(values: &[String]) -> Result<Vec<InitialCredential>, String> {
+pub(crate) fn parse_all(values: &[String]) -> Result<Vec<InitialCredential>, String> {
     let mut users = BTreeMap::new();
     for (index, value) in values.iter().enumerate() {
         let initial = parse(value.trim()).map_err(|why| format!("--add-scram, value {}: {why}", index + 1))?;
@@ -56,7 +56,7 @@ fn parse(value: &str) -> Result<InitialCredential, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::config::security::Mechanism;
+    use kq_config::security::Mechanism;
 
     #[test]
     fn a_salted_password_gives_the_same_keys_as_the_password() {

@@ -1,14 +1,14 @@
 //! The life cycle that the admin scripts share: waiting for the cluster, printing, and the exit code.
 
 use super::options::FAILED;
-use crate::client::admin::configs::{Bootstrap, refresh_nodes};
-use crate::client::connection::{DISCONNECTED, Kafka, UNREACHABLE};
-use crate::failure::Failure;
 use crate::output::{Settings, Ui, printable_field};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::{Bootstrap, refresh_nodes};
+use kq_client::connection::{DISCONNECTED, Kafka, UNREACHABLE};
 
 /// Runs a script's work, prints its failure to stderr and returns the exit code. Like Kafka's tools, the scripts ignore
 /// `stray` words that belong to no option.
-pub fn run(stray: &[String], work: impl FnOnce(&mut Ui) -> Result<(), Failure>) -> u8 {
+pub(crate) fn run(stray: &[String], work: impl FnOnce(&mut Ui) -> Result<(), Failure>) -> u8 {
     let mut ui = Ui::new("script", Settings::default());
     for word in stray {
         ui.warn(format!("ignoring '{word}', which belongs to no option"));
@@ -23,7 +23,7 @@ pub fn run(stray: &[String], work: impl FnOnce(&mut Ui) -> Result<(), Failure>) 
 ///
 /// # Errors
 /// Writing to stdout fails.
-pub fn print(ui: &mut Ui, text: &str) -> Result<(), Failure> {
+pub(crate) fn print(ui: &mut Ui, text: &str) -> Result<(), Failure> {
     print_fields(ui, &[text])
 }
 
@@ -31,13 +31,13 @@ pub fn print(ui: &mut Ui, text: &str) -> Result<(), Failure> {
 ///
 /// # Errors
 /// Writing to stdout fails.
-pub fn print_fields(ui: &mut Ui, fields: &[impl AsRef<str>]) -> Result<(), Failure> {
+pub(crate) fn print_fields(ui: &mut Ui, fields: &[impl AsRef<str>]) -> Result<(), Failure> {
     ui.text(&line(fields))
 }
 
 /// Formats a line of a script's output. Names and values come from other clients, so their control characters are
 /// escaped, also in a pipe: they could forge a line or a field, or reach a terminal later.
-pub fn line(fields: &[impl AsRef<str>]) -> String {
+pub(crate) fn line(fields: &[impl AsRef<str>]) -> String {
     fields.iter().map(|field| printable_field(field.as_ref())).collect::<Vec<_>>().join("\t") + "\n"
 }
 
@@ -46,7 +46,7 @@ pub fn line(fields: &[impl AsRef<str>]) -> String {
 ///
 /// # Errors
 /// If no node responds in time.
-pub fn connect(ui: &Ui, kafka: &mut Kafka, bootstrap: Bootstrap) -> Result<(), Failure> {
+pub(crate) fn connect(ui: &Ui, kafka: &mut Kafka, bootstrap: Bootstrap) -> Result<(), Failure> {
     let mut retry = kafka.retry();
     let mut has_warned = false;
     while let Err(failure) = refresh_nodes(kafka, bootstrap) {

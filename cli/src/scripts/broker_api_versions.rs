@@ -3,13 +3,13 @@
 use super::admin::{self, print, print_fields};
 use super::java_library::{DEFAULT_CAPACITY, sort_by_bucket, string_hash};
 use super::options::{self, ClusterOptions};
-use crate::client::admin::configs::Bootstrap;
-use crate::client::connection::{To, api_keys};
-use crate::failure::Failure;
 use crate::output::Ui;
 use clap::Parser;
 use kq::client::{Broker, Version};
-use kq::collections::CollectMap;
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::Bootstrap;
+use kq_client::connection::{To, api_keys};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
@@ -26,7 +26,7 @@ struct Options {
     stray: Vec<String>,
 }
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     match options::parse::<Options>(words) {
         Ok(options) => admin::run(&options.stray, |ui| run(ui, &options)),
         Err(code) => code,

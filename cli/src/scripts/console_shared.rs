@@ -3,17 +3,17 @@
 use super::admin;
 use super::options::ClusterOptions;
 use crate::args::ConnectArgs;
-use crate::client::connection::profile::Profiles;
-use crate::client::connection::transient::is_transient;
-use crate::client::connection::{Kafka, Settings};
-use crate::client::records::console::properties::name_and_value;
-use crate::failure::Failure;
 use crate::output::Ui;
-use crate::signal::{graceful_stop_flag_on, stop_flag};
-use crate::wait::Wait;
 use clap::Args;
-use kq::collections::CollectMap;
-use kq::error::ErrorCode;
+use kq_base::collections::CollectMap;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::signal::{graceful_stop_flag_on, stop_flag};
+use kq_cli_base::wait::Wait;
+use kq_client::connection::profile::Profiles;
+use kq_client::connection::transient::is_transient;
+use kq_client::connection::{Kafka, Settings};
+use kq_client::records::console::properties::name_and_value;
 use signal_hook::consts::SIGTERM;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -35,7 +35,7 @@ const EXCLUDE_INTERNAL: &str = "exclude.internal.topics";
 
 /// The options that configure the client.
 #[derive(Args, Debug)]
-pub struct ClientOptions {
+pub(crate) struct ClientOptions {
     #[command(flatten)]
     cluster: ClusterOptions,
     /// A client setting, which overrides the file; may be repeated
@@ -52,7 +52,12 @@ impl ClientOptions {
     ///
     /// # Errors
     /// A setting is invalid, or no bootstrap server has an address.
-    pub fn settings(&self, ui: &Ui, old_config: Option<&Path>, overrides: &[String]) -> Result<Settings, Failure> {
+    pub(crate) fn settings(
+        &self,
+        ui: &Ui,
+        old_config: Option<&Path>,
+        overrides: &[String],
+    ) -> Result<Settings, Failure> {
         let mut connect = self.cluster.connect_args()?;
         connect.command_config = connect.command_config.or_else(|| old_config.map(Path::to_path_buf));
         client_settings(ui, &connect, &[self.command_property.as_slice(), overrides].concat())
@@ -63,7 +68,7 @@ impl ClientOptions {
 ///
 /// # Errors
 /// A setting is invalid, or no bootstrap server has an address.
-pub fn client_settings(ui: &Ui, connect: &ConnectArgs, properties: &[String]) -> Result<Settings, Failure> {
+pub(crate) fn client_settings(ui: &Ui, connect: &ConnectArgs, properties: &[String]) -> Result<Settings, Failure> {
     let properties: Vec<(&str, &str)> = properties.iter().map(String::as_str).map(name_and_value).collect();
     let settings = Settings::resolve_with(&connect.sources(), &properties, None, &Profiles::default())?;
     for warning in &settings.warnings {
@@ -73,11 +78,11 @@ pub fn client_settings(ui: &Ui, connect: &ConnectArgs, properties: &[String]) ->
     }
     refuse_setting(
         &settings,
-        kq::declared!(Client, "interceptor.classes"),
+        kq_config::declared!(Client, "interceptor.classes"),
         "kq cannot load Java classes",
         str::is_empty,
     )?;
-    let Some(servers) = settings.get(kq::declared!(Client, "bootstrap.servers")) else {
+    let Some(servers) = settings.get(kq_config::declared!(Client, "bootstrap.servers")) else {
         return Err(Failure::usage("--bootstrap-server must be specified"));
     };
     // Kafka's clients wait for a broker that is down, but not for a hostname that does not resolve.
@@ -91,7 +96,7 @@ pub fn client_settings(ui: &Ui, connect: &ConnectArgs, properties: &[String]) ->
 ///
 /// # Errors
 /// A transient failure if a broker or the topic is missing.
-pub fn partition_counts(
+pub(crate) fn partition_counts(
     kafka: &mut Kafka,
     topic: Option<&str>,
     selects: &dyn Fn(&str) -> bool,
@@ -129,7 +134,7 @@ pub fn partition_counts(
 ///
 /// # Errors
 /// The setting is present, and `is_supported` rejects its value.
-pub fn refuse_setting(
+pub(crate) fn refuse_setting(
     settings: &Settings,
     name: &str,
     reason: &str,
@@ -144,7 +149,7 @@ pub fn refuse_setting(
 }
 
 /// Records SIGINT and SIGTERM, so that a script can flush or commit before it exits.
-pub struct Signals {
+pub(crate) struct Signals {
     /// Set by either signal.
     pub stop: Arc<AtomicBool>,
     terminated: Arc<AtomicBool>,
@@ -155,18 +160,18 @@ impl Signals {
     ///
     /// # Errors
     /// The handlers cannot be installed.
-    pub fn install() -> Result<Signals, Failure> {
+    pub(crate) fn install() -> Result<Signals, Failure> {
         let terminated = graceful_stop_flag_on(&[SIGTERM])?;
         Ok(Signals { stop: stop_flag()?, terminated })
     }
 
     /// Whether a signal has arrived.
-    pub fn received(&self) -> bool {
+    pub(crate) fn received(&self) -> bool {
         self.stop.load(Ordering::Relaxed)
     }
 
     /// The exit code for the signal that has arrived, or `otherwise` if none has.
-    pub fn exit_code(&self, otherwise: u8) -> u8 {
+    pub(crate) fn exit_code(&self, otherwise: u8) -> u8 {
         if self.terminated.load(Ordering::Relaxed) {
             TERMINATED
         } else if self.received() {
@@ -178,7 +183,7 @@ impl Signals {
 }
 
 /// Like [`admin::run`], for work that stops at a signal.
-pub fn run_until_signal(work: impl FnOnce(&mut Ui, &Signals) -> Result<(), Failure>) -> u8 {
+pub(crate) fn run_until_signal(work: impl FnOnce(&mut Ui, &Signals) -> Result<(), Failure>) -> u8 {
     match Signals::install() {
         Ok(signals) => signals.exit_code(admin::run(&[], |ui| work(ui, &signals))),
         Err(failure) => admin::run(&[], |_| Err(failure)),
@@ -189,7 +194,7 @@ pub fn run_until_signal(work: impl FnOnce(&mut Ui, &Signals) -> Result<(), Failu
 ///
 /// # Errors
 /// The failure of the last attempt.
-pub fn retry<T>(
+pub(crate) fn retry<T>(
     ui: &Ui,
     signals: &Signals,
     deadline: Option<Instant>,

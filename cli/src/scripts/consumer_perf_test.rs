@@ -6,18 +6,18 @@
 use super::admin::print;
 use super::console_shared::{ClientOptions, Signals, partition_counts, retry, run_until_signal};
 use super::options;
-use crate::client::connection::Kafka;
-use crate::client::connection::transient::is_transient;
-use crate::client::records::consumer::fetcher::{Fetched, Next};
-use crate::client::records::consumer::group_consumer::GroupConsumer;
-use crate::client::records::consumer::limits::{Limits, OutOfRange};
-use crate::client::records::consumer::range::{Point, Range};
-use crate::failure::Failure;
 use crate::output::Ui;
-use crate::perf::stats::{CONSUMER_COLUMNS, CONSUMER_TIME_FORMAT, Consumed, consumer_time};
-use crate::time::now_ms;
 use clap::{ArgGroup, Parser, value_parser};
-use kq::config::java_regex::{Regex, compile_whole};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_ms;
+use kq_client::connection::Kafka;
+use kq_client::connection::transient::is_transient;
+use kq_client::records::consumer::fetcher::{Fetched, Next};
+use kq_client::records::consumer::group_consumer::GroupConsumer;
+use kq_client::records::consumer::limits::{Limits, OutOfRange};
+use kq_client::records::consumer::range::{Point, Range};
+use kq_config::java_regex::{Regex, compile_whole};
+use kq_perf::stats::{CONSUMER_COLUMNS, CONSUMER_TIME_FORMAT, Consumed, consumer_time};
 use std::ffi::OsString;
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
@@ -110,7 +110,7 @@ impl Options {
     }
 }
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     match options::parse::<Options>(words) {
         Ok(options) => run_until_signal(|ui, signals| run(ui, signals, &options)),
         Err(code) => code,
@@ -125,7 +125,7 @@ fn run(ui: &mut Ui, signals: &Signals, options: &Options) -> Result<(), Failure>
         format!("auto.offset.reset={}", if options.from_latest { "latest" } else { "earliest" }),
     ];
     let mut settings = options.client.settings(ui, options.consumer_config.as_deref(), &overrides)?;
-    settings.set_default(kq::declared!(Client, "client.id"), "perf-consumer-client");
+    settings.set_default(kq_config::declared!(Client, "client.id"), "perf-consumer-client");
     print_header(ui, options)?;
 
     let mut kafka = Kafka::new(settings);
@@ -199,7 +199,7 @@ impl Test<'_> {
         let from = if options.from_latest { Point::End } else { Point::Start };
         let limits = Limits::from_settings(settings, Some(timeout))?;
         let limits = Limits { retry_forever: true, out_of_range: OutOfRange::Reset(from), ..limits };
-        let group = settings.get(kq::declared!(Client, "group.id")).unwrap_or_default();
+        let group = settings.get(kq_config::declared!(Client, "group.id")).unwrap_or_default();
         GroupConsumer::new(group, settings, limits, Range { from, to: None }, topics, &self.signals.stop).map(Some)
     }
 

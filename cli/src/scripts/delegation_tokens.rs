@@ -2,15 +2,15 @@
 
 use super::admin::{self, print};
 use super::options::{self, ClusterOptions};
-use crate::client::admin::configs::Bootstrap;
-use crate::client::admin::tokens::{Token, create_token, expire_token, list_tokens, renew_token};
-use crate::client::connection::{Kafka, To};
-use crate::client::records::console::base64;
-use crate::failure::Failure;
 use crate::output::Ui;
-use crate::time::format_time;
 use clap::{ArgGroup, Parser};
-use kq::types::Millis;
+use kq_base::types::Millis;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::format_time;
+use kq_client::admin::configs::Bootstrap;
+use kq_client::admin::tokens::{Token, create_token, expire_token, list_tokens, renew_token};
+use kq_client::connection::{Kafka, To};
+use kq_client::records::console::base64;
 use std::ffi::OsString;
 
 const HEADINGS: [&str; 8] = ["TOKENID", "HMAC", "OWNER", "REQUESTER", "RENEWERS", "ISSUEDATE", "EXPIRYDATE", "MAXDATE"];
@@ -58,7 +58,7 @@ struct Options {
     stray: Vec<String>,
 }
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     match options::parse::<Options>(words) {
         Ok(options) => admin::run(&options.stray, |ui| run(ui, &options)),
         Err(code) => code,

@@ -5,12 +5,12 @@ use super::admin::{self, print, print_fields};
 use super::consumer_groups::errors::Exception;
 use super::options::{self, ClusterOptions};
 use super::partition_lists::{partition_name, topics_of};
-use crate::client::admin::configs::Bootstrap;
-use crate::client::admin::topics::trim::delete_below;
-use crate::client::procedures::json_files;
-use crate::failure::Failure;
 use crate::output::Ui;
 use clap::Parser;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::Bootstrap;
+use kq_client::admin::topics::trim::delete_below;
+use kq_client::procedures::json_files;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -27,7 +27,7 @@ struct Options {
     stray: Vec<String>,
 }
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     match options::parse::<Options>(words) {
         Ok(options) => admin::run(&options.stray, |ui| run(ui, &options)),
         Err(code) => code,

@@ -3,9 +3,9 @@
 use super::{admin, options};
 use crate::cmd::Ctx;
 use crate::cmd::dump_log::{self, DumpArgs};
-use crate::failure::{FILES_MISMATCH, Failure};
 use crate::output::Ui;
 use clap::{Arg, Parser};
+use kq_cli_base::failure::{FILES_MISMATCH, Failure};
 use std::ffi::OsString;
 
 /// Print the contents of log segments, indexes and snapshots
@@ -23,7 +23,7 @@ fn hide_output_flags(arg: Arg) -> Arg {
     if arg.get_help_heading() == Some("Output") { arg.hide(true) } else { arg }
 }
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     match options::parse::<Options>(words) {
         Ok(options) => admin::run(&options.stray, |ui| run(ui, &options.dump)),
         Err(code) => code,

@@ -4,13 +4,13 @@ use super::admin::{self, print};
 use super::java_library::split;
 use super::options::{self, ClusterOptions};
 use super::topic_filter::TopicFilter;
-use crate::client::admin::configs::Bootstrap;
-use crate::client::connection::TopicPartition;
-use crate::client::records::offsets::{EARLIEST, LATEST, MAX_TIMESTAMP, list_offsets};
-use crate::failure::{Failure, explain};
 use crate::output::Ui;
 use clap::Parser;
-use kq::config::excerpt;
+use kq_cli_base::failure::{Failure, explain};
+use kq_client::admin::configs::Bootstrap;
+use kq_client::connection::TopicPartition;
+use kq_client::records::offsets::{EARLIEST, LATEST, MAX_TIMESTAMP, list_offsets};
+use kq_config::excerpt;
 use std::ffi::OsString;
 use std::ops::Range;
 
@@ -65,7 +65,7 @@ struct Selector {
     partitions: Range<i32>,
 }
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     match options::parse::<Options>(words) {
         Ok(options) => admin::run(&options.stray, |ui| run(ui, &options)),
         Err(code) => code,

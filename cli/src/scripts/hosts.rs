@@ -2,30 +2,30 @@
 //! without a topology file.
 
 use super::installation::Installation;
-use crate::failure::Failure;
-use crate::fleet::topology::HostArgs;
 use crate::output::Ui;
-use crate::target;
-use kq::config::Entry;
-use kq::config::listener::split_host_port;
+use kq_cli_base::failure::Failure;
+use kq_config::Entry;
+use kq_config::listener::split_host_port;
+use kq_fleet::target;
+use kq_fleet::topology::HostArgs;
 use std::net::IpAddr;
 
 /// The help text on where the hosts come from.
-pub const HELP: &str = "The hosts come from the first of: --hosts or -N; a topology file; KQ_HOSTS; zookeeper.connect, \
+pub(crate) const HELP: &str = "The hosts come from the first of: --hosts or -N; a topology file; KQ_HOSTS; zookeeper.connect, \
     controller.quorum.voters or controller.quorum.bootstrap.servers in this installation's config/server.properties; \
     the current profile.";
 /// The environment variable that lists the hosts, in the syntax of `-N`.
 const HOSTS_VARIABLE: &str = "KQ_HOSTS";
 /// The settings that name other machines, in order of preference.
 const SETTINGS: [&str; 3] = [
-    kq::declared!(Broker, "zookeeper.connect"),
-    kq::declared!(Broker, "controller.quorum.voters"),
-    kq::declared!(Broker, "controller.quorum.bootstrap.servers"),
+    kq_config::declared!(Broker, "zookeeper.connect"),
+    kq_config::declared!(Broker, "controller.quorum.voters"),
+    kq_config::declared!(Broker, "controller.quorum.bootstrap.servers"),
 ];
 
 /// What a script does on the hosts.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Purpose {
+pub(crate) enum Purpose {
     /// Leaves out this machine.
     Copy,
     Run,
@@ -35,7 +35,12 @@ pub enum Purpose {
 ///
 /// # Errors
 /// Nothing names any host.
-pub fn complete(ui: &Ui, hosts: &mut HostArgs, installation: &Installation, purpose: Purpose) -> Result<(), Failure> {
+pub(crate) fn complete(
+    ui: &Ui,
+    hosts: &mut HostArgs,
+    installation: &Installation,
+    purpose: Purpose,
+) -> Result<(), Failure> {
     if !hosts.nodes.is_empty()
         || hosts.topology.is_some()
         || hosts.cluster.is_some()
@@ -91,7 +96,7 @@ mod tests {
     #[test]
     fn the_other_hosts_come_from_the_ensemble_or_the_quorum() {
         let hosts = |text: &str| {
-            let entries = kq::config::parse_properties(text).unwrap();
+            let entries = kq_config::parse_properties(text).unwrap();
             other_hosts(&entries, "a").map(|(setting, hosts)| format!("{setting}: {}", hosts.join(" ")))
         };
         assert_eq!(hosts("zookeeper.connect=a:2181, b:2181,b:2182,c/kafka").unwrap(), "zookeeper.connect: b c");

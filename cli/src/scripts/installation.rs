@@ -1,10 +1,10 @@
 //! The unpacked release that this executable belongs to.
 
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use std::path::{Path, PathBuf};
 
 /// A directory with `bin`, `config` and `logs`, like one of Apache Kafka.
-pub struct Installation {
+pub(crate) struct Installation {
     pub dir: PathBuf,
     /// The kqd next to this executable.
     pub kqd: PathBuf,
@@ -15,7 +15,7 @@ impl Installation {
     ///
     /// # Errors
     /// `/proc` is not mounted.
-    pub fn own() -> Result<Installation, Failure> {
+    pub(crate) fn own() -> Result<Installation, Failure> {
         let kq = std::env::current_exe()
             .map_err(|error| Failure::new("INSTALLATION", "cannot find the path of kq").because(error))?;
         let programs = kq.parent().unwrap_or(Path::new("/"));
@@ -24,7 +24,7 @@ impl Installation {
     }
 
     /// The default directory of `server.log`.
-    pub fn logs(&self) -> PathBuf {
+    pub(crate) fn logs(&self) -> PathBuf {
         self.dir.join("logs")
     }
 }

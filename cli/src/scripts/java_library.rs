@@ -1,12 +1,12 @@
 //! Behaviour of Java's standard library that shows in the arguments and the output of Kafka's tools.
 
-use kq::collections::SharedSort;
+use kq_base::collections::SharedSort;
 
 /// The initial capacity of a `HashMap` that is created without one.
-pub const DEFAULT_CAPACITY: usize = 16;
+pub(crate) const DEFAULT_CAPACITY: usize = 16;
 
 /// Splits as `String.split` does: trailing empty items are dropped, but the empty text is one empty item.
-pub fn split(text: &str, separator: char) -> Vec<&str> {
+pub(crate) fn split(text: &str, separator: char) -> Vec<&str> {
     match text.trim_end_matches(separator) {
         "" if !text.is_empty() => Vec::new(),
         trimmed => trimmed.split(separator).collect(),
@@ -15,12 +15,12 @@ pub fn split(text: &str, separator: char) -> Vec<&str> {
 
 /// Sorts `items`, given in insertion order, into the iteration order of a `HashMap` with string keys and the initial
 /// `capacity`. Kafka's tools print topics and configs in this order.
-pub fn sort_as_hash_map<T>(items: &mut [T], capacity: usize, key: impl Fn(&T) -> &str) {
+pub(crate) fn sort_as_hash_map<T>(items: &mut [T], capacity: usize, key: impl Fn(&T) -> &str) {
     sort_by_bucket(items, capacity, |item| string_hash(key(item)));
 }
 
 /// Like [`sort_as_hash_map`], for keys of any type. `hash_code` returns a key's `hashCode`.
-pub fn sort_by_bucket<T>(items: &mut [T], capacity: usize, hash_code: impl Fn(&T) -> u32) {
+pub(crate) fn sort_by_bucket<T>(items: &mut [T], capacity: usize, hash_code: impl Fn(&T) -> u32) {
     let mut buckets = capacity.next_power_of_two();
     while items.len() > buckets * 3 / 4 {
         buckets *= 2;
@@ -32,12 +32,12 @@ pub fn sort_by_bucket<T>(items: &mut [T], capacity: usize, hash_code: impl Fn(&T
 }
 
 /// `String.hashCode`.
-pub fn string_hash(text: &str) -> u32 {
+pub(crate) fn string_hash(text: &str) -> u32 {
     text.encode_utf16().fold(0u32, |hash, unit| hash.wrapping_mul(31).wrapping_add(u32::from(unit)))
 }
 
 /// `Double.toString`, for finite values other than zero.
-pub fn double_to_string(value: f64) -> String {
+pub(crate) fn double_to_string(value: f64) -> String {
     if (1e-3..1e7).contains(&value.abs()) {
         return format!("{value:?}");
     }

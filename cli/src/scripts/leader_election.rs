@@ -5,15 +5,15 @@ use super::consumer_groups::errors::Exception;
 use super::consumer_groups::hash_order::hash_order;
 use super::options::{self, ClusterOptions};
 use super::partition_lists::{join, partition_name, reason, topics_of};
-use crate::client::admin::configs::Bootstrap;
-use crate::client::connection::TopicPartition;
-use crate::client::procedures::handover::warn_of_pending;
-use crate::client::procedures::json_files;
-use crate::client::procedures::topics::elect::{Kind, elect, scope};
-use crate::failure::Failure;
 use crate::output::Ui;
 use clap::{ArgGroup, Parser};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::Bootstrap;
+use kq_client::connection::TopicPartition;
+use kq_client::procedures::handover::warn_of_pending;
+use kq_client::procedures::json_files;
+use kq_client::procedures::topics::elect::{Kind, elect, scope};
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -50,7 +50,7 @@ struct Options {
     stray: Vec<String>,
 }
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     match options::parse::<Options>(words) {
         Ok(options) => admin::run(&options.stray, |ui| run(ui, &options)),
         Err(code) => code,

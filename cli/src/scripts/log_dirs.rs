@@ -6,13 +6,13 @@ use super::consumer_groups::hash_order::{JavaHash, hash_order, hash_order_with_c
 use super::java_library::{DEFAULT_CAPACITY, sort_as_hash_map, sort_by_bucket};
 use super::options::{self, ClusterOptions};
 use super::partition_lists::join;
-use crate::client::admin::brokers::{LogDir, ReplicaLog, log_dirs};
-use crate::client::admin::configs::Bootstrap;
-use crate::client::connection::unknown_broker;
-use crate::failure::Failure;
 use crate::output::Ui;
 use clap::Parser;
-use kq::collections::CollectSet;
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::brokers::{LogDir, ReplicaLog, log_dirs};
+use kq_client::admin::configs::Bootstrap;
+use kq_client::connection::unknown_broker;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -36,7 +36,7 @@ struct Options {
     stray: Vec<String>,
 }
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     match options::parse::<Options>(words) {
         Ok(options) => admin::run(&options.stray, |ui| run(ui, &options)),
         Err(code) => code,

@@ -4,17 +4,17 @@ use super::admin::{self, print, print_fields};
 use super::node_config;
 use super::options::{self, ClusterOptions, ControllerOptions};
 use super::partition_lists::join;
-use crate::client::admin::configs::Bootstrap;
-use crate::client::admin::quorum::{self, Member, MemberRole, Summary};
-use crate::client::admin::voters::{self, Candidate};
-use crate::client::connection::profile::Profiles;
-use crate::client::connection::{Kafka, Settings, read_client_config};
-use crate::failure::Failure;
 use crate::output::Ui;
-use crate::time::now_ms;
 use clap::{ArgGroup, Parser, Subcommand};
-use kq::config::{Entry, client};
-use kq::types::Uuid;
+use kq_base::types::Uuid;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_ms;
+use kq_client::admin::configs::Bootstrap;
+use kq_client::admin::quorum::{self, Member, MemberRole, Summary};
+use kq_client::admin::voters::{self, Candidate};
+use kq_client::connection::profile::Profiles;
+use kq_client::connection::{Kafka, Settings, read_client_config};
+use kq_config::{Entry, client};
 use std::ffi::OsString;
 use std::path::Path;
 
@@ -77,7 +77,7 @@ fn parse_directory_id(text: &str) -> Result<Uuid, &'static str> {
     Uuid::from_text(text).ok_or("a directory id has 22 characters of Base64")
 }
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     match options::parse::<Options>(words) {
         Ok(options) => admin::run(&[], |ui| run(ui, &options)),
         Err(code) => code,
@@ -230,7 +230,7 @@ fn add(ui: &mut Ui, mut cluster: ClusterOptions, bootstrap: Bootstrap, dry_run: 
     // The file also holds the client's settings. A broker's compression.type has other values than a client's.
     let entries = read_client_config(&path)?;
     let is_for_client =
-        |entry: &&Entry| client::is_known(&entry.key) && entry.key != kq::declared!(Client, "compression.type");
+        |entry: &&Entry| client::is_known(&entry.key) && entry.key != kq_config::declared!(Client, "compression.type");
     let properties: Vec<(&str, &str)> =
         entries.iter().filter(is_for_client).map(|entry| (entry.key.as_str(), entry.value.as_str())).collect();
     let settings = Settings::resolve_with(&cluster.connect_args()?.sources(), &properties, None, &Profiles::default())?;

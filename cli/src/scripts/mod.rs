@@ -80,7 +80,7 @@ const SCRIPTS: [(&str, Main); 23] = [
 ];
 
 /// Runs the script that the command line asks for, if any.
-pub fn dispatch(words: &[OsString]) -> Option<ExitCode> {
+pub(crate) fn dispatch(words: &[OsString]) -> Option<ExitCode> {
     let code = match words {
         [_, flag, name, ..] if flag == FLAG => run(&words[2..]).unwrap_or_else(|| {
             let name = name.to_string_lossy();
@@ -102,7 +102,7 @@ fn run(words: &[OsString]) -> Option<u8> {
 
 #[cfg(test)]
 mod tests {
-    use crate::fleet::release::{links, scripts};
+    use kq_fleet::release::{links, scripts};
 
     #[test]
     fn a_release_has_every_script() {

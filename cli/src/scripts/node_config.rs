@@ -1,6 +1,6 @@
 //! Loads a node's configuration for the scripts that need only its identity, addresses and directories.
 
-use kq::config::{BrokerSettings, jaas};
+use kq_config::{BrokerSettings, jaas};
 use std::ffi::OsString;
 use std::path::Path;
 

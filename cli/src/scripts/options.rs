@@ -1,26 +1,26 @@
 //! Command lines as Kafka's tools parse them, and the connection options that the tools share.
 
 use crate::args::ConnectArgs;
-use crate::client::admin::configs::Bootstrap;
-use crate::client::connection::profile::Profiles;
-use crate::client::connection::zookeeper::bootstrap_servers;
-use crate::client::connection::{Kafka, Settings};
-use crate::failure::Failure;
 use crate::output::{printable, printable_lines};
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, Args, Parser};
-use kq::config::excerpt;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::Bootstrap;
+use kq_client::connection::profile::Profiles;
+use kq_client::connection::zookeeper::bootstrap_servers;
+use kq_client::connection::{Kafka, Settings};
+use kq_config::excerpt;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
 /// Kafka's tools use this exit code for every failure.
-pub const FAILED: u8 = 1;
+pub(crate) const FAILED: u8 = 1;
 
 /// Parses a script's command line.
 ///
 /// # Errors
 /// The exit code, after the help, the version or the mistake has been printed.
-pub fn parse<T: Parser>(words: &[OsString]) -> Result<T, u8> {
+pub(crate) fn parse<T: Parser>(words: &[OsString]) -> Result<T, u8> {
     let mut command = T::command().version(env!("CARGO_PKG_VERSION"));
     command.build();
     if words.len() <= 1 {
@@ -72,7 +72,7 @@ fn with_double_dashes(command: &clap::Command, words: &[OsString]) -> Vec<OsStri
 }
 
 /// Removes the old name of `--bootstrap-server`, for the scripts in which `--broker-list` holds broker ids.
-pub fn without_broker_list(bootstrap_server: Arg) -> Arg {
+pub(crate) fn without_broker_list(bootstrap_server: Arg) -> Arg {
     bootstrap_server.alias(None::<&'static str>)
 }
 
@@ -80,14 +80,14 @@ pub fn without_broker_list(bootstrap_server: Arg) -> Arg {
 ///
 /// # Errors
 /// An item is not a number.
-pub fn broker_ids(list: &str) -> Result<Vec<i32>, Failure> {
+pub(crate) fn broker_ids(list: &str) -> Result<Vec<i32>, Failure> {
     let ids: Result<Vec<i32>, _> = list.split(',').map(str::trim).filter(|id| !id.is_empty()).map(str::parse).collect();
     ids.map_err(|_| Failure::usage(format!("--broker-list {}: expected broker ids, such as 1,2", excerpt(list))))
 }
 
 /// Selects the cluster, in the current form or in one that older releases of Kafka had.
 #[derive(Args, Clone, Debug, Default)]
-pub struct ClusterOptions {
+pub(crate) struct ClusterOptions {
     /// The brokers to connect to, comma-separated
     #[arg(long, alias = "broker-list", value_name = "HOST:PORT")]
     pub bootstrap_server: Option<String>,
@@ -107,7 +107,7 @@ impl ClusterOptions {
     ///
     /// # Errors
     /// No cluster was given, or ZooKeeper lists no broker.
-    pub fn connect_args(&self) -> Result<ConnectArgs, Failure> {
+    pub(crate) fn connect_args(&self) -> Result<ConnectArgs, Failure> {
         let bootstrap = match (&self.bootstrap_server, &self.zookeeper) {
             (Some(servers), _) => servers.clone(),
             (None, Some(connect)) => bootstrap_servers(connect, self.zk_tls_config_file.as_deref())?,
@@ -121,7 +121,7 @@ impl ClusterOptions {
     ///
     /// # Errors
     /// As for [`ClusterOptions::connect_args`], or a client setting is invalid.
-    pub fn client(&self) -> Result<Kafka, Failure> {
+    pub(crate) fn client(&self) -> Result<Kafka, Failure> {
         let settings = Settings::resolve(&self.connect_args()?.sources(), None, &Profiles::default())?;
         settings.warnings.iter().for_each(|warning| eprintln!("WARN {}", printable(warning)));
         Ok(Kafka::new(settings))
@@ -130,7 +130,7 @@ impl ClusterOptions {
 
 /// Selects the controllers' listeners instead of the brokers' (KIP-919).
 #[derive(Args, Debug)]
-pub struct ControllerOptions {
+pub(crate) struct ControllerOptions {
     /// The controllers to connect to instead of brokers, comma-separated
     #[arg(long, value_name = "HOST:PORT", conflicts_with_all = ["bootstrap_server", "zookeeper"])]
     bootstrap_controller: Option<String>,
@@ -141,13 +141,13 @@ impl ControllerOptions {
     ///
     /// # Errors
     /// See [`ClusterOptions::client`].
-    pub fn client(&self, cluster: &ClusterOptions) -> Result<(Kafka, Bootstrap), Failure> {
+    pub(crate) fn client(&self, cluster: &ClusterOptions) -> Result<(Kafka, Bootstrap), Failure> {
         let (cluster, bootstrap) = self.select(cluster);
         Ok((cluster.client()?, bootstrap))
     }
 
     /// Returns `cluster`, with the controllers as its bootstrap servers if any were given.
-    pub fn select(&self, cluster: &ClusterOptions) -> (ClusterOptions, Bootstrap) {
+    pub(crate) fn select(&self, cluster: &ClusterOptions) -> (ClusterOptions, Bootstrap) {
         let Some(controllers) = &self.bootstrap_controller else { return (cluster.clone(), Bootstrap::Brokers) };
         (ClusterOptions { bootstrap_server: Some(controllers.clone()), ..cluster.clone() }, Bootstrap::Controllers)
     }

@@ -4,15 +4,15 @@ use super::admin::print;
 use super::console_shared::{Signals, client_settings, retry, run_until_signal};
 use super::options::{self, ClusterOptions};
 use crate::args::{ConnectArgs, key_value};
-use crate::client::connection::{Kafka, Settings};
-use crate::failure::Failure;
 use crate::output::Ui;
-use crate::perf::engine::{Engine, disable_timer_slack};
-use crate::perf::payload::Values;
-use crate::perf::stats::Reporter;
-use crate::perf::targets;
-use crate::perf::writer::{Plan, ProduceLoad};
 use clap::{ArgGroup, Parser, value_parser};
+use kq_cli_base::failure::Failure;
+use kq_client::connection::{Kafka, Settings};
+use kq_perf::engine::{Engine, disable_timer_slack};
+use kq_perf::payload::Values;
+use kq_perf::stats::Reporter;
+use kq_perf::targets;
+use kq_perf::writer::{Plan, ProduceLoad};
 use std::ffi::OsString;
 use std::io::Write;
 use std::path::PathBuf;
@@ -81,7 +81,7 @@ struct Options {
     transaction_duration_ms: Option<u64>,
 }
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     match options::parse::<Options>(words) {
         Ok(options) => run_until_signal(|ui, signals| run(ui, signals, &options)),
         Err(code) => code,
@@ -96,13 +96,13 @@ fn run(ui: &mut Ui, signals: &Signals, options: &Options) -> Result<(), Failure>
     plan.set_batch(&settings, &values, None, None)?;
     if let Some(rate) = plan.rate {
         // A throttled producer sends the records that accumulate within `linger.ms`, not a full batch.
-        let linger = settings.millis(kq::declared!(Client, "linger.ms"), LINGER_MIN)?.max(LINGER_MIN);
+        let linger = settings.millis(kq_config::declared!(Client, "linger.ms"), LINGER_MIN)?.max(LINGER_MIN);
         plan.records_per_batch = plan.records_per_batch.min((rate * linger.as_secs_f64()).ceil() as u64).max(1);
     }
     let idempotent = is_idempotent(&settings, &plan)?;
     print_notices(ui, options)?;
 
-    let max_block = settings.millis(kq::declared!(Client, "max.block.ms"), MAX_BLOCK_DEFAULT)?;
+    let max_block = settings.millis(kq_config::declared!(Client, "max.block.ms"), MAX_BLOCK_DEFAULT)?;
     let mut kafka = Kafka::new(settings);
     let targets = retry(ui, signals, Instant::now().checked_add(max_block), || {
         kafka.reset_deadline();
@@ -144,9 +144,9 @@ fn settings(ui: &Ui, options: &Options) -> Result<Settings, Failure> {
         key_value("--command-property", property)?;
     }
     let mut settings = client_settings(ui, &connect, &properties)?;
-    settings.set_default(kq::declared!(Client, "client.id"), "perf-producer-client");
+    settings.set_default(kq_config::declared!(Client, "client.id"), "perf-producer-client");
     let transactional_id =
-        options.transactional_id.as_deref().or(settings.get(kq::declared!(Client, "transactional.id")));
+        options.transactional_id.as_deref().or(settings.get(kq_config::declared!(Client, "transactional.id")));
     if transactional_id.is_some() || options.transaction_duration_ms.is_some() {
         return Err(Failure::usage("this script does not support transactions")
             .hint("remove --transactional-id, --transaction-duration-ms and transactional.id"));
@@ -169,7 +169,7 @@ fn values(ui: &mut Ui, options: &Options) -> Result<Values, Failure> {
 /// As in Kafka, the producer is idempotent by default if its other settings allow it.
 fn is_idempotent(settings: &Settings, plan: &Plan) -> Result<bool, Failure> {
     let is_possible = plan.fixed.acks == -1 && plan.in_flight <= IDEMPOTENT_IN_FLIGHT_MAX;
-    match settings.get(kq::declared!(Client, "enable.idempotence")) {
+    match settings.get(kq_config::declared!(Client, "enable.idempotence")) {
         Some("false") => Ok(false),
         Some(_) if !is_possible => Err(Failure::usage(format!(
             "enable.idempotence requires acks=all and at most {IDEMPOTENT_IN_FLIGHT_MAX} requests in flight"

@@ -41,7 +41,7 @@ const CLASSES: [(&str, &str); 19] = [
     ("TopicCommand", "kafka-topics.sh"),
 ];
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     if words.len() <= 1 {
         println!("{USAGE}");
         return FAILED;
@@ -100,7 +100,7 @@ fn script_of(class: &str) -> Result<&'static str, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fleet::release::scripts::NAMES;
+    use kq_fleet::release::scripts::NAMES;
 
     fn translated(line: &str) -> Result<String, String> {
         let args: Vec<OsString> = line.split(' ').map(OsString::from).collect();

@@ -2,10 +2,10 @@
 
 use super::installation::Installation;
 use super::options::FAILED;
-use crate::failure::Failure;
-use crate::fleet::agent::tail::record_log_dir;
 use crate::output::{Settings, Ui, printable};
-use crate::wait::Wait;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::wait::Wait;
+use kq_fleet::agent::tail::record_log_dir;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -16,7 +16,7 @@ use std::time::Duration;
 
 const NAME: &str = "kafka-server-start.sh";
 /// The file for a detached broker's stdout and stderr.
-pub const OUTPUT_FILE: &str = "kafkaServer.out";
+pub(crate) const OUTPUT_FILE: &str = "kafkaServer.out";
 /// The first argument with which this script runs itself to start a new session before it becomes kqd.
 const NEW_SESSION: &str = "--new-session";
 /// How long `-daemon` waits for the broker to become ready or fail. It is short, because the first voter of a quorum
@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Maximum size of the broker's output that is read, in bytes.
 const OUTPUT_BYTES_MAX: u64 = 64 << 10;
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     let args = words.get(1..).unwrap_or_default();
     let result = match args {
         [flag, args @ ..] if flag == NEW_SESSION => exec_in_new_session(args),

@@ -3,12 +3,12 @@
 
 use super::installation::Installation;
 use super::options::{self, FAILED};
-use crate::failure::Failure;
-use crate::fleet::agent::daemons::kqd_processes;
 use crate::output::{Settings, Ui};
-use crate::time::STOP_TIMEOUT;
-use crate::wait::Wait;
-use kq::config::{BrokerSettings, Roles};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::STOP_TIMEOUT;
+use kq_cli_base::wait::Wait;
+use kq_config::{BrokerSettings, Roles};
+use kq_fleet::agent::daemons::kqd_processes;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 use std::ffi::{OsStr, OsString};
@@ -53,7 +53,7 @@ fn parse_roles(text: &str) -> Result<Roles, &'static str> {
     }
 }
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     let parsed = if words.len() > 1 { options::parse(words) } else { Ok(Options::default()) };
     let options = match parsed {
         Ok(options) => options,

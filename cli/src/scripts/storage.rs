@@ -5,12 +5,11 @@ use super::add_scram;
 use super::node_config::load;
 use super::options::{self, FAILED};
 use crate::output::printable;
-use kq::config::BrokerSettings;
-use kq::log::checkpoint::MetaProperties;
-use kq::meta::InitialFeatures;
-use kq::types::Uuid;
-use kqd::format;
-use kqd::{storage_dirs, write_standalone_quorum};
+use kq_base::types::Uuid;
+use kq_config::BrokerSettings;
+use kq_log::checkpoint::MetaProperties;
+use kq_meta::InitialFeatures;
+use kqd::{format, storage_dirs, write_standalone_quorum};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
@@ -66,7 +65,7 @@ struct FormatOptions {
     add_scram: Vec<String>,
 }
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     let result = match options::parse::<Options>(words).map(|options| options.action) {
         Ok(Action::RandomUuid) => format::random_id().map(|id| {
             println!("{id}");

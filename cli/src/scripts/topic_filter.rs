@@ -1,18 +1,18 @@
 //! The topic patterns of Kafka's tools: a regular expression in which a comma also separates alternatives.
 
-use crate::failure::Failure;
-use kq::config::java_regex::{Regex, compile_whole};
+use kq_cli_base::failure::Failure;
+use kq_config::java_regex::{Regex, compile_whole};
 
 /// Matches whole topic names.
 #[derive(Clone, Debug)]
-pub struct TopicFilter(Regex);
+pub(crate) struct TopicFilter(Regex);
 
 impl TopicFilter {
     /// Spaces and enclosing quotes are ignored. Without a pattern, every topic matches.
     ///
     /// # Errors
     /// The pattern is invalid, or uses look-around or backreferences, which only Java's engine has.
-    pub fn new(pattern: Option<&str>) -> Result<TopicFilter, Failure> {
+    pub(crate) fn new(pattern: Option<&str>) -> Result<TopicFilter, Failure> {
         let pattern = pattern.unwrap_or(".*").trim().replace(',', "|").replace(' ', "");
         let pattern = pattern.trim_matches(['"', '\'']);
         compile_whole(pattern)
@@ -20,7 +20,7 @@ impl TopicFilter {
             .map_err(|error| Failure::usage(format!("{pattern} is an invalid regex.")).because(error))
     }
 
-    pub fn matches(&self, topic: &str) -> bool {
+    pub(crate) fn matches(&self, topic: &str) -> bool {
         self.0.is_match(topic)
     }
 }

@@ -17,7 +17,7 @@ struct Options {
     xcall: xcall::Args,
 }
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     let Options { host_names, xcall: mut args } = match options::parse(words) {
         Ok(options) => options,
         Err(code) => return code,

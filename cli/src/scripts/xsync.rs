@@ -5,8 +5,8 @@ use super::installation::Installation;
 use super::options;
 use super::server_start::OUTPUT_FILE;
 use crate::cmd::{Ctx, dist, perform};
-use crate::failure::Failure;
 use crate::output::OutputSchema;
+use kq_cli_base::failure::Failure;
 use std::ffi::OsString;
 
 #[derive(clap::Parser, Debug)]
@@ -23,7 +23,7 @@ struct Options {
     dist: dist::Args,
 }
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     let Options { host_names, dist: mut args } = match options::parse(words) {
         Ok(options) => options,
         Err(code) => return code,

@@ -9,7 +9,7 @@ const SIZE: f64 = 1000.0;
 const GAP_SECONDS_MAX: f64 = 30.0;
 
 #[derive(Serialize)]
-pub struct Chart {
+pub(crate) struct Chart {
     current: Option<f64>,
     /// The value at the top edge.
     top: f64,
@@ -22,7 +22,7 @@ pub struct Chart {
 
 impl Chart {
     /// `history` is oldest first. `ceiling` rounds the highest value up to the top of the axis.
-    pub fn new<T>(history: &[(Instant, T)], value: fn(&T) -> Option<f64>, ceiling: fn(f64) -> f64) -> Chart {
+    pub(crate) fn new<T>(history: &[(Instant, T)], value: fn(&T) -> Option<f64>, ceiling: fn(f64) -> f64) -> Chart {
         let end = history.last().map_or_else(Instant::now, |(at, _)| *at);
         // Each point is an age in seconds and a value.
         let points: Vec<(f64, f64)> = history
@@ -46,7 +46,7 @@ impl Chart {
 }
 
 /// Rounds up to 1, 2 or 5 times a power of ten, and to at least 10.
-pub fn decimal_ceiling(value: f64) -> f64 {
+pub(crate) fn decimal_ceiling(value: f64) -> f64 {
     let mut power = 10.0;
     while power * 10.0 < value {
         power *= 10.0;
@@ -55,14 +55,14 @@ pub fn decimal_ceiling(value: f64) -> f64 {
 }
 
 /// Rounds up to a power of two, and to at least 1 KiB.
-pub fn binary_ceiling(value: f64) -> f64 {
+pub(crate) fn binary_ceiling(value: f64) -> f64 {
     value.max(1024.0).log2().ceil().exp2()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::procedures::throughput::Rate;
+    use kq_client::procedures::throughput::Rate;
     use std::time::Duration;
 
     #[test]

@@ -1,16 +1,16 @@
 //! A pool of Kafka clients, so that a page does not pay for new connections and logins.
 
-use crate::client::connection::{Kafka, Settings, UNREACHABLE, is_no_response};
-use crate::client::records::registry::Registry;
-use crate::failure::Failure;
 use kq::client::Broker;
-use kq::types::NodeId;
+use kq_base::types::NodeId;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::{Kafka, Settings, UNREACHABLE, is_no_response};
+use kq_client::records::registry::Registry;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 const IDLE_CLIENTS_MAX: usize = 4;
 
-pub struct Clients {
+pub(crate) struct Clients {
     settings: Settings,
     pool: Mutex<Pool>,
 }
@@ -23,7 +23,7 @@ struct Pool {
 }
 
 impl Clients {
-    pub fn new(settings: Settings) -> Clients {
+    pub(crate) fn new(settings: Settings) -> Clients {
         Clients { settings, pool: Mutex::default() }
     }
 
@@ -31,7 +31,7 @@ impl Clients {
     ///
     /// # Errors
     /// If no broker responds, or `work` fails.
-    pub fn with<T>(&self, work: impl FnOnce(&mut Kafka) -> Result<T, Failure>) -> Result<T, Failure> {
+    pub(crate) fn with<T>(&self, work: impl FnOnce(&mut Kafka) -> Result<T, Failure>) -> Result<T, Failure> {
         let mut kafka = self.take();
         let result = kafka.refresh::<&str>(&[]).and_then(|()| work(&mut kafka));
         let mut pool = self.pool();
@@ -69,12 +69,12 @@ impl Clients {
 ///
 /// # Errors
 /// If a setting of the registry is invalid.
-pub fn registry(kafka: &Kafka) -> Result<Option<Registry>, Failure> {
+pub(crate) fn registry(kafka: &Kafka) -> Result<Option<Registry>, Failure> {
     let settings = kafka.settings();
     Registry::from_settings(&Settings { timeout: settings.timeout / 3, ..settings.clone() })
 }
 
 /// Whether a broker refused the connection, closed it or did not respond in time.
-pub fn is_broker_lost(failure: &Failure) -> bool {
+pub(crate) fn is_broker_lost(failure: &Failure) -> bool {
     failure.code == UNREACHABLE || is_no_response(failure)
 }

@@ -1,14 +1,14 @@
 //! Template filters for counts, sizes and times, and the values of settings.
 
-use crate::time::format_time;
-use crate::units::setting_unit;
+use kq_cli_base::time::format_time;
+use kq_cli_base::units::setting_unit;
 use minijinja::Value;
 
 /// Shown for a value that is not known.
 const UNKNOWN: &str = "–";
 
 /// `1,234`. A rate below 10 keeps one decimal place.
-pub fn number(value: Value) -> String {
+pub(crate) fn number(value: Value) -> String {
     // Offsets can exceed the precision of a float.
     let whole = match (value.as_i64(), f64::try_from(value)) {
         (Some(whole), _) => whole,
@@ -28,7 +28,7 @@ pub fn number(value: Value) -> String {
 }
 
 /// `512 B`, `1.5 MiB`.
-pub fn bytes(value: Value) -> String {
+pub(crate) fn bytes(value: Value) -> String {
     let Ok(mut size) = f64::try_from(value) else { return UNKNOWN.to_owned() };
     let mut unit = "B";
     for larger in ["KiB", "MiB", "GiB", "TiB", "PiB"] {
@@ -42,12 +42,12 @@ pub fn bytes(value: Value) -> String {
 }
 
 /// Formats milliseconds since the Unix epoch. Kafka uses -1 for a missing timestamp.
-pub fn time(value: Value) -> String {
+pub(crate) fn time(value: Value) -> String {
     value.as_i64().filter(|ms| *ms >= 0).map_or_else(|| UNKNOWN.to_owned(), format_time)
 }
 
 /// Formats milliseconds: `500 ms`, `1.5 hours`, `7 days`.
-pub fn duration(value: Value) -> String {
+pub(crate) fn duration(value: Value) -> String {
     let Ok(ms) = f64::try_from(value) else { return UNKNOWN.to_owned() };
     let units = [(86_400_000.0, "day"), (3_600_000.0, "hour"), (60_000.0, "minute"), (1_000.0, "second")];
     let Some((unit_ms, unit)) = units.into_iter().find(|(unit_ms, _)| ms >= *unit_ms) else {
@@ -58,7 +58,7 @@ pub fn duration(value: Value) -> String {
 }
 
 /// The value of a setting or a quota as a rounded duration or size, or the meaning of a special value.
-pub fn readable_setting(name: &str, value: &str) -> Option<String> {
+pub(crate) fn readable_setting(name: &str, value: &str) -> Option<String> {
     let amount: i64 = value.trim().parse().ok()?;
     let times = |factor: i64| Value::from(amount.saturating_mul(factor));
     Some(match (amount, setting_unit(name)) {

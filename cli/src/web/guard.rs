@@ -3,11 +3,11 @@
 //! The token is part of the path. A cookie would also be sent to every other port of the loopback address.
 
 use super::login::Login;
-use crate::failure::Failure;
 use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use axum::http::{HeaderMap, Method, header};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use kq_cli_base::failure::Failure;
 use subtle::ConstantTimeEq;
 
 const TOKEN_BYTES: usize = 18;
@@ -15,7 +15,7 @@ const TOKEN_BYTES: usize = 18;
 /// Any other name may be a foreign site that resolves to the loopback address (DNS rebinding).
 const LOOPBACK_NAMES: [&str; 3] = ["127.0.0.1", "localhost", "[::1]"];
 
-pub struct Guard {
+pub(crate) struct Guard {
     access: Access,
     read_only: bool,
 }
@@ -26,7 +26,7 @@ enum Access {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub(crate) enum Refusal {
     Host,
     Origin,
     Token,
@@ -35,7 +35,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    pub fn message(self) -> &'static str {
+    pub(crate) fn message(self) -> &'static str {
         match self {
             Refusal::Host => "kq ui answers only for 127.0.0.1 and localhost; open the URL that it printed",
             Refusal::Origin => {
@@ -53,7 +53,7 @@ impl Guard {
     ///
     /// # Errors
     /// If the system has no source of randomness.
-    pub fn new(login: Option<Login>, read_only: bool) -> Result<Guard, Failure> {
+    pub(crate) fn new(login: Option<Login>, read_only: bool) -> Result<Guard, Failure> {
         if let Some(login) = login {
             return Ok(Guard { access: Access::Login(login), read_only });
         }
@@ -65,7 +65,7 @@ impl Guard {
     }
 
     /// The path of the overview, and the prefix of all other paths.
-    pub fn root(&self) -> String {
+    pub(crate) fn root(&self) -> String {
         match &self.access {
             Access::Token(token) => format!("/{token}/"),
             Access::Login(login) => login.root().to_owned(),
@@ -76,7 +76,7 @@ impl Guard {
     ///
     /// # Errors
     /// The first check that fails.
-    pub fn admit<'p>(&self, method: &Method, path: &'p str, headers: &HeaderMap) -> Result<&'p str, Refusal> {
+    pub(crate) fn admit<'p>(&self, method: &Method, path: &'p str, headers: &HeaderMap) -> Result<&'p str, Refusal> {
         let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
         let is_read = matches!(*method, Method::GET | Method::HEAD);
         // Browsers omit the Origin only from reads.

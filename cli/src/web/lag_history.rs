@@ -3,12 +3,12 @@
 use super::chart::{Chart, decimal_ceiling};
 use super::clients::Clients;
 use super::lock;
-use crate::client::admin::groups::describe::describe_any_groups;
-use crate::client::admin::groups::lag::{first_unknown_lag, sum};
-use crate::client::admin::groups::positions::{GroupOffsets, named_or_all, offsets_of};
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
-use crate::wait;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::wait;
+use kq_client::admin::groups::describe::describe_any_groups;
+use kq_client::admin::groups::lag::{first_unknown_lag, sum};
+use kq_client::admin::groups::positions::{GroupOffsets, named_or_all, offsets_of};
+use kq_client::connection::Kafka;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -25,37 +25,37 @@ const SAMPLED_GROUPS_MAX: usize = 500;
 type Points = Vec<(Instant, i64)>;
 
 #[derive(Default)]
-pub struct LagHistory {
+pub(crate) struct LagHistory {
     groups: Mutex<BTreeMap<String, Points>>,
     viewed_at: Mutex<Option<Instant>>,
 }
 
 /// The group's lag, unless it has no existing partition or an offline partition would make the sum too low.
-pub fn total_lag(kafka: &Kafka, offsets: &GroupOffsets) -> Option<i64> {
+pub(crate) fn total_lag(kafka: &Kafka, offsets: &GroupOffsets) -> Option<i64> {
     let is_complete = first_unknown_lag(kafka, std::slice::from_ref(offsets)).is_none();
     (is_complete && offsets.partitions.iter().any(|line| line.lag().is_some())).then(|| sum(offsets).lag)
 }
 
 impl LagHistory {
     /// Notes that the console is in use.
-    pub fn keep_sampling(&self) {
+    pub(crate) fn keep_sampling(&self) {
         *lock(&self.viewed_at) = Some(Instant::now());
     }
 
     /// Adds a group's current lag.
-    pub fn record(&self, group: &str, lag: i64) {
+    pub(crate) fn record(&self, group: &str, lag: i64) {
         let mut groups = lock(&self.groups);
         push(groups.entry(group.to_owned()).or_default(), Instant::now(), lag);
     }
 
-    pub fn chart(&self, group: &str) -> Chart {
+    pub(crate) fn chart(&self, group: &str) -> Chart {
         let groups = lock(&self.groups);
         let points = groups.get(group).map(Vec::as_slice).unwrap_or_default();
         Chart::new(points, |lag| Some(*lag as f64), decimal_ceiling)
     }
 
     /// Samples until the process exits.
-    pub fn run(&self, clients: &Clients) {
+    pub(crate) fn run(&self, clients: &Clients) {
         let started = Instant::now();
         loop {
             let viewed_at = lock(&self.viewed_at).unwrap_or(started);

@@ -1,12 +1,12 @@
 //! The login of a console that runs as a service: one user, by HTTP Basic authentication.
 
-use crate::failure::Failure;
 use aws_lc_rs::digest::{SHA256, digest};
 use axum::http::{HeaderMap, header};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kq::config::excerpt;
-use kq::config::security::Secret;
+use kq_cli_base::failure::Failure;
+use kq_config::excerpt;
+use kq_config::security::Secret;
 use reqwest::Url;
 use subtle::ConstantTimeEq;
 
@@ -14,7 +14,7 @@ use subtle::ConstantTimeEq;
 const PASSWORD_CHARS_MIN: usize = 12;
 
 /// The credentials of a console, and its address in the browser.
-pub struct Login {
+pub(crate) struct Login {
     /// The digest of `user:password`, whose comparison does not reveal a length.
     digest: Vec<u8>,
     /// The scheme, host and port in front of a proxy.
@@ -28,7 +28,7 @@ impl Login {
     ///
     /// # Errors
     /// If the name, the password or the URL cannot be used.
-    pub fn new(user: &str, password: &Secret, url: Option<&str>) -> Result<Login, Failure> {
+    pub(crate) fn new(user: &str, password: &Secret, url: Option<&str>) -> Result<Login, Failure> {
         if user.is_empty() || user.contains(|c: char| c == ':' || c.is_control()) {
             return Err(Failure::usage("--login needs a name without colons and control characters"));
         }

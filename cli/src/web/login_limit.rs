@@ -11,19 +11,19 @@ const WINDOW: Duration = Duration::from_secs(60);
 const CLIENTS_MAX: usize = 10_000;
 
 #[derive(Default)]
-pub struct LoginLimit {
+pub(crate) struct LoginLimit {
     /// The end of each client's window, and its failures. `None` is the shared count.
     windows: BTreeMap<Option<IpAddr>, (Instant, u32)>,
 }
 
 impl LoginLimit {
     /// The time until the client may log in again, if it has reached the limit.
-    pub fn wait(&self, address: IpAddr, now: Instant) -> Option<Duration> {
+    pub(crate) fn wait(&self, address: IpAddr, now: Instant) -> Option<Duration> {
         let &(end, failures) = self.windows.get(&self.key(address))?;
         (failures >= FAILURES_MAX && now < end).then(|| end - now)
     }
 
-    pub fn record_failure(&mut self, address: IpAddr, now: Instant) {
+    pub(crate) fn record_failure(&mut self, address: IpAddr, now: Instant) {
         self.windows.retain(|_, window| now < window.0);
         let key = self.key(address);
         self.windows.entry(key).or_insert((now + WINDOW, 0)).1 += 1;

@@ -25,8 +25,8 @@ mod route;
 mod server;
 mod templates;
 
-pub use login::Login;
-pub use server::Server;
+pub(crate) use login::Login;
+pub(crate) use server::Server;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

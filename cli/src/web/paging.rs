@@ -1,7 +1,7 @@
 //! Sorts lists and splits them into pages.
 
 use super::request::{NOTICE, Request, encode};
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use minijinja::Value;
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -11,7 +11,7 @@ const PAGE_ROWS: usize = 50;
 
 /// The argument of the `pager` macro.
 #[derive(Serialize)]
-pub struct Pager {
+pub(crate) struct Pager {
     /// Positions of the first and last item shown, counted from 1.
     first: usize,
     last: usize,
@@ -25,7 +25,7 @@ pub struct Pager {
 ///
 /// # Errors
 /// See [`paginate`].
-pub fn table<T>(
+pub(crate) fn table<T>(
     request: &Request,
     mut items: Vec<T>,
     row: impl Fn(&T) -> Value,
@@ -37,7 +37,7 @@ pub fn table<T>(
 
 /// Sorts by the field of `row` that the parameter `sort` names, as the links of the `th` macro do. The order is
 /// descending unless `order` is `asc`. Unknown values come last, and equal ones keep their order.
-pub fn sort<T>(request: &Request, items: &mut [T], row: impl Fn(&T) -> Value) {
+pub(crate) fn sort<T>(request: &Request, items: &mut [T], row: impl Fn(&T) -> Value) {
     let Some(column) = request.get("sort") else { return };
     let field = |item: &T| row(item).get_attr(column).ok().filter(|value| !value.is_none() && !value.is_undefined());
     if request.get("order") == Some("asc") {
@@ -51,7 +51,7 @@ pub fn sort<T>(request: &Request, items: &mut [T], row: impl Fn(&T) -> Value) {
 }
 
 /// Whether the list is sorted by one of these columns, whose values are then needed for all pages.
-pub fn is_sorted_by(request: &Request, columns: &[&str]) -> bool {
+pub(crate) fn is_sorted_by(request: &Request, columns: &[&str]) -> bool {
     request.get("sort").is_some_and(|column| columns.contains(&column))
 }
 
@@ -59,7 +59,7 @@ pub fn is_sorted_by(request: &Request, columns: &[&str]) -> bool {
 ///
 /// # Errors
 /// If `page` is not a number.
-pub fn paginate<T>(request: &Request, items: &mut Vec<T>) -> Result<Pager, Failure> {
+pub(crate) fn paginate<T>(request: &Request, items: &mut Vec<T>) -> Result<Pager, Failure> {
     paginate_by(request, items, PAGE_ROWS)
 }
 
@@ -67,7 +67,7 @@ pub fn paginate<T>(request: &Request, items: &mut Vec<T>) -> Result<Pager, Failu
 ///
 /// # Errors
 /// See [`paginate`].
-pub fn paginate_by<T>(request: &Request, items: &mut Vec<T>, size: usize) -> Result<Pager, Failure> {
+pub(crate) fn paginate_by<T>(request: &Request, items: &mut Vec<T>, size: usize) -> Result<Pager, Failure> {
     let total = items.len();
     let pages = total.div_ceil(size).max(1);
     let page = request.number::<usize>("page")?.unwrap_or(1).clamp(1, pages);

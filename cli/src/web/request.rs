@@ -2,19 +2,19 @@
 
 use super::lag_history::LagHistory;
 use super::overview::Monitor;
-use crate::client::records::consumer::range::Point;
-use crate::failure::Failure;
-use crate::time::now_ms;
-use kq::config::excerpt;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_ms;
+use kq_client::records::consumer::range::Point;
+use kq_config::excerpt;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::str::FromStr;
 use std::sync::Arc;
 
 /// The parameter that carries the result of a change to the next page.
-pub const NOTICE: &str = "notice";
+pub(crate) const NOTICE: &str = "notice";
 
 #[derive(Default)]
-pub struct Request {
+pub(crate) struct Request {
     /// The form's fields, then the query's. A name may repeat.
     pub params: Vec<(String, String)>,
     pub monitor: Arc<Monitor>,
@@ -23,14 +23,14 @@ pub struct Request {
 
 impl Request {
     /// Returns a parameter, unless it is missing or empty.
-    pub fn get(&self, name: &str) -> Option<&str> {
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
         let (_, value) = self.params.iter().find(|(key, _)| key == name)?;
         Some(value.as_str()).filter(|value| !value.is_empty())
     }
 
     /// # Errors
     /// If the parameter is missing or empty.
-    pub fn require(&self, name: &str) -> Result<&str, Failure> {
+    pub(crate) fn require(&self, name: &str) -> Result<&str, Failure> {
         self.get(name).ok_or_else(|| Failure::usage(format!("{name} is required")))
     }
 
@@ -38,7 +38,7 @@ impl Request {
     ///
     /// # Errors
     /// If the parameter is not a number in the range of `T`.
-    pub fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Failure> {
+    pub(crate) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Failure> {
         let invalid = |text: &str| Failure::usage(format!("{name}: {} is not a valid number", excerpt(text)));
         self.get(name).map(|text| text.trim().parse().map_err(|_| invalid(text))).transpose()
     }
@@ -47,7 +47,7 @@ impl Request {
     ///
     /// # Errors
     /// If the text is no position.
-    pub fn position(&self, name: &str, is_time: bool) -> Result<Option<Point>, Failure> {
+    pub(crate) fn position(&self, name: &str, is_time: bool) -> Result<Option<Point>, Failure> {
         let parse = |text: &str| match text.parse() {
             _ if is_time => Point::parse_as_time(text, now_ms()),
             Ok(offset) => Ok(Point::At(offset)),
@@ -60,7 +60,7 @@ impl Request {
     ///
     /// # Errors
     /// If the text differs.
-    pub fn confirm(&self, name: &str) -> Result<(), Failure> {
+    pub(crate) fn confirm(&self, name: &str) -> Result<(), Failure> {
         if self.get("confirm") == Some(name) {
             return Ok(());
         }
@@ -70,7 +70,7 @@ impl Request {
 }
 
 /// Builds a query string, without the question mark.
-pub fn encode(query: &[(&str, &str)]) -> String {
+pub(crate) fn encode(query: &[(&str, &str)]) -> String {
     const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
     let pairs: Vec<String> = query
         .iter()
@@ -81,7 +81,7 @@ pub fn encode(query: &[(&str, &str)]) -> String {
 
 #[cfg(test)]
 impl Request {
-    pub fn with_params(params: &[(&str, &str)]) -> Request {
+    pub(crate) fn with_params(params: &[(&str, &str)]) -> Request {
         let params = params.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
         Request { params, ..Request::default() }
     }

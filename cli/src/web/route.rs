@@ -1,16 +1,16 @@
 //! Routes, their handlers and the handlers' replies.
 
 use super::request::{NOTICE, Request, encode};
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
 use axum::http::Method;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::Kafka;
 use minijinja::Value;
 
 /// Runs on a worker thread and may block. The client has a new deadline and the current brokers, but no topics. A
 /// failure becomes the error page.
-pub type Handler = fn(&Request, &mut Kafka) -> Result<Reply, Failure>;
+pub(crate) type Handler = fn(&Request, &mut Kafka) -> Result<Reply, Failure>;
 
-pub struct Route {
+pub(crate) struct Route {
     pub method: Method,
     /// The part of the path after the token, without slashes.
     pub path: &'static str,
@@ -19,17 +19,17 @@ pub struct Route {
 
 impl Route {
     /// A route that must not change the cluster, because `--read-only` allows it.
-    pub const fn get(path: &'static str, handler: Handler) -> Route {
+    pub(crate) const fn get(path: &'static str, handler: Handler) -> Route {
         Route { method: Method::GET, path, handler }
     }
 
     /// A route that changes the cluster.
-    pub const fn post(path: &'static str, handler: Handler) -> Route {
+    pub(crate) const fn post(path: &'static str, handler: Handler) -> Route {
         Route { method: Method::POST, path, handler }
     }
 }
 
-pub enum Reply {
+pub(crate) enum Reply {
     Page {
         template: &'static str,
         context: Value,
@@ -45,12 +45,12 @@ pub enum Reply {
 
 impl Reply {
     /// Renders a template with a context from `minijinja::context!`.
-    pub fn page(template: &'static str, context: Value) -> Reply {
+    pub(crate) fn page(template: &'static str, context: Value) -> Reply {
         Reply::Page { template, context }
     }
 
     /// Sends the browser to a page after a change. The layout shows `notice` above that page.
-    pub fn redirect(path: &str, query: &[(&str, &str)], notice: &str) -> Reply {
+    pub(crate) fn redirect(path: &str, query: &[(&str, &str)], notice: &str) -> Reply {
         Reply::Redirect(format!("./{path}?{}", encode(&[query, &[(NOTICE, notice)][..]].concat())))
     }
 }

@@ -10,14 +10,14 @@ use super::pages;
 use super::request::{NOTICE, Request};
 use super::route::Reply;
 use super::templates::{INTERNAL, asset, environment, internal_failure, template_failure};
-use crate::client::connection::Settings;
-use crate::failure::{Failure, Kind, REGISTRY_AUTHENTICATION_FAILED, REGISTRY_UNREACHABLE};
 use axum::Router;
 use axum::extract::{self, ConnectInfo, DefaultBodyLimit, Form, FromRequest, Query, State};
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
-use kq::collections::CollectMap;
-use kq::error::ErrorCode;
+use kq_base::collections::CollectMap;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::{Failure, Kind, REGISTRY_AUTHENTICATION_FAILED, REGISTRY_UNREACHABLE};
+use kq_client::connection::Settings;
 use minijinja::value::merge_maps;
 use minijinja::{Environment, Value, context};
 use std::collections::BTreeMap;
@@ -52,7 +52,7 @@ const RESPONSE_HEADERS: [(&str, &str); 5] = [
 type Params = Vec<(String, String)>;
 
 /// A console that is bound to its port.
-pub struct Server {
+pub(crate) struct Server {
     listener: TcpListener,
     /// The scheme, host and port of the console's URL.
     origin: String,
@@ -74,7 +74,7 @@ impl Server {
     ///
     /// # Errors
     /// If the port is in use.
-    pub fn bind(
+    pub(crate) fn bind(
         settings: Settings,
         address: SocketAddr,
         login: Option<Login>,
@@ -102,7 +102,7 @@ impl Server {
     }
 
     /// The URL of the overview, including any token.
-    pub fn url(&self) -> String {
+    pub(crate) fn url(&self) -> String {
         format!("{}{}", self.origin, self.console.guard.root())
     }
 
@@ -110,7 +110,7 @@ impl Server {
     ///
     /// # Errors
     /// If the system refuses a thread or a file descriptor.
-    pub fn run(self, stop: &AtomicBool) -> Result<(), Failure> {
+    pub(crate) fn run(self, stop: &AtomicBool) -> Result<(), Failure> {
         let Server { listener, console, .. } = self;
         let shared = Arc::clone(&console);
         std::thread::Builder::new()

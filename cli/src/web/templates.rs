@@ -1,12 +1,12 @@
 //! The embedded templates and assets.
 
 use super::{format, pages};
-use crate::client::connection::{Settings, host_port};
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::{Settings, host_port};
 use minijinja::{AutoEscape, Environment, Value, context, escape_formatter};
 
 /// Failure code for a bug in the console.
-pub const INTERNAL: &str = "INTERNAL";
+pub(crate) const INTERNAL: &str = "INTERNAL";
 
 const TEMPLATES: &[(&str, &str)] = &[
     ("layout.html", include_str!("templates/layout.html")),
@@ -18,7 +18,7 @@ const TEMPLATES: &[(&str, &str)] = &[
 ];
 
 /// Returns the content type and the content of an asset.
-pub fn asset(path: &str) -> Option<(&'static str, &'static str)> {
+pub(crate) fn asset(path: &str) -> Option<(&'static str, &'static str)> {
     match path {
         "style.css" => Some(("text/css; charset=utf-8", include_str!("assets/style.css"))),
         "console.js" => Some(("text/javascript; charset=utf-8", include_str!("assets/console.js"))),
@@ -31,7 +31,7 @@ pub fn asset(path: &str) -> Option<(&'static str, &'static str)> {
 ///
 /// # Errors
 /// If a template has a syntax error.
-pub fn environment(settings: &Settings, root: &str, read_only: bool) -> Result<Environment<'static>, Failure> {
+pub(crate) fn environment(settings: &Settings, root: &str, read_only: bool) -> Result<Environment<'static>, Failure> {
     let mut environment = Environment::new();
     // The default would depend on the template's file extension.
     environment.set_auto_escape_callback(|_| AutoEscape::Html);
@@ -48,7 +48,7 @@ pub fn environment(settings: &Settings, root: &str, read_only: bool) -> Result<E
     environment.add_filter("time", format::time);
     let profile = settings
         .all
-        .get(kq::declared!(Client, "bootstrap.servers"))
+        .get(kq_config::declared!(Client, "bootstrap.servers"))
         .and_then(|origin| origin.from.strip_prefix("profile "));
     let address = settings.seeds.first().map(|(host, port)| host_port(host, *port));
     environment.add_global("cluster", context! { profile, address });
@@ -61,12 +61,12 @@ pub fn environment(settings: &Settings, root: &str, read_only: bool) -> Result<E
     Ok(environment)
 }
 
-pub fn template_failure(error: minijinja::Error) -> Failure {
+pub(crate) fn template_failure(error: minijinja::Error) -> Failure {
     internal_failure().because(error)
 }
 
 /// The failure for a bug in the console.
-pub fn internal_failure() -> Failure {
+pub(crate) fn internal_failure() -> Failure {
     Failure::new(INTERNAL, "cannot render the page").hint("this is a bug in kq; please report it")
 }
 

@@ -1,8 +1,8 @@
 //! Reads user-supplied files for `kqd` and `kq`, with size limits.
 
-use kq::config::provider::Environment;
-use kq::config::security::Secret;
-use kq::config::text::{Legacy, decode, decode_secret};
+use kq_config::provider::Environment;
+use kq_config::security::Secret;
+use kq_config::text::{Legacy, decode, decode_secret};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::termios::{LocalModes, QueueSelector, tcflush, tcgetattr};
 use std::fs::File;
@@ -122,9 +122,9 @@ pub fn read_config(path: &Path) -> io::Result<String> {
 ///
 /// # Errors
 /// Fails like [`read_text`], or on a malformed escape sequence.
-pub fn read_properties(path: &Path) -> io::Result<Vec<kq::config::Entry>> {
+pub fn read_properties(path: &Path) -> io::Result<Vec<kq_config::Entry>> {
     let text = read_text(path, CONFIG_BYTES_MAX, Legacy::Latin1)?;
-    kq::config::parse_properties(&text).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
+    kq_config::parse_properties(&text).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
 }
 
 /// This process's environment and files, for config providers.

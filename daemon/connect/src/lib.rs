@@ -20,6 +20,8 @@
 //! # Ok::<(), String>(())
 //! ```
 
+#![warn(unreachable_pub)]
+
 pub mod client;
 pub mod clock;
 pub mod input;
@@ -32,4 +34,5 @@ pub mod tasks;
 pub mod tls;
 
 // kq's replacements for these crates, also in a workspace that does not patch them.
-pub use {async_net, libgssapi};
+pub use async_net;
+pub use libgssapi;

@@ -1,6 +1,6 @@
 //! A rate limit for log messages that a client can cause, so that they cannot push other messages out of `server.log`.
 
-use kq::event::Level;
+use kq_base::event::Level;
 use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,6 +1,6 @@
 //! Random numbers and ids.
 
-use kq::types::Uuid;
+use kq_base::types::Uuid;
 use std::io::Read;
 
 /// Reads random bytes from `/dev/urandom`.

@@ -76,7 +76,8 @@ pub mod oid {
 }
 
 pub mod name {
-    use crate::{error::Error, oid::Oid};
+    use crate::error::Error;
+    use crate::oid::Oid;
 
     /// The host of `service@host`. The provider knows the service.
     pub struct Name(pub(crate) String);
@@ -89,7 +90,10 @@ pub mod name {
 }
 
 pub mod credential {
-    use crate::{PROVIDER, Provider, error::Error, name::Name, oid::OidSet};
+    use crate::error::Error;
+    use crate::name::Name;
+    use crate::oid::OidSet;
+    use crate::{PROVIDER, Provider};
     use std::sync::{Arc, PoisonError};
     use std::time::Duration;
 
@@ -115,7 +119,11 @@ pub mod credential {
 }
 
 pub mod context {
-    use crate::{Initiator, credential::Cred, error::Error, name::Name, oid::Oid};
+    use crate::Initiator;
+    use crate::credential::Cred;
+    use crate::error::Error;
+    use crate::name::Name;
+    use crate::oid::Oid;
 
     #[derive(Clone, Copy)]
     pub struct CtxFlags(u32);

@@ -14,7 +14,7 @@ pub struct Error {
 }
 
 impl Error {
-    pub const SUBJECT_FORBIDDEN: u32 = 40301;
+    pub(crate) const SUBJECT_FORBIDDEN: u32 = 40301;
     pub const SUBJECT_NOT_FOUND: u32 = 40401;
     pub const VERSION_NOT_FOUND: u32 = 40402;
     pub const SCHEMA_NOT_FOUND: u32 = 40403;
@@ -22,16 +22,16 @@ impl Error {
     pub const SUBJECT_NOT_SOFT_DELETED: u32 = 40405;
     pub const VERSION_SOFT_DELETED: u32 = 40406;
     pub const VERSION_NOT_SOFT_DELETED: u32 = 40407;
-    pub const CONFIG_NOT_FOUND: u32 = 40408;
-    pub const MODE_NOT_FOUND: u32 = 40409;
-    pub const INCOMPATIBLE: u32 = 40901;
+    pub(crate) const CONFIG_NOT_FOUND: u32 = 40408;
+    pub(crate) const MODE_NOT_FOUND: u32 = 40409;
+    pub(crate) const INCOMPATIBLE: u32 = 40901;
     pub const INVALID_SCHEMA: u32 = 42201;
-    pub const INVALID_VERSION: u32 = 42202;
-    pub const INVALID_LEVEL: u32 = 42203;
-    pub const INVALID_MODE: u32 = 42204;
+    pub(crate) const INVALID_VERSION: u32 = 42202;
+    pub(crate) const INVALID_LEVEL: u32 = 42203;
+    pub(crate) const INVALID_MODE: u32 = 42204;
     pub const NOT_PERMITTED: u32 = 42205;
     pub const REFERENCED: u32 = 42206;
-    pub const INVALID_SUBJECT: u32 = 42208;
+    pub(crate) const INVALID_SUBJECT: u32 = 42208;
     pub const STORE: u32 = 50001;
     pub const TIMEOUT: u32 = 50002;
 

@@ -20,6 +20,8 @@
 //! assert_eq!(Framed::parse(&value, None).map(|framed| framed.id), Some(SchemaId::Id(7)));
 //! ```
 
+#![warn(unreachable_pub)]
+
 pub mod api;
 mod error;
 mod format;
@@ -29,6 +31,5 @@ mod schema;
 pub mod store;
 
 pub use error::Error;
-pub use format::{Incompatibility, Origin, Parsed, SCHEMA_BYTES_MAX};
-pub use format::{Omission, PlainMessage, ProtoFiles};
+pub use format::{Omission, Origin, Parsed, PlainMessage, ProtoFiles, SCHEMA_BYTES_MAX};
 pub use schema::{Guid, Reference, Schema, SchemaType};

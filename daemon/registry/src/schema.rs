@@ -110,7 +110,7 @@ impl Schema {
     }
 
     /// The MD5 digest of the text, the references, the metadata and the rules, as Confluent's registry computes it.
-    pub fn guid(&self) -> Guid {
+    pub(crate) fn guid(&self) -> Guid {
         let mut digest = self.digest_text();
         if let Some(metadata) = self.metadata.as_deref() {
             digest.consume([1_u8]);

@@ -3,12 +3,12 @@
 use crate::http::HttpResponse;
 use crate::http::calls::Detail;
 use kq::engine::Status;
-use kq::health::OUT_OF_SERVICE;
+use kq_base::monitoring::health::OUT_OF_SERVICE;
 
 const LINES_MAX: usize = 100;
 
 /// `/healthz`. A restart solves none of the problems, so the status stays 200.
-pub fn liveness(node: Status<'_>, is_ready: bool, detail: Detail) -> HttpResponse {
+pub(crate) fn liveness(node: Status<'_>, is_ready: bool, detail: Detail) -> HttpResponse {
     let topics = topic_problem(node, detail).filter(|_| is_ready).map(|problem| format!(", but {problem}"));
     let store = node
         .remote_error()
@@ -18,7 +18,7 @@ pub fn liveness(node: Status<'_>, is_ready: bool, detail: Detail) -> HttpRespons
 }
 
 /// `/readyz` of a node that has started.
-pub fn readiness(node: Status<'_>, is_container: bool, detail: Detail) -> HttpResponse {
+pub(crate) fn readiness(node: Status<'_>, is_container: bool, detail: Detail) -> HttpResponse {
     let (status, verdict) = match topic_problem(node, detail) {
         _ if node.is_out_of_service() => ("503 Service Unavailable", OUT_OF_SERVICE.to_owned()),
         Some(problem) if is_container => ("503 Service Unavailable", problem),

@@ -9,12 +9,12 @@ use axum::http::{HeaderMap, Method, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Router};
-use kq::security::acl::{CLUSTER_NAME, Operation, ResourceKind};
+use kq_security::acl::{CLUSTER_NAME, Operation, ResourceKind};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Each connection serves one request.
-pub const LIMITS: Limits = Limits { connections_max: 32, time_max: Duration::from_secs(10), keep_alive: false };
+pub(crate) const LIMITS: Limits = Limits { connections_max: 32, time_max: Duration::from_secs(10), keep_alive: false };
 
 const NOT_FOUND: &str = "try /healthz, /readyz, /metrics, /probe/pre-restart or /probe/post-restart\n";
 
@@ -34,7 +34,7 @@ struct Admin {
     logins: Option<Authenticator>,
 }
 
-pub fn router(event_loop: LoopHandle, logins: Option<Authenticator>) -> Router {
+pub(crate) fn router(event_loop: LoopHandle, logins: Option<Authenticator>) -> Router {
     let mut router = Router::new();
     for (path, route) in [
         ("/healthz", HttpRoute::Health(Detail::Causes)),

@@ -1,8 +1,8 @@
 //! The HTTP port: health checks, restart probes, metrics and configuration reloads.
 
-pub mod health;
-pub mod http;
-pub mod probes;
-pub mod reload;
-pub mod resources;
-pub mod scrape;
+pub(crate) mod health;
+pub(crate) mod http;
+pub(crate) mod probes;
+pub(crate) mod reload;
+pub(crate) mod resources;
+pub(crate) mod scrape;

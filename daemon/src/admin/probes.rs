@@ -5,7 +5,7 @@ use kq::broker::{AfterRestart, BeforeRestart, PartitionSample};
 use serde_json::{Value, json};
 
 /// `/probe/pre-restart`: whether this broker can be stopped safely.
-pub fn pre_restart(found: &BeforeRestart) -> HttpResponse {
+pub(crate) fn pre_restart(found: &BeforeRestart) -> HttpResponse {
     let details = [
         ("leaders", json!(found.leaders)),
         ("unavailable", partitions_json(&found.unavailable)),
@@ -16,7 +16,7 @@ pub fn pre_restart(found: &BeforeRestart) -> HttpResponse {
 }
 
 /// `/probe/post-restart`: whether this broker has caught up, so that the next one can be stopped.
-pub fn post_restart(found: &AfterRestart) -> HttpResponse {
+pub(crate) fn post_restart(found: &AfterRestart) -> HttpResponse {
     let details = [
         ("replicas", json!(found.replicas)),
         ("in_sync", json!(found.replicas - found.out_of_sync.count)),
@@ -26,7 +26,7 @@ pub fn post_restart(found: &AfterRestart) -> HttpResponse {
 }
 
 /// `POST /drain`: the number of acknowledged records that are not committed yet.
-pub fn drain(undrained_records: i64) -> HttpResponse {
+pub(crate) fn drain(undrained_records: i64) -> HttpResponse {
     ("200 OK", "application/json", format!("{}\n", json!({ "undrained_records": undrained_records })))
 }
 

@@ -6,7 +6,7 @@ use crate::http::{HttpResponse, Page};
 use crate::runtime::mailbox::Sender;
 use crate::runtime::thread_pool::ThreadPool;
 use crate::tls::Contexts;
-use kq::config::{BrokerSettings, Reload};
+use kq_config::{BrokerSettings, Reload};
 use serde_json::json;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -15,14 +15,14 @@ use tokio::sync::oneshot;
 const READS_MAX: usize = 8;
 
 /// The result of reading the configuration for one request.
-pub struct ConfigRead {
+pub(crate) struct ConfigRead {
     pub reply: oneshot::Sender<Page>,
     /// The settings, or one line per problem.
     pub settings: Result<Box<BrokerSettings>, Vec<String>>,
 }
 
 /// Reads the configuration from the same sources as at startup.
-pub struct ConfigReader {
+pub(crate) struct ConfigReader {
     options: Options,
     tls: Arc<Contexts>,
     /// One thread, so that an older version of the file is never applied after a newer one.
@@ -32,13 +32,13 @@ pub struct ConfigReader {
 }
 
 impl ConfigReader {
-    pub fn new(options: Options, tls: Arc<Contexts>) -> ConfigReader {
+    pub(crate) fn new(options: Options, tls: Arc<Contexts>) -> ConfigReader {
         let thread = ThreadPool::on_runtime(1);
         ConfigReader { options, tls, thread, in_progress: 0, finished: Vec::new() }
     }
 
     /// Starts a read, whose result is posted to `mailbox`, or refuses the request if too many are in progress.
-    pub fn start(&mut self, reply: oneshot::Sender<Page>, mailbox: Sender<ConfigRead>) {
+    pub(crate) fn start(&mut self, reply: oneshot::Sender<Page>, mailbox: Sender<ConfigRead>) {
         if self.in_progress >= READS_MAX {
             let _ = reply.send(unavailable("earlier reloads are still reading the configuration").into());
             return;
@@ -55,13 +55,13 @@ impl ConfigReader {
         });
     }
 
-    pub fn complete(&mut self, read: ConfigRead) {
+    pub(crate) fn complete(&mut self, read: ConfigRead) {
         self.in_progress -= 1;
         self.finished.push(read);
     }
 
     /// Takes the finished reads, oldest first.
-    pub fn take_finished(&mut self) -> Vec<ConfigRead> {
+    pub(crate) fn take_finished(&mut self) -> Vec<ConfigRead> {
         std::mem::take(&mut self.finished)
     }
 }
@@ -75,7 +75,7 @@ fn read(options: &Options) -> Result<Box<BrokerSettings>, Vec<String>> {
 }
 
 /// Logs a successful reload and builds its response. Values are left out, because they may be secrets.
-pub fn report(reload: &Reload) -> HttpResponse {
+pub(crate) fn report(reload: &Reload) -> HttpResponse {
     let list = |names: &[String]| if names.is_empty() { "none".to_owned() } else { names.join(", ") };
     let applied = list(&reload.applied);
     let restart_required = list(&reload.restart_required);
@@ -85,18 +85,18 @@ pub fn report(reload: &Reload) -> HttpResponse {
 }
 
 /// Logs an invalid configuration and builds its response.
-pub fn report_invalid(problems: &[String]) -> HttpResponse {
+pub(crate) fn report_invalid(problems: &[String]) -> HttpResponse {
     tracing::warn!("the configuration was not reloaded: {}", problems.join("; "));
     errors("422 Unprocessable Content", problems)
 }
 
 /// The response to a request from another host.
-pub fn forbidden() -> HttpResponse {
+pub(crate) fn forbidden() -> HttpResponse {
     errors("403 Forbidden", &["a reload must be requested from kqd's own host".to_owned()])
 }
 
 /// The response to a request that may succeed later.
-pub fn unavailable(reason: &str) -> HttpResponse {
+pub(crate) fn unavailable(reason: &str) -> HttpResponse {
     errors("503 Service Unavailable", &[reason.to_owned()])
 }
 

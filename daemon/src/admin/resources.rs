@@ -13,7 +13,7 @@ use std::time::Duration;
 const STATFS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Adds Prometheus's standard process metrics. One that cannot be read has no sample.
-pub fn add_process_metrics(page: &mut Page) {
+pub(crate) fn add_process_metrics(page: &mut Page) {
     let cpu = clock_gettime(ClockId::ProcessCPUTime);
     let cpu_seconds = cpu.tv_sec as f64 + cpu.tv_nsec as f64 / 1e9;
     page.counter("process_cpu_seconds_total", "User and system CPU time.").add(&[], cpu_seconds);
@@ -39,18 +39,18 @@ pub fn add_process_metrics(page: &mut Page) {
 
 /// Reads the free space of log directories on another thread, so that a hung disk cannot stop scrapes.
 #[derive(Clone)]
-pub struct DiskSpace {
+pub(crate) struct DiskSpace {
     thread: ThreadPool,
     is_reading: Arc<AtomicBool>,
 }
 
 impl DiskSpace {
-    pub fn new() -> DiskSpace {
+    pub(crate) fn new() -> DiskSpace {
         DiskSpace { thread: ThreadPool::on_runtime(1), is_reading: Arc::default() }
     }
 
     /// Adds the series of `dirs`. They are missing while an earlier read hangs.
-    pub fn add_metrics(&self, dirs: Vec<String>, page: &mut Page) {
+    pub(crate) fn add_metrics(&self, dirs: Vec<String>, page: &mut Page) {
         let (sender, receiver) = mpsc::channel();
         if self.is_reading.swap(true, Ordering::SeqCst) {
             drop(sender);

@@ -8,8 +8,8 @@ use crate::metrics::page::Page;
 use crate::metrics::{LogMetrics, Metrics, MetricsSnapshot};
 use crate::remote::WithSentRequests;
 use kq::engine::Engine;
-use kq::storage::StorageManager;
-use kq::types::{LogId, Millis};
+use kq_base::types::{LogId, Millis};
+use kq_storage::StorageManager;
 use std::time::{Duration, Instant};
 
 /// A slice ends with the first step that takes it past this duration.
@@ -21,13 +21,13 @@ const STALL_US: u64 = 100_000;
 
 /// The durations of the event loop's passes, without the wait for events.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct PassTimes {
+pub(crate) struct PassTimes {
     durations: Histogram,
     stalls: u64,
 }
 
 /// A scrape that the event loop is still sampling.
-pub struct Scrape {
+pub(crate) struct Scrape {
     samples: Samples,
     phase: Phase,
     /// When the next slice is due.
@@ -37,13 +37,13 @@ pub struct Scrape {
 enum Phase {
     /// Sampling the logs, from this id on.
     Logs(LogId),
-    Storage(Box<kq::storage::MetricsCursor>),
+    Storage(Box<kq_storage::MetricsCursor>),
     Core(Box<kq::engine::MetricsCursor>),
     Complete,
 }
 
 /// Everything that a scrape takes from the event loop.
-pub struct Samples {
+pub(crate) struct Samples {
     metrics: Metrics,
     snapshot: MetricsSnapshot,
     passes: PassTimes,
@@ -55,7 +55,7 @@ pub struct Samples {
 }
 
 impl PassTimes {
-    pub fn record(&mut self, us: u64) {
+    pub(crate) fn record(&mut self, us: u64) {
         self.durations.record(us);
         self.stalls += u64::from(us >= STALL_US);
     }
@@ -72,7 +72,13 @@ impl PassTimes {
 
 impl Scrape {
     /// Starts with the daemon's own values. The slices fill in `snapshot.logs`.
-    pub fn new(now: Millis, metrics: Metrics, snapshot: MetricsSnapshot, passes: PassTimes, node: &Engine) -> Scrape {
+    pub(crate) fn new(
+        now: Millis,
+        metrics: Metrics,
+        snapshot: MetricsSnapshot,
+        passes: PassTimes,
+        node: &Engine,
+    ) -> Scrape {
         let samples = Samples {
             metrics,
             snapshot,
@@ -86,12 +92,12 @@ impl Scrape {
         Scrape { samples, phase: Phase::Logs(LogId(0)), due: now }
     }
 
-    pub fn deadline(&self) -> Millis {
+    pub(crate) fn deadline(&self) -> Millis {
         self.due
     }
 
     /// Runs one slice if it is due. Returns whether all samples are taken.
-    pub fn advance(&mut self, now: Millis, node: &mut Engine, storage: &StorageManager<RealDisk>) -> bool {
+    pub(crate) fn advance(&mut self, now: Millis, node: &mut Engine, storage: &StorageManager<RealDisk>) -> bool {
         let started = Instant::now();
         while !matches!(self.phase, Phase::Complete) && self.due <= now && started.elapsed() < SLICE {
             self.step(now, node, storage);
@@ -100,7 +106,7 @@ impl Scrape {
         matches!(self.phase, Phase::Complete)
     }
 
-    pub fn into_samples(self) -> Samples {
+    pub(crate) fn into_samples(self) -> Samples {
         self.samples
     }
 
@@ -133,7 +139,7 @@ impl Scrape {
 
 impl Samples {
     /// Adds the operating system's values and returns the body of `/metrics`. It may block.
-    pub fn encode(self, disk_space: &DiskSpace) -> String {
+    pub(crate) fn encode(self, disk_space: &DiskSpace) -> String {
         let mut page = Page::default();
         page.gauge("kqd_transactions_enabled", "Whether the cluster has enabled transactions.")
             .add(&[], f64::from(u8::from(self.are_transactions_enabled)));

@@ -34,24 +34,24 @@ struct State {
 }
 
 impl FileCache {
-    pub fn new(capacity: usize) -> Arc<FileCache> {
+    pub(crate) fn new(capacity: usize) -> Arc<FileCache> {
         Arc::new(FileCache { capacity, closing: Arc::default(), state: Mutex::default() })
     }
 
     /// The cache of this process, sized from the descriptor limit at the first call.
-    pub fn shared() -> Arc<FileCache> {
+    pub(crate) fn shared() -> Arc<FileCache> {
         static SHARED: LazyLock<Arc<FileCache>> =
             LazyLock::new(|| FileCache::new(usize::try_from(fd_limit() / FD_LIMIT_DIVISOR).unwrap_or(usize::MAX)));
         Arc::clone(&SHARED)
     }
 
     /// Closes files until another one fits.
-    pub fn make_room(&self) {
+    pub(crate) fn make_room(&self) {
         while self.open_count() >= self.capacity && self.close_one(u64::MAX) {}
     }
 
     /// Runs an operation that needs a descriptor, and closes cached files while the process has none left.
-    pub fn with_descriptor<T>(&self, operation: impl Fn() -> Result<T, Errno>) -> Result<T, Errno> {
+    pub(crate) fn with_descriptor<T>(&self, operation: impl Fn() -> Result<T, Errno>) -> Result<T, Errno> {
         loop {
             match operation() {
                 Err(Errno::INTR) => {}
@@ -64,24 +64,24 @@ impl FileCache {
 
     /// Closes an unlinked file on `reaper`, or at once if too many are waiting. Otherwise the removal of a large topic
     /// would use up the descriptors.
-    pub fn close_on(&self, reaper: &ThreadPool, file: impl Send + 'static) {
+    pub(crate) fn close_on(&self, reaper: &ThreadPool, file: impl Send + 'static) {
         if Arc::strong_count(&self.closing) <= self.capacity / CLOSING_DIVISOR {
             let counted = Arc::clone(&self.closing);
             reaper.run(move || drop((file, counted)));
         }
     }
 
-    pub fn insert(&self, id: u64, handle: Weak<Handle>) {
+    pub(crate) fn insert(&self, id: u64, handle: Weak<Handle>) {
         lock(&self.state).open.insert(id, handle);
     }
 
-    pub fn remove(&self, id: u64) {
+    pub(crate) fn remove(&self, id: u64) {
         let mut state = lock(&self.state);
         state.open.remove(&id);
         state.unlinked.remove(&id);
     }
 
-    pub fn mark_unlinked(&self, id: u64) {
+    pub(crate) fn mark_unlinked(&self, id: u64) {
         let mut state = lock(&self.state);
         if state.open.contains_key(&id) {
             state.unlinked.insert(id);
@@ -89,11 +89,11 @@ impl FileCache {
     }
 
     /// Unlinked files may fill half of the cache, so that slow readers of a deleted topic cannot starve the live logs.
-    pub fn has_too_many_unlinked(&self) -> bool {
+    pub(crate) fn has_too_many_unlinked(&self) -> bool {
         lock(&self.state).unlinked.len() > self.capacity / 2
     }
 
-    pub fn open_count(&self) -> usize {
+    pub(crate) fn open_count(&self) -> usize {
         lock(&self.state).open.len()
     }
 
@@ -120,7 +120,7 @@ fn fd_limit() -> u64 {
 mod tests {
     use super::*;
     use crate::disk::{RealDisk, RealFile};
-    use kq::log::{Disk, DiskErrorKind, DiskFile};
+    use kq_log::{Disk, DiskErrorKind, DiskFile};
     use tempfile::TempDir;
 
     const CAPACITY: usize = 8;

@@ -3,8 +3,8 @@
 use super::RealDisk;
 use super::workers::StorageResult;
 use crate::runtime::mailbox::Sender;
-use kq::flow::{Spacing, Tuning};
-use kq::storage::Job;
+use kq_flow::{Spacing, Tuning};
+use kq_storage::Job;
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 

@@ -1,16 +1,15 @@
 //! Formats log directories before the first start, for `kafka-storage.sh`. kqd formats new directories itself, so this
 //! is only needed to choose the cluster id, the feature levels or the first SCRAM users.
 
-use super::RealDisk;
 use super::lock::refuse_foreign;
 use super::log_dirs::lock_one;
-use super::{initial_features, initial_users};
+use super::{RealDisk, initial_features, initial_users};
 use crate::random::Random;
 use aws_lc_rs::digest::{SHA256, digest};
-use kq::config::excerpt;
-use kq::log::checkpoint::MetaProperties;
-use kq::meta::{InitialCredential, InitialFeatures};
-use kq::types::{NodeId, Uuid};
+use kq_base::types::{NodeId, Uuid};
+use kq_config::excerpt;
+use kq_log::checkpoint::MetaProperties;
+use kq_meta::{InitialCredential, InitialFeatures};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -74,7 +73,7 @@ pub fn write(dir: &Path, cluster_id: Uuid, node_id: NodeId) -> Result<(), String
 ///
 /// # Errors
 /// See [`write()`].
-pub fn write_with_users(
+pub(crate) fn write_with_users(
     dir: &Path,
     cluster_id: Uuid,
     node_id: NodeId,

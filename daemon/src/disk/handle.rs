@@ -12,7 +12,7 @@ use super::progress::Progress;
 use super::real::disk_error;
 use super::writeback::{Watch, Writeback};
 use crate::runtime::thread_pool::ThreadPool;
-use kq::log::{DiskError, DiskErrorKind, DiskResult, SyncGuard};
+use kq_log::{DiskError, DiskErrorKind, DiskResult, SyncGuard};
 use rustix::fd::{AsFd, AsRawFd, OwnedFd};
 use rustix::fs::{AtFlags, Mode, OFlags, StatVfsMountFlags, fdatasync, fstat, fstatvfs, openat, statat, syncfs};
 use rustix::io::Errno;
@@ -80,7 +80,7 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Directory {
-    pub fn new(path: PathBuf, fd: OwnedFd, cache: Arc<FileCache>, trusts_syncfs: bool) -> Directory {
+    pub(crate) fn new(path: PathBuf, fd: OwnedFd, cache: Arc<FileCache>, trusts_syncfs: bool) -> Directory {
         let reaper = ThreadPool::new("kqd-reap", 1);
         let writeback = Writeback::new(trusts_syncfs);
         let progress = Progress::new(fstat(&fd).ok().map(|stat| stat.st_dev), &path);
@@ -97,7 +97,7 @@ impl Directory {
     }
 
     /// Opens a descriptor that the cache does not count.
-    pub fn open(&self, path: &str, flags: OFlags, operation: &str) -> DiskResult<OwnedFd> {
+    pub(crate) fn open(&self, path: &str, flags: OFlags, operation: &str) -> DiskResult<OwnedFd> {
         self.progress.count();
         let open_with = |flags| openat(&self.fd, path, flags | OFlags::CLOEXEC, Mode::from_raw_mode(0o644));
         // An update of the access time waits for the journal, even if the read does not. Only the owner may forgo it.
@@ -110,7 +110,7 @@ impl Directory {
 
     /// Opens something in order to sync it. Returns `None` if no descriptor was left and `syncfs` has done the work. A
     /// failed sync takes the directory offline, so without `syncfs` this waits for a descriptor.
-    pub fn open_for_sync<T>(&self, open: impl Fn() -> DiskResult<T>) -> DiskResult<Option<T>> {
+    pub(crate) fn open_for_sync<T>(&self, open: impl Fn() -> DiskResult<T>) -> DiskResult<Option<T>> {
         let started = Instant::now();
         loop {
             match open() {
@@ -124,7 +124,7 @@ impl Directory {
         }
     }
 
-    pub fn sync_file_system(&self) -> bool {
+    pub(crate) fn sync_file_system(&self) -> bool {
         // It returns 0 on a file system that has turned read-only, and before Linux 6.13 on an ext4 that was shut down.
         let confirm = |()| match fstatvfs(&self.fd)?.f_flag.contains(StatVfsMountFlags::RDONLY) {
             true => Err(Errno::ROFS),
@@ -136,7 +136,7 @@ impl Directory {
     }
 
     /// Runs an operation that unlinks the file or directory at `path`, and keeps the handles of those files readable.
-    pub fn unlinking(&self, path: &str, unlink: impl FnOnce() -> Result<(), Errno>) -> Result<(), Errno> {
+    pub(crate) fn unlinking(&self, path: &str, unlink: impl FnOnce() -> Result<(), Errno>) -> Result<(), Errno> {
         self.progress.count();
         let handles = self.handles_at(path);
         let _in_use: Vec<Arc<File>> = handles.iter().filter_map(|handle| handle.descriptor().ok()).collect();
@@ -148,7 +148,7 @@ impl Directory {
     }
 
     /// Renames a file or directory, and updates the handles of the renamed and the replaced files.
-    pub fn rename(&self, from: &str, to: &str) -> Result<(), Errno> {
+    pub(crate) fn rename(&self, from: &str, to: &str) -> Result<(), Errno> {
         self.unlinking(to, || {
             let mut moved = self.handles_at(from);
             // Concurrent renames lock in the same order.
@@ -179,7 +179,7 @@ impl Directory {
 }
 
 impl Handle {
-    pub fn open(dir: &Arc<Directory>, path: &str, flags: OFlags, operation: &str) -> DiskResult<Arc<Handle>> {
+    pub(crate) fn open(dir: &Arc<Directory>, path: &str, flags: OFlags, operation: &str) -> DiskResult<Arc<Handle>> {
         static NEXT_ID: AtomicU64 = AtomicU64::new(0);
         dir.cache.make_room();
         let file = File::from(dir.open(path, OFlags::RDWR | flags, operation)?);
@@ -203,13 +203,13 @@ impl Handle {
     }
 
     /// The descriptor, if the file is open.
-    pub fn if_open(&self) -> Option<Arc<File>> {
+    pub(crate) fn if_open(&self) -> Option<Arc<File>> {
         self.dir.progress.count();
         lock(&self.file).clone()
     }
 
     /// The descriptor, for ordinary I/O. Reopens the file if necessary.
-    pub fn descriptor(self: &Arc<Self>) -> DiskResult<Arc<File>> {
+    pub(crate) fn descriptor(self: &Arc<Self>) -> DiskResult<Arc<File>> {
         let file = self.any_descriptor()?;
         if self.is_direct.load(Ordering::Relaxed) {
             direct::set(file.as_fd(), false).map_err(|e| disk_error(e, "change the flags of", &self.path))?;
@@ -224,7 +224,7 @@ impl Handle {
     }
 
     /// Writes past the page cache. Returns false if an ordinary write has to do it. No other thread may use the file meanwhile.
-    pub fn write_direct(self: &Arc<Self>, bytes: &[u8], position: u64) -> DiskResult<bool> {
+    pub(crate) fn write_direct(self: &Arc<Self>, bytes: &[u8], position: u64) -> DiskResult<bool> {
         let file = self.any_descriptor()?;
         if !self.is_direct.load(Ordering::Relaxed) {
             if direct::set(file.as_fd(), true).is_err() {
@@ -238,14 +238,14 @@ impl Handle {
     }
 
     /// Runs an operation that changes the file.
-    pub fn modify(self: &Arc<Self>, change: impl FnOnce(&File) -> DiskResult<()>) -> DiskResult<()> {
+    pub(crate) fn modify(self: &Arc<Self>, change: impl FnOnce(&File) -> DiskResult<()>) -> DiskResult<()> {
         let file = self.descriptor()?;
         let result = change(&file);
         self.is_written.store(true, Ordering::SeqCst);
         result
     }
 
-    pub fn sync(self: &Arc<Self>) -> DiskResult<()> {
+    pub(crate) fn sync(self: &Arc<Self>) -> DiskResult<()> {
         // This comes first, because it waits for a close in progress, which may record a failure.
         let file = match self.dir.open_for_sync(|| self.any_descriptor()) {
             // The file is unlinked, so it has nothing to make durable.
@@ -261,7 +261,7 @@ impl Handle {
     }
 
     /// Closes the file if it is idle, was not used recently, and has a descriptor number below `fd_end`.
-    pub fn try_close(&self, fd_end: u64) -> bool {
+    pub(crate) fn try_close(&self, fd_end: u64) -> bool {
         if self.was_used.swap(false, Ordering::Relaxed) {
             return false;
         }

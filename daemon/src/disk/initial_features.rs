@@ -2,7 +2,7 @@
 
 use super::format::replace_file;
 use crate::input::read_config;
-use kq::meta::InitialFeatures;
+use kq_meta::InitialFeatures;
 use std::path::Path;
 
 const FILE_NAME: &str = "initial-features";

@@ -7,9 +7,9 @@ use super::format::replace_file;
 use crate::input::{CONFIG_BYTES_MAX, read_bytes};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kq::config::security::Mechanism;
-use kq::meta::InitialCredential;
-use kq::security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential};
+use kq_config::security::Mechanism;
+use kq_meta::InitialCredential;
+use kq_security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential};
 use std::path::Path;
 
 const FILE_NAME: &str = "initial-scram-users";
@@ -23,7 +23,7 @@ pub(super) fn write(dir: &Path, users: &[InitialCredential]) -> Result<(), Strin
 ///
 /// # Errors
 /// A file is unreadable or malformed.
-pub fn read_initial_users(log_dirs: &[String]) -> Result<Vec<InitialCredential>, String> {
+pub(crate) fn read_initial_users(log_dirs: &[String]) -> Result<Vec<InitialCredential>, String> {
     let mut users = Vec::new();
     for path in log_dirs.iter().map(|dir| Path::new(dir).join(FILE_NAME)).filter(|path| path.is_file()) {
         let failed = |why: String| {

@@ -1,9 +1,9 @@
 //! Locks a log directory, and refuses one that Apache Kafka wrote.
 
-use kq::log::checkpoint::{CACHE_TRUSTED, META_PROPERTIES, RECOVERY_POINTS};
-use kq::log::{METADATA_FILE, parse_dir_name};
-use kq::meta::METADATA_TOPIC;
-use kq::types::Uuid;
+use kq_base::types::Uuid;
+use kq_log::checkpoint::{CACHE_TRUSTED, META_PROPERTIES, RECOVERY_POINTS};
+use kq_log::{METADATA_FILE, parse_dir_name};
+use kq_meta::METADATA_TOPIC;
 use rustix::fd::OwnedFd;
 use rustix::fs::{FlockOperation, Mode, OFlags, fcntl_lock, flock};
 use rustix::io::Errno;

@@ -1,26 +1,25 @@
 //! Opens the log directories: creates missing ones, locks them, and checks that they belong to this node. A node that
 //! has run before starts without an unusable directory (KIP-112), unless it holds the metadata log.
 
-use super::RealDisk;
 use super::lock::{OpenError, lock, refuse_foreign};
 use super::metadata_dir::{self, Location};
-use super::node_id;
 use super::real::METADATA_DIR_MODE;
-use kq::config::BrokerSettings;
-use kq::log::checkpoint::{
+use super::{RealDisk, node_id};
+use kq_base::types::{NodeId, Uuid};
+use kq_config::BrokerSettings;
+use kq_connect::mounts::Mount;
+use kq_log::checkpoint::{
     CLEANED, HIGH_WATERMARKS, LOG_STARTS, META_PROPERTIES, MetaProperties, RECOVERY_POINTS, read_offsets,
 };
-use kq::log::{Disk, DiskError, DiskErrorKind, parse_dir_name};
-use kq::meta::METADATA_TOPIC;
-use kq::storage::LogDir;
-use kq::types::{NodeId, Uuid};
-use kq_connect::mounts::Mount;
+use kq_log::{Disk, DiskError, DiskErrorKind, parse_dir_name};
+use kq_meta::METADATA_TOPIC;
+use kq_storage::LogDir;
 use rustix::fd::OwnedFd;
 use rustix::fs::{Mode, chmod};
 use rustix::io::Errno;
 use std::path::{Path, PathBuf};
 
-pub struct LogDirs {
+pub(crate) struct LogDirs {
     pub cluster_id: Uuid,
     /// The first has the metadata log. The others are in the order of `log.dirs`.
     pub loaded: Vec<LogDir<RealDisk>>,
@@ -40,15 +39,15 @@ pub struct LogDirs {
 
 /// Directories that were formatted before their cluster had its ID.
 #[derive(Default)]
-pub struct Placeholders(Vec<(RealDisk, MetaProperties)>);
+pub(crate) struct Placeholders(Vec<(RealDisk, MetaProperties)>);
 
 impl Placeholders {
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Stores the cluster ID. After a crash, the next start does so for the remaining directories.
-    pub fn replace(&mut self, cluster_id: &str) -> Result<(), String> {
+    pub(crate) fn replace(&mut self, cluster_id: &str) -> Result<(), String> {
         for (disk, meta) in self.0.drain(..).filter(|(_, meta)| meta.cluster_id != cluster_id) {
             let written = MetaProperties { cluster_id: cluster_id.to_owned(), ..meta }.write(&disk);
             written.map_err(|error| format!("cannot store the cluster ID: {}", error.what))?;
@@ -59,7 +58,7 @@ impl Placeholders {
 
 impl LogDirs {
     /// Records in the other directories which one has the metadata log. A failure is retried at the next start.
-    pub fn record_metadata_dir(&self) {
+    pub(crate) fn record_metadata_dir(&self) {
         let holder = &self.loaded[0];
         // The record must not name a directory ID that a crash could lose. Storage reports a failure.
         if self.loaded.len() > 1 && holder.store_identity().is_err() {
@@ -79,7 +78,7 @@ impl LogDirs {
     }
 
     /// Denies other users access to a metadata log that an earlier release created readable for all.
-    pub fn protect_metadata_log(&self) {
+    pub(crate) fn protect_metadata_log(&self) {
         for path in self.loaded.iter().map(|dir| dir.path().join(format!("{METADATA_TOPIC}-0"))) {
             match chmod(&path, Mode::from_raw_mode(METADATA_DIR_MODE)) {
                 Ok(()) | Err(Errno::NOENT) => {}
@@ -94,7 +93,7 @@ impl LogDirs {
 
 /// The cluster that the log directories belong to.
 #[derive(Clone, Debug)]
-pub struct StoredCluster {
+pub(crate) struct StoredCluster {
     /// `None` if no directory is formatted.
     pub id: Option<Uuid>,
     /// Whether a directory holds a partition or the metadata log. If not, the cluster may not exist yet.
@@ -113,7 +112,7 @@ pub(super) struct LockedDir {
 type NewId<'a> = &'a mut dyn FnMut() -> Result<Uuid, String>;
 
 /// Whether systemd deletes the directory when the unit that runs this process stops.
-pub fn is_in_private_tmp(path: &Path) -> bool {
+pub(crate) fn is_in_private_tmp(path: &Path) -> bool {
     Mount::of(path, Path::new("/proc/self")).is_some_and(|mount| mount.is_private_tmp())
 }
 
@@ -144,7 +143,7 @@ fn refuse_private_tmp(path: &Path) -> Result<(), String> {
 }
 
 /// `cluster_id` is given the cluster that the directories already belong to, if any, and returns the one to use.
-pub fn open_all(
+pub(crate) fn open_all(
     settings: &BrokerSettings,
     accepts_lost_logs: bool,
     cluster_id: impl FnOnce(StoredCluster, NewId<'_>) -> Result<Uuid, String>,
@@ -269,7 +268,7 @@ fn load_failure(path: &Path, error: DiskError) -> String {
 }
 
 /// Opens one directory, which is created if it is missing. It stays locked while the descriptor is open.
-pub fn lock_one(path: &Path) -> Result<(RealDisk, OwnedFd), String> {
+pub(crate) fn lock_one(path: &Path) -> Result<(RealDisk, OwnedFd), String> {
     let dir = open_one(path).map_err(|(OpenError::Unusable(why) | OpenError::Fatal(why))| why)?;
     Ok((dir.disk, dir.lock))
 }

@@ -5,17 +5,17 @@
 use super::RealDisk;
 use super::lock::refuse_foreign;
 use super::log_dirs::LockedDir;
-use kq::config::BrokerSettings;
-use kq::log::checkpoint::{META_PROPERTIES, MetaProperties};
-use kq::log::{parse_dir_name, replace_file};
-use kq::meta::METADATA_TOPIC;
-use kq::types::Uuid;
+use kq_base::types::Uuid;
+use kq_config::BrokerSettings;
+use kq_log::checkpoint::{META_PROPERTIES, MetaProperties};
+use kq_log::{parse_dir_name, replace_file};
+use kq_meta::METADATA_TOPIC;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 /// The setting's name.
-pub const METADATA_LOG_DIR: &str = kq::declared!(Broker, "metadata.log.dir");
+pub const METADATA_LOG_DIR: &str = kq_config::declared!(Broker, "metadata.log.dir");
 /// The file in which a node's other directories record where the metadata log is.
 pub const LOCATION_FILE: &str = ".kq_metadata_dir";
 
@@ -29,7 +29,7 @@ pub(super) struct Location {
 
 impl Location {
     /// Stores the location in the directory `dir`, unless that already has it or is the location itself.
-    pub fn write(&self, dir: &Path) -> Result<(), String> {
+    pub(crate) fn write(&self, dir: &Path) -> Result<(), String> {
         if dir == self.path {
             return forget_location(dir);
         }

@@ -3,11 +3,11 @@
 
 use super::RealDisk;
 use super::log_dirs::LockedDir;
-use kq::config::BrokerSettings;
-use kq::log::checkpoint::{CLEAN_SHUTDOWN, CLEANED, HIGH_WATERMARKS, LOG_STARTS, MetaProperties, RECOVERY_POINTS};
-use kq::log::{Disk, DiskErrorKind, DiskResult, METADATA_FILE, parse_dir_name};
-use kq::meta::METADATA_TOPIC;
-use kq::types::{NodeId, Uuid};
+use kq_base::types::{NodeId, Uuid};
+use kq_config::BrokerSettings;
+use kq_log::checkpoint::{CLEAN_SHUTDOWN, CLEANED, HIGH_WATERMARKS, LOG_STARTS, MetaProperties, RECOVERY_POINTS};
+use kq_log::{Disk, DiskErrorKind, DiskResult, METADATA_FILE, parse_dir_name};
+use kq_meta::METADATA_TOPIC;
 use std::path::Path;
 
 /// The kinds of logs in a node's directories.
@@ -19,7 +19,7 @@ pub(super) struct Contents {
 }
 
 impl Contents {
-    pub fn of(dirs: &[LockedDir]) -> Result<Contents, String> {
+    pub(crate) fn of(dirs: &[LockedDir]) -> Result<Contents, String> {
         let mut contents = Contents::default();
         let metadata = metadata_dir_name();
         for dir in dirs {

@@ -1,11 +1,12 @@
 //! Distinguishes long work in a log directory from a system call that hangs, by counting the operations that begin.
 
 use super::RealDisk;
-use kq::log::Disk;
 use kq_connect::mounts::Mount;
+use kq_log::Disk;
 use std::cell::Cell;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
@@ -36,21 +37,21 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub fn new(device: Option<u64>, path: &Path) -> Progress {
+    pub(crate) fn new(device: Option<u64>, path: &Path) -> Progress {
         // Btrfs numbers each subvolume like a device of its own, which has no counters.
         let source = || Some(rustix::fs::stat(Mount::of(path, Path::new("/proc/self"))?.source()).ok()?.st_rdev);
         let block_device = device.filter(|device| rustix::fs::major(*device) != 0).or_else(source);
         Progress { device, block_device, ..Progress::default() }
     }
 
-    pub fn count(&self) {
+    pub(crate) fn count(&self) {
         if IS_FLUSHER.get() || self.counts_all_threads.load(Relaxed) {
             self.operations.fetch_add(1, Relaxed);
         }
     }
 
     /// One `syncfs` may write gigabytes, so the device's own counter shows its progress.
-    pub fn during_syncfs(&self, sync: impl FnOnce() -> bool) -> bool {
+    pub(crate) fn during_syncfs(&self, sync: impl FnOnce() -> bool) -> bool {
         self.count();
         self.running_syncfs.fetch_add(1, Relaxed);
         let is_synced = sync();
@@ -59,7 +60,7 @@ impl Progress {
     }
 
     /// A number that changes with any progress. Reading it does not wait for the disk.
-    pub fn value(&self) -> u64 {
+    pub(crate) fn value(&self) -> u64 {
         let sectors = self.block_device.filter(|_| self.running_syncfs.load(Relaxed) > 0).and_then(written_sectors);
         self.operations.load(Relaxed) + sectors.unwrap_or(0) / STEP_SECTORS
     }
@@ -71,7 +72,11 @@ fn written_sectors(device: u64) -> Option<u64> {
 }
 
 /// Calls `on_hang` if no thread makes progress on any of `disks` for `timeout`. Dropping the result ends the watchdog.
-pub fn start_watchdog(disks: Vec<RealDisk>, timeout: Duration, on_hang: impl FnOnce() + Send + 'static) -> Sender<()> {
+pub(crate) fn start_watchdog(
+    disks: Vec<RealDisk>,
+    timeout: Duration,
+    on_hang: impl FnOnce() + Send + 'static,
+) -> Sender<()> {
     disks.iter().for_each(|disk| disk.progress().counts_all_threads.store(true, Relaxed));
     let (guard, ended) = channel::<()>();
     let watch = move || {

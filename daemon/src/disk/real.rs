@@ -4,9 +4,9 @@ use super::file_cache::FileCache;
 use super::handle::{Directory, Handle};
 use super::page_cache;
 use super::progress::Progress;
-use kq::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
-use kq::meta::METADATA_TOPIC;
-use kq::types::Millis;
+use kq_base::types::{DiskSpace, Millis};
+use kq_log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
+use kq_meta::METADATA_TOPIC;
 use rustix::fd::{AsFd, OwnedFd};
 use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags};
 use rustix::io::{Errno, retry_on_intr};
@@ -28,14 +28,14 @@ pub(super) const METADATA_DIR_MODE: u32 = 0o700;
 
 /// An open log directory.
 #[derive(Clone)]
-pub struct RealDisk {
+pub(crate) struct RealDisk {
     dir: Arc<Directory>,
     opened: Instant,
 }
 
 /// A file of a log directory. The [`FileCache`] may close its descriptor between operations.
 #[derive(Clone, Debug)]
-pub struct RealFile {
+pub(crate) struct RealFile {
     handle: Arc<Handle>,
 }
 
@@ -67,7 +67,7 @@ impl RealDisk {
     ///
     /// # Errors
     /// Fails if the directory cannot be opened.
-    pub fn open_root(root: &Path) -> DiskResult<RealDisk> {
+    pub(crate) fn open_root(root: &Path) -> DiskResult<RealDisk> {
         RealDisk::open_with_cache(root, FileCache::shared())
     }
 
@@ -230,7 +230,7 @@ impl Disk for RealDisk {
 
 impl RealFile {
     /// The absolute path at the time the file was opened.
-    pub fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.handle.path
     }
 
@@ -238,7 +238,7 @@ impl RealFile {
     ///
     /// # Errors
     /// The file cannot be reopened.
-    pub fn descriptor(&self) -> DiskResult<Arc<File>> {
+    pub(crate) fn descriptor(&self) -> DiskResult<Arc<File>> {
         self.handle.descriptor()
     }
 
@@ -389,7 +389,7 @@ mod tests {
 
     #[test]
     fn a_sync_learns_the_error_of_a_concurrent_one() {
-        let guard = kq::log::SyncGuard::default();
+        let guard = kq_log::SyncGuard::default();
         let inside = std::sync::Barrier::new(2);
         let slow_failure = || {
             inside.wait();

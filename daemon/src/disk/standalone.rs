@@ -5,9 +5,9 @@
 
 use super::log_dirs::lock_one;
 use crate::random::Random;
-use kq::meta::METADATA_TOPIC;
-use kq::meta::recovery::create_quorum;
-use kq::types::NodeId;
+use kq_base::types::NodeId;
+use kq_meta::METADATA_TOPIC;
+use kq_meta::recovery::create_quorum;
 use std::path::Path;
 
 /// Creates a metadata log in `dir`, with this node as the only voter. Call it before the directory is formatted, so

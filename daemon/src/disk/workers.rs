@@ -4,9 +4,9 @@ use super::RealDisk;
 use super::writers::{Write, Writers};
 use crate::runtime::mailbox::Sender;
 use crate::runtime::thread_pool::ThreadPool;
-use kq::config::BrokerSettings;
-use kq::storage::{Job, JobResult, Worker};
-use kq::types::META_LOG;
+use kq_base::types::META_LOG;
+use kq_config::BrokerSettings;
+use kq_storage::{Job, JobResult, Worker};
 use std::cell::RefCell;
 use std::sync::mpsc::{self, channel};
 use std::thread::JoinHandle;
@@ -14,9 +14,9 @@ use std::thread::JoinHandle;
 /// The number of requests that are decompressed at once. Each may use twice the maximum batch size in memory.
 const VALIDATORS: usize = 2;
 
-pub type StorageResult = Box<JobResult<RealDisk>>;
+pub(crate) type StorageResult = Box<JobResult<RealDisk>>;
 
-pub struct StorageWorkers {
+pub(crate) struct StorageWorkers {
     dirs: Vec<DirWorkers>,
     /// The metadata log has its own writer, so that it never waits for one that partitions keep busy.
     metadata_writer: Writers<Job<RealDisk>>,
@@ -59,7 +59,7 @@ impl Write for Job<RealDisk> {
 
 impl StorageWorkers {
     /// Starts a flusher thread for each of `dirs` log directories. The other threads start when they have work.
-    pub fn start(
+    pub(crate) fn start(
         dirs: usize,
         settings: &BrokerSettings,
         mailbox: &Sender<StorageResult>,
@@ -96,7 +96,7 @@ impl StorageWorkers {
         Ok(workers)
     }
 
-    pub fn configure(&self, settings: &BrokerSettings) {
+    pub(crate) fn configure(&self, settings: &BrokerSettings) {
         for readers in self.dirs.iter().map(|dir| &dir.readers).chain([&self.readers]) {
             readers.set_thread_limit(usize::try_from(settings.num_io_threads).unwrap_or(1));
         }
@@ -104,12 +104,12 @@ impl StorageWorkers {
     }
 
     /// The threads for blocking reads in one directory, or in several. A hung disk cannot take those of another.
-    pub fn readers(&self, dir: Option<usize>) -> &ThreadPool {
+    pub(crate) fn readers(&self, dir: Option<usize>) -> &ThreadPool {
         dir.and_then(|dir| self.dirs.get(dir)).map_or(&self.readers, |dir| &dir.readers)
     }
 
     /// Starts jobs. Each directory gets its writes together, and its flush jobs as one.
-    pub fn run_all(&self, jobs: impl Iterator<Item = Job<RealDisk>>) {
+    pub(crate) fn run_all(&self, jobs: impl Iterator<Item = Job<RealDisk>>) {
         let mut collected = self.collected.borrow_mut();
         for job in jobs {
             match (job.as_write(), job.worker()) {
@@ -150,7 +150,7 @@ impl StorageWorkers {
     ///
     /// # Errors
     /// If a writer or a flusher panicked, since its data may not be on disk.
-    pub fn finish(self) -> Result<(), String> {
+    pub(crate) fn finish(self) -> Result<(), String> {
         self.metadata_writer.finish()?;
         self.dirs.into_iter().try_for_each(|dir| {
             dir.writers.finish()?;

@@ -7,7 +7,7 @@
 //! A file may also have unsynced writes of an earlier process. The `syncfs` at the start covers those.
 
 use super::handle::lock;
-use kq::log::{DiskError, DiskResult};
+use kq_log::{DiskError, DiskResult};
 use rustix::fd::{AsRawFd, OwnedFd};
 use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
 use std::collections::BTreeMap;
@@ -34,12 +34,12 @@ struct State {
 }
 
 impl Writeback {
-    pub fn new(is_reliable: bool) -> Writeback {
+    pub(crate) fn new(is_reliable: bool) -> Writeback {
         Writeback { is_reliable, running: Mutex::new(()), state: Mutex::default() }
     }
 
     /// Runs `syncfs` if it can be trusted, and returns whether everything is now on disk.
-    pub fn sync_file_system(&self, syncfs: impl FnOnce() -> DiskResult<()>) -> bool {
+    pub(crate) fn sync_file_system(&self, syncfs: impl FnOnce() -> DiskResult<()>) -> bool {
         let _running = lock(&self.running);
         if !self.is_reliable || lock(&self.state).has_syncfs_failed {
             return false;
@@ -60,7 +60,7 @@ impl Writeback {
 
     /// Must be called before closing a file with unsynced writes. The caller keeps the watch until it has reopened the file to
     /// sync it.
-    pub fn close_written(&self, file: &File, sync: impl FnOnce() -> DiskResult<()>) -> Option<Watch> {
+    pub(crate) fn close_written(&self, file: &File, sync: impl FnOnce() -> DiskResult<()>) -> Option<Watch> {
         let watch = self.is_reliable.then(|| Watch::new(file)).flatten();
         if watch.is_none() {
             self.sync_now(sync);
@@ -69,7 +69,7 @@ impl Writeback {
     }
 
     /// Must be called before closing a file that its handle has neither written nor synced.
-    pub fn close_inherited(&self, sync: impl FnOnce() -> DiskResult<()>) {
+    pub(crate) fn close_inherited(&self, sync: impl FnOnce() -> DiskResult<()>) {
         let mut state = lock(&self.state);
         if self.is_reliable && (state.has_syncfs_succeeded || !state.has_syncfs_failed) {
             state.has_closed_inherited = true;
@@ -86,7 +86,7 @@ impl Writeback {
     }
 
     /// Fails for good once writes to a closed file may have been lost.
-    pub fn check(&self) -> DiskResult<()> {
+    pub(crate) fn check(&self) -> DiskResult<()> {
         lock(&self.state).failure.clone().map_or(Ok(()), Err)
     }
 }
@@ -128,7 +128,7 @@ impl Drop for Watch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::log::DiskErrorKind;
+    use kq_log::DiskErrorKind;
     use std::os::unix::fs::MetadataExt;
 
     fn fail() -> DiskResult<()> {

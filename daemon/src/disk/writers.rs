@@ -54,7 +54,7 @@ struct State<W: Write> {
 }
 
 impl<W: Write> Writers<W> {
-    pub fn new(name: String, threads_max: usize, mailbox: Sender<W::Result>) -> Self {
+    pub(crate) fn new(name: String, threads_max: usize, mailbox: Sender<W::Result>) -> Self {
         let state = Mutex::new(State {
             jobs: VecDeque::new(),
             queued_bytes: 0,
@@ -75,7 +75,7 @@ impl<W: Write> Writers<W> {
     }
 
     /// Takes all of `jobs`, and wakes at most one thread.
-    pub fn run_all(&self, jobs: &mut Vec<W>) {
+    pub(crate) fn run_all(&self, jobs: &mut Vec<W>) {
         if jobs.is_empty() {
             return;
         }
@@ -92,7 +92,7 @@ impl<W: Write> Writers<W> {
     ///
     /// # Errors
     /// If a write has panicked.
-    pub fn finish(self) -> Result<(), String> {
+    pub(crate) fn finish(self) -> Result<(), String> {
         let mut state = lock(&self.0.state);
         state.is_draining = true;
         while !state.jobs.is_empty() || state.running > 0 {

@@ -3,11 +3,12 @@
 use super::EventLoop;
 use crate::http::Page;
 use crate::http::calls::{HttpRoute, LocalNode};
-use kq::config::security::Mechanism;
-use kq::engine::{FailedLogin, Input, Status};
-use kq::security::acl::{Operation, ResourceKind};
-use kq::security::principal::Principal;
-use kq::security::sasl::scram::ScramCredential;
+use kq::engine::Status;
+use kq_config::security::Mechanism;
+use kq_security::acl::{Operation, ResourceKind};
+use kq_security::principal::Principal;
+use kq_security::sasl::scram::ScramCredential;
+use kq_step::{FailedLogin, Input};
 use rustix::fd::OwnedFd;
 use tokio::sync::oneshot;
 

@@ -8,13 +8,13 @@ use crate::http::calls::LoopCall;
 use crate::mirror_sources::SourceResult;
 use crate::net::peers::LoginResult;
 use crate::net::processor::Event;
-use kq::engine::RemoteResult;
-use kq::event::ZkEvent;
-use kq::log::DiskError;
-use kq::types::ConnId;
+use kq_base::event::ZkEvent;
+use kq_base::types::ConnId;
+use kq_log::DiskError;
+use kq_step::RemoteResult;
 use std::path::PathBuf;
 
-pub enum Completion {
+pub(crate) enum Completion {
     Storage(StorageResult),
     Remote(Box<RemoteResult>),
     Network(Event),
@@ -39,7 +39,7 @@ pub enum Completion {
 
 impl Completion {
     /// Wraps the results of a worker whose failure is fatal.
-    pub fn or_fatal<M>(wrap: impl Fn(M) -> Completion) -> impl Fn(Result<M, String>) -> Completion {
+    pub(crate) fn or_fatal<M>(wrap: impl Fn(M) -> Completion) -> impl Fn(Result<M, String>) -> Completion {
         move |result| result.map_or_else(Completion::Fatal, &wrap)
     }
 }

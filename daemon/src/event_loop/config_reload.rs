@@ -4,7 +4,7 @@ use super::{Completion, EventLoop};
 use crate::admin::reload::{self, ConfigRead};
 use crate::http::Page;
 use crate::http::calls::LocalNode;
-use kq::engine::Input;
+use kq_step::Input;
 use tokio::sync::oneshot;
 
 const NOT_SERVING: &str = "kqd is starting or stopping";

@@ -25,14 +25,14 @@ use crate::runtime::thread_pool::ThreadPool;
 use crate::telemetry::Exporter;
 use crate::tls::Contexts;
 use crate::zookeeper::ZooKeeper;
-use kq::config::BrokerSettings;
-use kq::engine::{ConnectionFact, Effect, Engine, Input};
-use kq::event::{CloseKind, Level, Peer};
-use kq::log::DiskFile;
-use kq::mirror::SourceEvent;
-use kq::storage::{JobResult, Pass, StorageManager};
-use kq::types::{ConnId, FileRange, Millis};
-use kq::wire::Chunk;
+use kq::engine::Engine;
+use kq_base::event::{CloseKind, Level, Peer};
+use kq_base::types::{ConnId, FileRange, Millis};
+use kq_base::wire::Chunk;
+use kq_config::BrokerSettings;
+use kq_log::DiskFile;
+use kq_step::{ConnectionFact, Effect, Input, SourceEvent};
+use kq_storage::{JobResult, Pass, StorageManager};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -44,7 +44,7 @@ static FAILED_LOGINS: LogLimit = LogLimit::new();
 static ROUTINE_CLOSES: LogLimit = LogLimit::new();
 
 /// All state outside the core that an effect can act on.
-pub struct EffectExecutor {
+pub(crate) struct EffectExecutor {
     /// Accepted connections.
     pub connections: ClientConnections,
     /// Outgoing connections to other nodes.
@@ -99,7 +99,7 @@ pub struct EffectExecutor {
 }
 
 impl EffectExecutor {
-    pub fn new(
+    pub(crate) fn new(
         storage: StorageManager<RealDisk>,
         workers: StorageWorkers,
         network: Network,
@@ -148,12 +148,12 @@ impl EffectExecutor {
     }
 
     /// Executes effects, and the effects of their immediate results.
-    pub fn perform(&mut self, node: &mut Engine, effects: Vec<Effect<'_>>) {
+    pub(crate) fn perform(&mut self, node: &mut Engine, effects: Vec<Effect<'_>>) {
         self.perform_in(Pass::default(), node, effects);
     }
 
     /// Like [`EffectExecutor::perform`], for effects that borrow from the buffers that are shared with `pass`.
-    pub fn perform_in<'a>(&mut self, pass: Pass<'a>, node: &mut Engine, effects: Vec<Effect<'a>>) {
+    pub(crate) fn perform_in<'a>(&mut self, pass: Pass<'a>, node: &mut Engine, effects: Vec<Effect<'a>>) {
         self.execute(pass, node, effects);
         // Each deferred request releases the next, and a connection may have thousands, so this must not recurse.
         while let Some((conn, slot, peer, bytes)) = self.redispatched.pop() {
@@ -246,7 +246,7 @@ impl EffectExecutor {
     }
 
     /// Passes the sources' responses to the core, which appends fetched batches without a copy.
-    pub fn step_sources(&mut self, node: &mut Engine) {
+    pub(crate) fn step_sources(&mut self, node: &mut Engine) {
         for SourceResult { id, response } in std::mem::take(&mut self.sources.results) {
             let mut pass = Pass::default();
             let mut effects = self.effect_buffer();
@@ -264,14 +264,14 @@ impl EffectExecutor {
     }
 
     /// Starts the log manager's jobs and writes its log events.
-    pub fn start_storage_jobs(&mut self) {
+    pub(crate) fn start_storage_jobs(&mut self) {
         let output = self.storage.output();
         self.workers.run_all(output.jobs.drain(..));
         output.log_events.drain(..).for_each(|(level, message)| logging::emit(level, &message));
     }
 
     /// Waits for the storage jobs and closes the logs.
-    pub fn close_logs(mut self) -> Result<(), String> {
+    pub(crate) fn close_logs(mut self) -> Result<(), String> {
         self.start_storage_jobs();
         let _watchdog = self.watch_closing();
         self.workers.finish()?;
@@ -279,7 +279,7 @@ impl EffectExecutor {
     }
 
     /// Handles a worker thread's result, and adds what the core has to know of it to `inputs`.
-    pub fn handle_completion(&mut self, completion: Completion, inputs: &mut Vec<Input<'static>>) {
+    pub(crate) fn handle_completion(&mut self, completion: Completion, inputs: &mut Vec<Input<'static>>) {
         match completion {
             Completion::Storage(result) if result.is_cold_fetch() => {
                 self.metrics.cold_reads += 1;
@@ -312,7 +312,7 @@ impl EffectExecutor {
     }
 
     /// Loads a file range into the page cache on a reader thread.
-    pub fn warm(&mut self, conn: ConnId, file: RealFile, position: u64, length: u64) {
+    pub(crate) fn warm(&mut self, conn: ConnId, file: RealFile, position: u64, length: u64) {
         self.metrics.cold_reads += 1;
         let mailbox = self.mailbox.clone();
         let dir = self.storage.dir_states().position(|(path, _)| file.path().starts_with(path));
@@ -339,7 +339,7 @@ impl EffectExecutor {
     }
 
     /// Builds the response for an HTTP endpoint, or returns `None` for `/metrics`, which takes several passes.
-    pub fn http_response(&self, page: HttpRoute, node: &Engine) -> Option<HttpResponse> {
+    pub(crate) fn http_response(&self, page: HttpRoute, node: &Engine) -> Option<HttpResponse> {
         Some(match page {
             HttpRoute::Health(detail) => health::liveness(node.status(), self.ready, detail),
             HttpRoute::Ready(detail) if self.ready && !self.stopped => {
@@ -356,7 +356,7 @@ impl EffectExecutor {
     }
 
     /// The daemon's counters, and a snapshot without the logs.
-    pub fn sample_metrics(&mut self, node: &Engine) -> (Metrics, MetricsSnapshot) {
+    pub(crate) fn sample_metrics(&mut self, node: &Engine) -> (Metrics, MetricsSnapshot) {
         let counters = self.storage.counters();
         self.metrics.batches_appended = counters.batches_appended;
         self.metrics.append_writes = counters.append_writes;

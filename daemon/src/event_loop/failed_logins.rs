@@ -3,18 +3,18 @@
 //! Clients with an old password or certificate retry without end, and each attempt takes a TLS handshake and a part of the
 //! connection rate. Their connections wait in a queue, which moves while no other connection waits, and once a second in any case.
 
-use kq::types::{ConnId, Millis};
+use kq_base::types::{ConnId, Millis};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 
 /// The time between two connections of the queue, and the same while others wait.
-pub const TURN_MS: Millis = 10;
+pub(crate) const TURN_MS: Millis = 10;
 const BUSY_TURN_MS: Millis = 1_000;
 const REMEMBERED_MS: Millis = 300_000;
 const ADDRESSES_MAX: usize = 10_000;
 
 #[derive(Debug, Default)]
-pub struct FailedLogins {
+pub(crate) struct FailedLogins {
     failed_at: BTreeMap<IpAddr, Millis>,
     pruned_at: Millis,
     queue: VecDeque<(IpAddr, ConnId)>,
@@ -26,7 +26,7 @@ pub struct FailedLogins {
 }
 
 impl FailedLogins {
-    pub fn record_failure(&mut self, now: Millis, ip: IpAddr) {
+    pub(crate) fn record_failure(&mut self, now: Millis, ip: IpAddr) {
         if self.failed_at.len() >= ADDRESSES_MAX && now - self.pruned_at >= BUSY_TURN_MS {
             self.pruned_at = now;
             self.failed_at.retain(|_, at| now - *at < REMEMBERED_MS);
@@ -37,7 +37,7 @@ impl FailedLogins {
     }
 
     /// Returns the address's connections that need not wait any more.
-    pub fn record_success(&mut self, ip: IpAddr) -> Vec<ConnId> {
+    pub(crate) fn record_success(&mut self, ip: IpAddr) -> Vec<ConnId> {
         if self.failed_at.remove(&ip).is_none() {
             return Vec::new();
         }
@@ -46,16 +46,16 @@ impl FailedLogins {
         released
     }
 
-    pub fn has_failed(&self, now: Millis, ip: IpAddr) -> bool {
+    pub(crate) fn has_failed(&self, now: Millis, ip: IpAddr) -> bool {
         self.failed_at.get(&ip).is_some_and(|at| now - at < REMEMBERED_MS)
     }
 
-    pub fn push(&mut self, ip: IpAddr, id: ConnId) {
+    pub(crate) fn push(&mut self, ip: IpAddr, id: ConnId) {
         self.queue.push_back((ip, id));
     }
 
     /// Takes the connection whose turn it is. Closed ones take no turn.
-    pub fn take_next(&mut self, now: Millis, mut is_open: impl FnMut(ConnId) -> bool) -> Option<ConnId> {
+    pub(crate) fn take_next(&mut self, now: Millis, mut is_open: impl FnMut(ConnId) -> bool) -> Option<ConnId> {
         while self.queue.pop_front_if(|(_, id)| !is_open(*id)).is_some() {}
         if !self.delayed.is_empty() && now - self.last_turn_at < BUSY_TURN_MS {
             return None;
@@ -65,7 +65,7 @@ impl FailedLogins {
         Some(id)
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.queue.is_empty()
     }
 }

@@ -3,9 +3,9 @@
 use super::EventLoop;
 use crate::net::unsent::UnsentBytes;
 use crate::runtime::memory;
-use kq::engine::Input;
-use kq::memory::Pool;
-use kq::types::Millis;
+use kq_base::limits::Pool;
+use kq_base::types::Millis;
+use kq_step::Input;
 
 /// The fastest growth that a measurement must not miss.
 const GROWTH_BYTES_PER_MS: u64 = 2 << 20;

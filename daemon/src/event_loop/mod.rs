@@ -18,17 +18,18 @@ mod shared_ranges;
 mod slow_steps;
 mod stalled_stop;
 
-pub use completion::Completion;
-pub use executor::EffectExecutor;
+pub(crate) use completion::Completion;
+pub(crate) use executor::EffectExecutor;
 
 use crate::net::admission::PendingConnections;
 use crate::net::processor::{Action, Event};
 use crate::runtime::clock::Clock;
 use crate::runtime::poller::Poller;
 use crate::runtime::timers::Timers;
-use kq::engine::{ConnectionFact, Engine, Input};
-use kq::storage::SharedBytes;
-use kq::types::{ConnId, Millis};
+use kq::engine::Engine;
+use kq_base::types::{ConnId, Millis};
+use kq_step::{ConnectionFact, Input};
+use kq_storage::SharedBytes;
 use requests::Staged;
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::fd::OwnedFd;
@@ -39,7 +40,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Signals within this interval count as one, because a shutdown may signal both kqd and a parent that forwards it.
-pub const SIGNAL_DEBOUNCE: Duration = Duration::from_secs(1);
+pub(crate) const SIGNAL_DEBOUNCE: Duration = Duration::from_secs(1);
 /// Interval between reports of the TLS certificates, which another thread reloads.
 const CERTIFICATES_INTERVAL_MS: Millis = 3_000;
 
@@ -53,7 +54,7 @@ const SIGNAL: u64 = KIND_OTHER | 1;
 const PEER: u64 = KIND_OTHER | 1 << 61;
 
 /// A listener's socket.
-pub struct ListenSocket {
+pub(crate) struct ListenSocket {
     /// The listener's index in the settings.
     pub listener: usize,
     pub socket: OwnedFd,
@@ -77,7 +78,7 @@ enum Timer {
 }
 
 /// State of the event loop.
-pub struct EventLoop {
+pub(crate) struct EventLoop {
     node: Engine,
     clock: Clock,
     timers: Timers<Timer>,
@@ -115,7 +116,7 @@ pub struct EventLoop {
 
 /// How the loop ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LoopExit {
+pub(crate) enum LoopExit {
     /// Clean shutdown: all pending requests were answered.
     Stopped,
     /// A second signal forced an immediate exit.
@@ -127,7 +128,7 @@ impl EventLoop {
     ///
     /// # Errors
     /// Fails if the epoll instance cannot be set up.
-    pub fn new(
+    pub(crate) fn new(
         mut node: Engine,
         poller: Poller,
         executor: EffectExecutor,
@@ -174,7 +175,7 @@ impl EventLoop {
     ///
     /// # Errors
     /// Returns the fatal error that ended the loop.
-    pub fn run(&mut self, on_ready: impl FnOnce(&mut EffectExecutor)) -> Result<LoopExit, String> {
+    pub(crate) fn run(&mut self, on_ready: impl FnOnce(&mut EffectExecutor)) -> Result<LoopExit, String> {
         let mut on_ready = Some(on_ready);
         self.executor.now = self.clock.now();
         self.step(Input::Start);
@@ -225,13 +226,13 @@ impl EventLoop {
 
     /// Whether the logs may be marked as cleanly shut down. A node that restarted after a crash and never became ready
     /// (for example, without a quorum) must not write a marker that hides the crash.
-    pub fn can_mark_clean_shutdown(&self) -> bool {
+    pub(crate) fn can_mark_clean_shutdown(&self) -> bool {
         let status = self.node.status();
         self.executor.storage.may_close_cleanly(status.logs_loaded()) && !status.awaits_log_comparison()
     }
 
     /// Returns the executor, so that the caller can close the logs.
-    pub fn into_executor(mut self) -> EffectExecutor {
+    pub(crate) fn into_executor(mut self) -> EffectExecutor {
         self.executor.storage.set_broker_epoch(self.node.status().broker_epoch());
         self.executor.storage.set_lost_usage(self.node.status().has_unrecorded_usage());
         self.executor

@@ -6,9 +6,9 @@ use crate::net::network::Network;
 use crate::net::peers::{PeerContext, Peers};
 use crate::net::processor::{Check, Frames};
 use kq::engine::Engine;
-use kq::engine::Input;
-use kq::storage::Pass;
-use kq::types::Millis;
+use kq_base::types::Millis;
+use kq_step::Input;
+use kq_storage::Pass;
 use rustix::fd::OwnedFd;
 
 /// A disconnect can make the core send again, which can fail again. After this many rounds the rest waits a pass.

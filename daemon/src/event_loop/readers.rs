@@ -6,8 +6,8 @@
 use super::EventLoop;
 use super::requests::{Staged, Turn};
 use crate::net::read_budget::end_of_turns;
-use kq::engine::Input;
-use kq::types::ConnId;
+use kq_base::types::ConnId;
+use kq_step::Input;
 use std::collections::{HashMap, VecDeque};
 use std::time::Instant;
 
@@ -19,11 +19,11 @@ pub(super) struct ReaderQueue {
 }
 
 impl ReaderQueue {
-    pub fn contains(&self, conn: ConnId) -> bool {
+    pub(crate) fn contains(&self, conn: ConnId) -> bool {
         !self.order.is_empty() && self.requests.contains_key(&conn)
     }
 
-    pub fn push(&mut self, conn: ConnId, staged: Staged) {
+    pub(crate) fn push(&mut self, conn: ConnId, staged: Staged) {
         let requests = self.requests.entry(conn).or_default();
         if requests.is_empty() {
             self.order.push_back(conn);

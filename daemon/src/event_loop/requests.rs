@@ -13,11 +13,11 @@ use crate::net::processor::{Action, Check, CloseReason, Event, Frame, Frames};
 use crate::runtime::memory;
 use kq::api::produce::Produce;
 use kq::api::{Api, is_read_api};
-use kq::engine::{Channel, ConnectionFact, Input};
-use kq::event::{Level, Peer};
-use kq::memory::Pool;
-use kq::storage::Pass;
-use kq::types::ConnId;
+use kq_base::event::{Level, Peer};
+use kq_base::limits::Pool;
+use kq_base::types::ConnId;
+use kq_step::{Channel, ConnectionFact, Input};
+use kq_storage::Pass;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
@@ -39,7 +39,7 @@ pub(super) struct Staged {
 }
 
 impl Staged {
-    pub fn has_write(&self) -> bool {
+    pub(crate) fn has_write(&self) -> bool {
         self.frames.frames.iter().any(|frame| !self.is_read(frame))
     }
 

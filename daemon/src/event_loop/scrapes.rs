@@ -6,7 +6,7 @@ use crate::admin::resources::DiskSpace;
 use crate::admin::scrape::{PassTimes, Scrape};
 use crate::http::Page;
 use crate::runtime::thread_pool::ThreadPool;
-use kq::types::Millis;
+use kq_base::types::Millis;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use tokio::sync::oneshot;
 
@@ -22,7 +22,7 @@ pub(super) struct Scrapes {
 }
 
 impl Scrapes {
-    pub fn new() -> Scrapes {
+    pub(crate) fn new() -> Scrapes {
         Scrapes {
             passes: PassTimes::default(),
             served: Vec::new(),
@@ -33,7 +33,7 @@ impl Scrapes {
         }
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.sampling.as_ref().map(Scrape::deadline)
     }
 }

@@ -1,6 +1,6 @@
 //! [`SharedRanges`]: lets the responses of one pass share their copy of the same records.
 
-use kq::types::{FileRange, LogId, Offset};
+use kq_base::types::{FileRange, LogId, Offset};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
@@ -21,18 +21,18 @@ pub(super) struct SharedRanges {
 }
 
 impl SharedRanges {
-    pub fn begin(&mut self) {
+    pub(crate) fn begin(&mut self) {
         self.is_active = true;
     }
 
-    pub fn end(&mut self) {
+    pub(crate) fn end(&mut self) {
         self.is_active = false;
         self.copied_bytes = 0;
         self.copies.clear();
     }
 
     /// The copy of a range that an earlier response had too. `load` returns its bytes, if they are at hand.
-    pub fn share(&mut self, range: &FileRange, load: impl FnOnce() -> Option<Vec<u8>>) -> Option<Arc<[u8]>> {
+    pub(crate) fn share(&mut self, range: &FileRange, load: impl FnOnce() -> Option<Vec<u8>>) -> Option<Arc<[u8]>> {
         if !self.is_active {
             return None;
         }

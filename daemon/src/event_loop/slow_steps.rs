@@ -1,11 +1,11 @@
 //! Logs steps of the core that keep all other clients waiting.
 
 use crate::logging::LogLimit;
-use kq::event::{Level, Peer};
-use kq::log_message::LogMessage;
-use kq::types::Millis;
-use kq::wire::Reader;
-use kq::wire::header::RequestHeader;
+use kq_base::event::{Level, Peer};
+use kq_base::monitoring::log_message::LogMessage;
+use kq_base::types::Millis;
+use kq_base::wire::Reader;
+use kq_base::wire::header::RequestHeader;
 use rustix::time::{ClockId, clock_gettime};
 
 const SLOW_MS: Millis = 100;
@@ -24,12 +24,12 @@ pub(super) struct StepTimer<'a> {
 }
 
 impl<'a> StepTimer<'a> {
-    pub fn start() -> Self {
+    pub(crate) fn start() -> Self {
         let now = coarse_now();
         StepTimer { began_at: now, lap_at: now, requests: 0, slowest: None }
     }
 
-    pub fn after_request(&mut self, peer: &'a Peer, frame: &'a [u8]) {
+    pub(crate) fn after_request(&mut self, peer: &'a Peer, frame: &'a [u8]) {
         let now = coarse_now();
         let ms = now - std::mem::replace(&mut self.lap_at, now);
         self.requests += 1;
@@ -38,11 +38,11 @@ impl<'a> StepTimer<'a> {
         }
     }
 
-    pub fn is_turn_over(&self) -> bool {
+    pub(crate) fn is_turn_over(&self) -> bool {
         self.lap_at - self.began_at >= TURN_MS
     }
 
-    pub fn finish(self, input: &str) {
+    pub(crate) fn finish(self, input: &str) {
         if let Some(message) = self.message(coarse_now(), input) {
             SLOW_STEPS.log(Level::Info, &message);
         }

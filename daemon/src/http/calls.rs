@@ -2,11 +2,11 @@
 
 use super::Page;
 use crate::runtime::mailbox::Sender;
-use kq::config::security::Mechanism;
 use kq::engine::Status;
-use kq::security::acl::{Operation, ResourceKind};
-use kq::security::principal::Principal;
-use kq::security::sasl::scram::ScramCredential;
+use kq_config::security::Mechanism;
+use kq_security::acl::{Operation, ResourceKind};
+use kq_security::principal::Principal;
+use kq_security::sasl::scram::ScramCredential;
 use rustix::fd::OwnedFd;
 use std::fmt;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ const CALLS_MAX: usize = 4096;
 
 /// An endpoint of `http.listener`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HttpRoute {
+pub(crate) enum HttpRoute {
     /// Whether the process is alive.
     Health(Detail),
     /// Whether the broker is serving clients.
@@ -37,14 +37,14 @@ pub enum HttpRoute {
 
 /// How much a health check reveals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Detail {
+pub(crate) enum Detail {
     Causes,
     /// For a caller that has not logged in: no topic, path or store is named.
     Kinds,
 }
 
 /// The operations that the HTTP services need from the node's owner.
-pub trait LocalNode {
+pub(crate) trait LocalNode {
     /// Whether the node serves clients and has not been asked to stop.
     fn is_serving(&self) -> bool;
 
@@ -84,11 +84,11 @@ pub trait LocalNode {
 }
 
 /// A function that waits in the event loop's mailbox.
-pub type LoopCall = Box<dyn FnOnce(&mut dyn LocalNode) + Send>;
+pub(crate) type LoopCall = Box<dyn FnOnce(&mut dyn LocalNode) + Send>;
 
 /// The event loop has not answered in time, or has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Unresponsive;
+pub(crate) struct Unresponsive;
 
 impl fmt::Display for Unresponsive {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -97,23 +97,23 @@ impl fmt::Display for Unresponsive {
 }
 
 #[derive(Clone)]
-pub struct LoopHandle {
+pub(crate) struct LoopHandle {
     mailbox: Sender<LoopCall>,
     permits: Arc<Semaphore>,
     timeout: Duration,
 }
 
 impl LoopHandle {
-    pub fn new(mailbox: Sender<LoopCall>) -> LoopHandle {
+    pub(crate) fn new(mailbox: Sender<LoopCall>) -> LoopHandle {
         LoopHandle::with_timeout(mailbox, TIMEOUT)
     }
 
-    pub fn with_timeout(mailbox: Sender<LoopCall>, timeout: Duration) -> LoopHandle {
+    pub(crate) fn with_timeout(mailbox: Sender<LoopCall>, timeout: Duration) -> LoopHandle {
         LoopHandle { mailbox, permits: Arc::new(Semaphore::new(CALLS_MAX)), timeout }
     }
 
     /// Runs `call` on the loop and returns its result. It must be quick.
-    pub async fn ask<T: Send + 'static>(
+    pub(crate) async fn ask<T: Send + 'static>(
         &self,
         call: impl FnOnce(&mut dyn LocalNode) -> T + Send + 'static,
     ) -> Result<T, Unresponsive> {
@@ -121,7 +121,7 @@ impl LoopHandle {
     }
 
     /// Runs `call` on the loop, which may keep the sender and answer in a later pass.
-    pub async fn begin<T: Send + 'static>(
+    pub(crate) async fn begin<T: Send + 'static>(
         &self,
         call: impl FnOnce(&mut dyn LocalNode, oneshot::Sender<T>) + Send + 'static,
     ) -> Result<T, Unresponsive> {

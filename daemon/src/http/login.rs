@@ -10,11 +10,11 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kq::config::BrokerSettings;
-use kq::config::security::{ListenerSecurity, Mechanism, SaslSettings, Secret};
-use kq::security::principal::Principal;
-use kq::security::sasl::TokenValidator;
-use kq::security::sasl::scram::{ITERATIONS_MIN, ScramCredential, salted_password};
+use kq_config::BrokerSettings;
+use kq_config::security::{ListenerSecurity, Mechanism, SaslSettings, Secret};
+use kq_security::principal::Principal;
+use kq_security::sasl::TokenValidator;
+use kq_security::sasl::scram::{ITERATIONS_MIN, ScramCredential, salted_password};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -27,7 +27,7 @@ const VERIFIED_MAX: usize = 10_000;
 
 /// Why a request has no principal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub(crate) enum Refusal {
     NeedsTls,
     NeedsLogin,
     Failed,
@@ -35,7 +35,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    pub fn status(self) -> StatusCode {
+    pub(crate) fn status(self) -> StatusCode {
         match self {
             Refusal::NeedsTls => StatusCode::BAD_REQUEST,
             Refusal::NeedsLogin | Refusal::Failed => StatusCode::UNAUTHORIZED,
@@ -43,7 +43,7 @@ impl Refusal {
         }
     }
 
-    pub fn message(self) -> &'static str {
+    pub(crate) fn message(self) -> &'static str {
         match self {
             Refusal::NeedsTls => "This port needs TLS: use an https:// URL.",
             Refusal::NeedsLogin => "This port needs a login: send a user and password, or a bearer token.",
@@ -53,7 +53,7 @@ impl Refusal {
     }
 
     /// Adds the status, and the header that makes a client ask for a password.
-    pub fn respond(self, body: impl IntoResponse) -> Response {
+    pub(crate) fn respond(self, body: impl IntoResponse) -> Response {
         let mut response = (self.status(), body).into_response();
         if self.status() == StatusCode::UNAUTHORIZED {
             response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"kq\""));
@@ -68,7 +68,7 @@ impl From<Unresponsive> for Refusal {
     }
 }
 
-pub struct Authenticator {
+pub(crate) struct Authenticator {
     /// The port's name in the audit log.
     port: &'static str,
     listener: usize,
@@ -84,7 +84,7 @@ pub struct Authenticator {
 
 impl Authenticator {
     /// Without a listener, every client is anonymous.
-    pub fn new(
+    pub(crate) fn new(
         port: &'static str,
         settings: &BrokerSettings,
         listener: Option<usize>,
@@ -104,7 +104,7 @@ impl Authenticator {
         }
     }
 
-    pub async fn authenticate(&self, client: &Client, headers: &HeaderMap) -> Result<Principal, Refusal> {
+    pub(crate) async fn authenticate(&self, client: &Client, headers: &HeaderMap) -> Result<Principal, Refusal> {
         if self.security.tls.is_some() && !client.uses_tls {
             return Err(Refusal::NeedsTls);
         }

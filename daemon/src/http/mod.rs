@@ -1,11 +1,11 @@
 //! Serves an axum router on bound sockets, with TLS and with limits on connections, header size and time.
 
-pub mod calls;
+pub(crate) mod calls;
 mod login;
 mod page;
 
-pub use login::Authenticator;
-pub use page::{HttpResponse, Page};
+pub(crate) use login::Authenticator;
+pub(crate) use page::{HttpResponse, Page};
 
 use crate::logging::LogLimit;
 use crate::net::fd_reserve::is_reserved_for_logs;
@@ -16,7 +16,7 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
-use kq::event::Level;
+use kq_base::event::Level;
 use rustix::fd::OwnedFd;
 use std::collections::BTreeMap;
 use std::io;
@@ -43,7 +43,7 @@ static FAILED_HANDSHAKES: LogLimit = LogLimit::new();
 
 /// The limits of one port.
 #[derive(Clone, Copy)]
-pub struct Limits {
+pub(crate) struct Limits {
     /// At this number, a new connection closes the one that has been idle longest.
     pub connections_max: usize,
     /// The time for the next request's head to arrive, counted from the last response, and for the next response.
@@ -54,7 +54,7 @@ pub struct Limits {
 
 /// The other end of a connection. Each request has it as an extension.
 #[derive(Clone)]
-pub struct Client {
+pub(crate) struct Client {
     pub ip: IpAddr,
     pub is_on_this_host: bool,
     pub uses_tls: bool,
@@ -63,7 +63,7 @@ pub struct Client {
 }
 
 /// A port that is being served. Dropping it closes the port and its connections.
-pub struct Server {
+pub(crate) struct Server {
     shared: Arc<Shared>,
     acceptors: Vec<JoinHandle<()>>,
 }
@@ -94,7 +94,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Server {
     /// Starts serving sockets that are listening and non-blocking.
-    pub fn start(
+    pub(crate) fn start(
         sockets: Vec<OwnedFd>,
         router: Router,
         limits: Limits,

@@ -8,11 +8,11 @@ use axum::response::{IntoResponse, Response};
 use hyper::ext::ReasonPhrase;
 
 /// Status line, content type and body of a response.
-pub type HttpResponse = (&'static str, &'static str, String);
+pub(crate) type HttpResponse = (&'static str, &'static str, String);
 
 /// A response that the requests of one scrape can share.
 #[derive(Clone)]
-pub struct Page {
+pub(crate) struct Page {
     status: &'static str,
     content_type: &'static str,
     body: Bytes,

@@ -1,7 +1,7 @@
 //! The two formats of a line in `server.log`. `kq logs` expects the timestamp and the level at fixed positions in both.
 
-use kq::event::Level;
-use kq::log_message;
+use kq_base::event::Level;
+use kq_base::monitoring::log_message;
 use serde_json::{Map, Value};
 
 /// Fields that hold names. They are JSON strings even if a name is a number, because log stores need one type per key.
@@ -17,7 +17,7 @@ pub(super) struct Line<'a> {
 
 impl Line<'_> {
     /// The line with its line break. In text, control characters in the message become spaces. JSON escapes them.
-    pub fn format(self, is_json: bool) -> String {
+    pub(crate) fn format(self, is_json: bool) -> String {
         let timestamp = timestamp(self.time_ms);
         let level = level_name(self.level);
         if !is_json {
@@ -42,7 +42,7 @@ impl Line<'_> {
     }
 
     /// Like [`Line::format`], with the message truncated so that the line has at most `bytes_max` bytes.
-    pub fn format_within(mut self, is_json: bool, bytes_max: usize) -> String {
+    pub(crate) fn format_within(mut self, is_json: bool, bytes_max: usize) -> String {
         loop {
             let line = self.format(is_json);
             if line.len() <= bytes_max || self.message.is_empty() {

@@ -10,7 +10,7 @@ mod queue;
 pub(crate) use kq_connect::logging::{LogLimit, emit};
 
 use crate::runtime::clock::wall_us;
-use kq::event::Level;
+use kq_base::event::Level;
 use kq_connect::logging::{AUDIT, suppressed_messages};
 use line::{Line, level_name};
 use queue::Queue;

@@ -1,6 +1,6 @@
 //! Writes panics of any thread to `server.log`. A service's stderr is often discarded.
 
-use kq::event::Level;
+use kq_base::event::Level;
 use std::backtrace::Backtrace;
 use std::panic::PanicHookInfo;
 use std::sync::Once;

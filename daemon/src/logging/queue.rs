@@ -2,7 +2,7 @@
 
 use super::line::Line;
 use crate::runtime::clock::wall_us;
-use kq::event::Level;
+use kq_base::event::Level;
 use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -39,7 +39,7 @@ struct Message {
 }
 
 impl Queue {
-    pub fn start(name: &str, write: impl FnMut(Line<'_>) + Send + 'static) -> io::Result<Arc<Queue>> {
+    pub(crate) fn start(name: &str, write: impl FnMut(Line<'_>) + Send + 'static) -> io::Result<Arc<Queue>> {
         let queue = Arc::new(Queue::default());
         let served = Arc::clone(&queue);
         std::thread::Builder::new().name(name.to_owned()).spawn(move || served.serve(write))?;
@@ -47,7 +47,7 @@ impl Queue {
     }
 
     /// Adds a message, or counts it as dropped if the queue is full.
-    pub fn push(&self, level: Level, text: &str) {
+    pub(crate) fn push(&self, level: Level, text: &str) {
         let mut state = self.lock();
         if state.bytes >= QUEUE_BYTES_MAX
             && let Some(last) = state.messages.back_mut()
@@ -64,7 +64,7 @@ impl Queue {
     }
 
     /// Waits until the messages so far are written, and returns whether they are. A write that hangs is awaited once.
-    pub fn flush(&self, timeout: Duration) -> bool {
+    pub(crate) fn flush(&self, timeout: Duration) -> bool {
         let state = self.lock();
         let target = state.added;
         let is_pending = |state: &mut State| state.written < target && state.hung_at != Some(state.written);

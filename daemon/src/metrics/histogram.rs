@@ -5,7 +5,7 @@ const BUCKETS: usize = 20;
 const FIRST_US: u64 = 100;
 
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Histogram {
+pub(crate) struct Histogram {
     buckets: [u64; BUCKETS + 1],
     count: u64,
     sum_us: u64,
@@ -13,7 +13,7 @@ pub struct Histogram {
 
 impl Histogram {
     /// Records one duration, in microseconds.
-    pub fn record(&mut self, us: u64) {
+    pub(crate) fn record(&mut self, us: u64) {
         let index = us.saturating_sub(1) / FIRST_US;
         let index = (u64::BITS - index.leading_zeros()) as usize;
         self.buckets[index.min(BUCKETS)] += 1;
@@ -22,23 +22,23 @@ impl Histogram {
     }
 
     /// Adds the durations of another histogram.
-    pub fn add(&mut self, other: &Histogram) {
+    pub(crate) fn add(&mut self, other: &Histogram) {
         self.buckets.iter_mut().zip(other.buckets).for_each(|(count, more)| *count += more);
         self.count += other.count;
         self.sum_us = self.sum_us.saturating_add(other.sum_us);
     }
 
     /// Number of recorded durations.
-    pub fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.count
     }
 
-    pub fn sum_seconds(&self) -> f64 {
+    pub(crate) fn sum_seconds(&self) -> f64 {
         self.sum_us as f64 / 1e6
     }
 
     /// Each bucket's upper bound in seconds, and its own count. `f64::MAX` stands for infinity.
-    pub fn buckets(&self) -> [(f64, u64); BUCKETS + 1] {
+    pub(crate) fn buckets(&self) -> [(f64, u64); BUCKETS + 1] {
         std::array::from_fn(|i| (if i == BUCKETS { f64::MAX } else { (FIRST_US << i) as f64 / 1e6 }, self.buckets[i]))
     }
 }

@@ -8,7 +8,7 @@ use crate::metrics::page::Page;
 use kq::api::observe_quorum::ObserveQuorumRequest;
 use kq::api::quorum_message::QuorumMessageRequest;
 use kq::api::{OWN, TABLE};
-use kq::wire::Message;
+use kq_base::wire::Message;
 use std::collections::BTreeMap;
 
 /// Counters and histograms accumulated since startup.

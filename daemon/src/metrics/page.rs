@@ -1,7 +1,7 @@
 //! The samples of one scrape, and their encoding in the Prometheus text format with `prometheus-client`.
 
 use crate::metrics::histogram::Histogram;
-use kq::metrics::{Kind, Metric, Sink};
+use kq_base::monitoring::metrics::{Kind, Metric, Sink};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet, text};
 use prometheus_client::metrics::MetricType;
@@ -15,13 +15,13 @@ const EARLY_SERIES_MAX: usize = 256;
 
 /// Metric families, in the order in which they were added.
 #[derive(Debug, Default)]
-pub struct Page {
+pub(crate) struct Page {
     families: Vec<Family>,
 }
 
 /// The series of one metric.
 #[derive(Debug)]
-pub struct Family {
+pub(crate) struct Family {
     name: &'static str,
     help: &'static str,
     kind: MetricType,
@@ -39,34 +39,34 @@ enum Value {
 
 impl Page {
     /// A page with an empty family for each metric of the core.
-    pub fn for_core() -> Page {
+    pub(crate) fn for_core() -> Page {
         let mut page = Page::default();
-        for metric in kq::metrics::ALL {
+        for metric in kq_base::monitoring::metrics::ALL {
             page.family_of(metric);
         }
         page
     }
 
     /// Returns a counter's family, adding it if necessary. `name` includes `_total`.
-    pub fn counter(&mut self, name: &'static str, help: &'static str) -> &mut Family {
+    pub(crate) fn counter(&mut self, name: &'static str, help: &'static str) -> &mut Family {
         self.family(name, help, MetricType::Counter)
     }
 
-    pub fn gauge(&mut self, name: &'static str, help: &'static str) -> &mut Family {
+    pub(crate) fn gauge(&mut self, name: &'static str, help: &'static str) -> &mut Family {
         self.family(name, help, MetricType::Gauge)
     }
 
-    pub fn histogram(&mut self, name: &'static str, help: &'static str) -> &mut Family {
+    pub(crate) fn histogram(&mut self, name: &'static str, help: &'static str) -> &mut Family {
         self.family(name, help, MetricType::Histogram)
     }
 
     /// Adds the families of `other`, which must have different names.
-    pub fn append(&mut self, other: Page) {
+    pub(crate) fn append(&mut self, other: Page) {
         self.families.extend(other.families);
     }
 
     /// Returns the body of `/metrics`.
-    pub fn encode(mut self) -> String {
+    pub(crate) fn encode(mut self) -> String {
         self.families.sort_by_key(|family| family.series.len() > EARLY_SERIES_MAX);
         let mut registry = Registry::default();
         registry.register_collector(Box::new(self));
@@ -93,11 +93,11 @@ impl Page {
 }
 
 impl Family {
-    pub fn add(&mut self, labels: &[(&'static str, &str)], value: f64) {
+    pub(crate) fn add(&mut self, labels: &[(&'static str, &str)], value: f64) {
         self.push(labels, Value::Number(value));
     }
 
-    pub fn add_histogram(&mut self, labels: &[(&'static str, &str)], histogram: &Histogram) {
+    pub(crate) fn add_histogram(&mut self, labels: &[(&'static str, &str)], histogram: &Histogram) {
         self.push(labels, Value::Histogram(Box::new(*histogram)));
     }
 

@@ -4,7 +4,7 @@
 //! otherwise its newest, so that logins finish during a reconnect storm. One address therefore cannot lock out others,
 //! and each listener has its own limits, so clients cannot lock out nodes.
 
-use kq::types::{ConnId, Millis};
+use kq_base::types::{ConnId, Millis};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -18,7 +18,7 @@ const LOGIN_GRACE_MS: Millis = 5_000;
 
 /// How far a connection has come on its way to being served, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Admission {
+pub(crate) enum Admission {
     /// A connection rate quota is exceeded. The socket is not read.
     Delayed,
     /// The TLS handshake is in progress. No request is taken, because the principal is not known yet.
@@ -30,14 +30,14 @@ pub enum Admission {
 
 /// The connections of one listener that are not admitted yet.
 #[derive(Debug, Default)]
-pub struct PendingConnections {
+pub(crate) struct PendingConnections {
     all: ByAddress,
     large: ByAddress,
 }
 
 /// A bounded set of connections that is shared fairly between addresses.
 #[derive(Debug, Default)]
-pub struct ByAddress {
+pub(crate) struct ByAddress {
     /// The end of each connection's grace period. A lower id is an older connection.
     connections: BTreeMap<IpAddr, BTreeMap<ConnId, Millis>>,
     count: usize,
@@ -45,18 +45,18 @@ pub struct ByAddress {
 
 impl PendingConnections {
     /// Adds a connection. Returns one that must be closed to stay within the limit.
-    pub fn insert(&mut self, now: Millis, ip: IpAddr, id: ConnId) -> Option<ConnId> {
+    pub(crate) fn insert(&mut self, now: Millis, ip: IpAddr, id: ConnId) -> Option<ConnId> {
         self.all.add(ip, id, now + LOGIN_GRACE_MS);
         self.all.evict(now, CONNECTIONS_MAX)
     }
 
     /// Records that a connection is sending a large request. Returns one that must be closed to stay within the limit.
-    pub fn mark_large(&mut self, ip: IpAddr, id: ConnId) -> Option<ConnId> {
+    pub(crate) fn mark_large(&mut self, ip: IpAddr, id: ConnId) -> Option<ConnId> {
         self.large.insert(ip, id, LARGE_REQUESTS_MAX)
     }
 
     /// Forgets a connection that was admitted or closed.
-    pub fn remove(&mut self, ip: IpAddr, id: ConnId) {
+    pub(crate) fn remove(&mut self, ip: IpAddr, id: ConnId) {
         self.all.remove(ip, id);
         self.large.remove(ip, id);
     }
@@ -64,7 +64,7 @@ impl PendingConnections {
 
 impl ByAddress {
     /// Adds a connection without a grace period. Returns one that must be closed to stay within `count_max`.
-    pub fn insert(&mut self, ip: IpAddr, id: ConnId, count_max: usize) -> Option<ConnId> {
+    pub(crate) fn insert(&mut self, ip: IpAddr, id: ConnId, count_max: usize) -> Option<ConnId> {
         self.add(ip, id, 0);
         self.evict(0, count_max)
     }
@@ -89,7 +89,7 @@ impl ByAddress {
         Some(id)
     }
 
-    pub fn remove(&mut self, ip: IpAddr, id: ConnId) {
+    pub(crate) fn remove(&mut self, ip: IpAddr, id: ConnId) {
         let Some(ids) = self.connections.get_mut(&ip) else { return };
         self.count -= usize::from(ids.remove(&id).is_some());
         if ids.is_empty() {

@@ -8,10 +8,11 @@
 //! pushes back on the connections that write to it, and on no others.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 #[derive(Debug)]
-pub struct MemoryBudget {
+pub(crate) struct MemoryBudget {
     limit: usize,
     used: AtomicUsize,
     /// Bytes held by copies: requests that the core has deferred, and rewritten batches that wait for a writer.
@@ -21,18 +22,18 @@ pub struct MemoryBudget {
 
 /// Bytes of the budget, until this value is dropped.
 #[derive(Debug)]
-pub struct Reservation {
+pub(crate) struct Reservation {
     budget: Arc<MemoryBudget>,
     bytes: usize,
 }
 
 /// A connection's claim to the next free memory, until this value is dropped.
 #[derive(Debug)]
-pub struct Waiter(Arc<MemoryBudget>);
+pub(crate) struct Waiter(Arc<MemoryBudget>);
 
 /// The memory of one connection's complete requests.
 #[derive(Debug)]
-pub struct Account {
+pub(crate) struct Account {
     /// `None` for a connection between nodes, which the budget must not block.
     pub budget: Option<Arc<MemoryBudget>>,
     held: AtomicUsize,
@@ -41,13 +42,13 @@ pub struct Account {
 
 impl MemoryBudget {
     /// Creates a budget of `bytes_max`, which is unlimited if that is not positive.
-    pub fn new(bytes_max: i64) -> Arc<MemoryBudget> {
+    pub(crate) fn new(bytes_max: i64) -> Arc<MemoryBudget> {
         let limit = usize::try_from(bytes_max).ok().filter(|bytes| *bytes > 0).unwrap_or(usize::MAX);
         let zero = AtomicUsize::default;
         Arc::new(MemoryBudget { limit, used: zero(), deferred: zero(), waiters: zero() })
     }
 
-    pub fn set_deferred(&self, bytes: usize) {
+    pub(crate) fn set_deferred(&self, bytes: usize) {
         // A store would take the cache line from the other threads on every pass.
         if self.deferred.load(Relaxed) != bytes {
             self.deferred.store(bytes, Relaxed);
@@ -55,30 +56,30 @@ impl MemoryBudget {
     }
 
     /// How much of the budget goes to state that exceeds its own bound. Requests keep a quarter.
-    pub fn yield_to(&self, excess_state_bytes: usize) -> usize {
+    pub(crate) fn yield_to(&self, excess_state_bytes: usize) -> usize {
         excess_state_bytes.min(self.limit / 4 * 3)
     }
 
-    pub fn is_exhausted(&self) -> bool {
+    pub(crate) fn is_exhausted(&self) -> bool {
         self.total() >= self.limit
     }
 
-    pub fn has_waiters(&self) -> bool {
+    pub(crate) fn has_waiters(&self) -> bool {
         self.waiters.load(Relaxed) > 0
     }
 
     /// Reserves `bytes`, even if that exceeds the budget.
-    pub fn reserve(self: &Arc<Self>, bytes: usize) -> Reservation {
+    pub(crate) fn reserve(self: &Arc<Self>, bytes: usize) -> Reservation {
         self.used.fetch_add(bytes, Relaxed);
         Reservation { budget: Arc::clone(self), bytes }
     }
 
-    pub fn wait(self: &Arc<Self>) -> Waiter {
+    pub(crate) fn wait(self: &Arc<Self>) -> Waiter {
         self.waiters.fetch_add(1, Relaxed);
         Waiter(Arc::clone(self))
     }
 
-    pub fn total(&self) -> usize {
+    pub(crate) fn total(&self) -> usize {
         self.used.load(Relaxed) + self.deferred.load(Relaxed)
     }
 }
@@ -96,18 +97,18 @@ impl Drop for Waiter {
 }
 
 impl Account {
-    pub fn new(budget: Option<Arc<MemoryBudget>>, held_max: usize) -> Arc<Account> {
+    pub(crate) fn new(budget: Option<Arc<MemoryBudget>>, held_max: usize) -> Arc<Account> {
         Arc::new(Account { budget, held: AtomicUsize::new(0), held_max })
     }
 
-    pub fn charge(&self, bytes: usize) {
+    pub(crate) fn charge(&self, bytes: usize) {
         self.held.fetch_add(bytes, Relaxed);
         if let Some(budget) = &self.budget {
             budget.used.fetch_add(bytes, Relaxed);
         }
     }
 
-    pub fn refund(&self, bytes: usize) {
+    pub(crate) fn refund(&self, bytes: usize) {
         self.held.fetch_sub(bytes, Relaxed);
         if let Some(budget) = &self.budget {
             budget.used.fetch_sub(bytes, Relaxed);
@@ -116,7 +117,7 @@ impl Account {
 
     /// Whether the connection must not be read until earlier requests are written. Half of the budget is kept for the
     /// connections that hold nothing.
-    pub fn is_pushed_back(&self) -> bool {
+    pub(crate) fn is_pushed_back(&self) -> bool {
         let held = self.held.load(Relaxed);
         let is_scarce = |budget: &Arc<MemoryBudget>| budget.total() >= budget.limit / 2;
         held >= self.held_max || (held > 0 && self.budget.as_ref().is_some_and(is_scarce))

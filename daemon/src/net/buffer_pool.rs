@@ -1,18 +1,18 @@
 //! A processor's spare read buffers. The thread that last uses a buffer returns it.
 
 use crate::runtime::memory;
-use kq::memory::Pool;
+use kq_base::limits::Pool;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Initial size of a read buffer.
-pub const BUFFER_BYTES: usize = 64 * 1024;
+pub(crate) const BUFFER_BYTES: usize = 64 * 1024;
 /// The largest spare buffer.
-pub const SPARE_BYTES_MAX: usize = 16 << 20;
+pub(crate) const SPARE_BYTES_MAX: usize = 16 << 20;
 
 /// Clones share the same buffers.
 #[derive(Clone, Debug, Default)]
-pub struct BufferPool(Arc<Mutex<Spare>>);
+pub(crate) struct BufferPool(Arc<Mutex<Spare>>);
 
 #[derive(Debug, Default)]
 struct Spare {
@@ -23,7 +23,7 @@ struct Spare {
 
 impl BufferPool {
     /// Returns an empty buffer for at least `bytes`, and at most half as many more.
-    pub fn get(&self, bytes: usize) -> Vec<u8> {
+    pub(crate) fn get(&self, bytes: usize) -> Vec<u8> {
         let mut spare = self.lock();
         let fit = spare.buffers.iter().rposition(|buffer| (bytes..=bytes + bytes / 2).contains(&buffer.capacity()));
         match fit.and_then(|at| spare.buffers.remove(at)) {
@@ -37,7 +37,7 @@ impl BufferPool {
     }
 
     /// Keeps a buffer for reuse, in place of the oldest ones if the pool is full.
-    pub fn put(&self, mut buffer: Vec<u8>) {
+    pub(crate) fn put(&self, mut buffer: Vec<u8>) {
         if !(BUFFER_BYTES..=SPARE_BYTES_MAX).contains(&buffer.capacity()) {
             return;
         }
@@ -53,7 +53,7 @@ impl BufferPool {
     }
 
     /// Frees the spare buffers.
-    pub fn clear(&self) {
+    pub(crate) fn clear(&self) {
         *self.lock() = Spare::default();
     }
 

@@ -2,12 +2,12 @@
 //! [processors](super::processor).
 
 use crate::net::admission::{Admission, ByAddress};
-use kq::config::BrokerSettings;
-use kq::event::Peer;
-use kq::log_message::LogMessage;
-use kq::types::ConnId;
-use kq::wire::Reader;
-use kq::wire::header::RequestHeader;
+use kq_base::event::Peer;
+use kq_base::monitoring::log_message::LogMessage;
+use kq_base::types::ConnId;
+use kq_base::wire::Reader;
+use kq_base::wire::header::RequestHeader;
+use kq_config::BrokerSettings;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use std::sync::Arc;
 const INDEX_BITS: u32 = 24;
 
 #[derive(Debug)]
-pub struct ClientConnection {
+pub(crate) struct ClientConnection {
     id: ConnId,
     /// The client's IP address.
     pub ip: IpAddr,
@@ -34,7 +34,7 @@ pub struct ClientConnection {
 
 impl ClientConnection {
     /// Takes the client id from the start of the first request, for [`ClientConnection::close_message`].
-    pub fn identify(&mut self, frame: &[u8]) {
+    pub(crate) fn identify(&mut self, frame: &[u8]) {
         // Both the API key and the version are small. Other bytes may be a secret that was sent in another protocol.
         if let [0, _, 0, _, ..] = frame
             && let Ok(RequestHeader { client_id: Some(id), .. }) = RequestHeader::decode(&mut Reader::new(frame), false)
@@ -44,14 +44,14 @@ impl ClientConnection {
     }
 
     /// The log message for closing this connection. It names the client's address and id.
-    pub fn close_message(&self, reason: &str) -> String {
+    pub(crate) fn close_message(&self, reason: &str) -> String {
         format!("closed a connection from {}: {reason}{}", self.ip, self.client_id_field)
     }
 }
 
 /// All accepted connections.
 #[derive(Debug, Default)]
-pub struct ClientConnections {
+pub(crate) struct ClientConnections {
     table: Vec<Option<ClientConnection>>,
     free: Vec<usize>,
     serial: u64,
@@ -68,28 +68,28 @@ fn index_of(id: ConnId) -> usize {
 
 impl ClientConnections {
     /// Number of open connections.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.live
     }
 
     /// Whether `max.connections` allows another connection.
-    pub fn is_below_limit(&self, settings: &BrokerSettings) -> bool {
+    pub(crate) fn is_below_limit(&self, settings: &BrokerSettings) -> bool {
         i32::try_from(self.live).unwrap_or(i32::MAX) < settings.max_connections && self.live < 1 << INDEX_BITS
     }
 
     /// Whether the per-IP limit allows another connection from `ip`.
-    pub fn admits(&self, ip: IpAddr, settings: &BrokerSettings) -> bool {
+    pub(crate) fn admits(&self, ip: IpAddr, settings: &BrokerSettings) -> bool {
         let text = ip.to_string();
         let limit = settings.max_connections_per_ip_overrides.get(&text).copied();
         self.per_ip.get(&ip).copied().unwrap_or(0) < limit.unwrap_or(settings.max_connections_per_ip)
     }
 
-    pub fn count_from(&self, ip: IpAddr) -> u64 {
+    pub(crate) fn count_from(&self, ip: IpAddr) -> u64 {
         self.per_ip.get(&ip).map_or(0, |count| count.unsigned_abs().into())
     }
 
     /// Adds a connection and returns its id.
-    pub fn insert(&mut self, ip: IpAddr, listener: usize) -> ConnId {
+    pub(crate) fn insert(&mut self, ip: IpAddr, listener: usize) -> ConnId {
         let index = self.free.pop().unwrap_or(self.table.len());
         let id = ConnId(self.serial << INDEX_BITS | index as u64);
         self.serial += 1;
@@ -114,23 +114,23 @@ impl ClientConnections {
     }
 
     /// Counts a connection as beyond the limits. Returns one that must be closed if its listener has too many of those.
-    pub fn mark_excess(&mut self, id: ConnId, count_max: usize) -> Option<ConnId> {
+    pub(crate) fn mark_excess(&mut self, id: ConnId, count_max: usize) -> Option<ConnId> {
         let (ip, listener) = self.peek(id).map(|link| (link.ip, link.peer.listener))?;
         self.excess.entry(listener).or_default().insert(ip, id, count_max)
     }
 
     /// Returns the connection if it is still open.
-    pub fn get(&mut self, id: ConnId) -> Option<&mut ClientConnection> {
+    pub(crate) fn get(&mut self, id: ConnId) -> Option<&mut ClientConnection> {
         self.table.get_mut(index_of(id))?.as_mut().filter(|link| link.id == id)
     }
 
     /// Like [`ClientConnections::get`], for reading.
-    pub fn peek(&self, id: ConnId) -> Option<&ClientConnection> {
+    pub(crate) fn peek(&self, id: ConnId) -> Option<&ClientConnection> {
         self.table.get(index_of(id))?.as_ref().filter(|link| link.id == id)
     }
 
     /// Forgets a connection. Returns false if it was already closed.
-    pub fn remove(&mut self, id: ConnId) -> bool {
+    pub(crate) fn remove(&mut self, id: ConnId) -> bool {
         let Some(link) = self.get(id) else { return false };
         let ip = link.ip;
         let listener = link.peer.listener;

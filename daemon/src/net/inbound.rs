@@ -4,7 +4,7 @@
 use crate::net::budget::{Account, Reservation};
 use crate::net::buffer_pool::{BUFFER_BYTES, BufferPool, SPARE_BYTES_MAX};
 use crate::tls::{Received, Session};
-use kq::storage::SharedBytes;
+use kq_storage::SharedBytes;
 use rustix::buffer::spare_capacity;
 use rustix::fd::AsFd;
 use rustix::io::Errno;
@@ -12,13 +12,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 /// Maximum number of bytes read from one connection per pass.
-pub const READ_BYTES_MAX: usize = 1024 * 1024;
+pub(crate) const READ_BYTES_MAX: usize = 1024 * 1024;
 /// Buffer size for a busy connection: enough for five requests with the default `batch.size`.
 const BUSY_BUFFER_BYTES: usize = 2 * BUFFER_BYTES;
 
 /// The receiving half of a connection.
 #[derive(Debug)]
-pub struct Inbound {
+pub(crate) struct Inbound {
     pub account: Arc<Account>,
     buffer: Vec<u8>,
     taken: usize,
@@ -40,7 +40,7 @@ struct FrameBuffer {
 
 /// Why a read stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReadEnd {
+pub(crate) enum ReadEnd {
     /// The socket has no more data.
     Drained,
     /// More data may be available. The next pass continues.
@@ -53,7 +53,7 @@ pub enum ReadEnd {
 
 /// The next frame of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum NextFrame {
+pub(crate) enum NextFrame {
     /// A complete frame: its slot number and its range in the buffer.
     Frame(u64, Range<usize>),
     /// The frame is incomplete.
@@ -63,7 +63,7 @@ pub enum NextFrame {
 }
 
 impl Inbound {
-    pub fn new(account: Arc<Account>) -> Inbound {
+    pub(crate) fn new(account: Arc<Account>) -> Inbound {
         Inbound {
             account,
             buffer: Vec::new(),
@@ -77,7 +77,7 @@ impl Inbound {
 
     /// Reads available data, and starts no further read once it has `bytes_max` bytes. Returns the number of bytes read
     /// and why reading stopped.
-    pub fn read(&mut self, socket: impl AsFd, buffers: &BufferPool, bytes_max: usize) -> (usize, ReadEnd) {
+    pub(crate) fn read(&mut self, socket: impl AsFd, buffers: &BufferPool, bytes_max: usize) -> (usize, ReadEnd) {
         let mut total = 0;
         loop {
             if !self.ensure_capacity(buffers) {
@@ -104,7 +104,12 @@ impl Inbound {
     }
 
     /// Like [`Inbound::read`], for a TLS connection. `bytes_max` counts encrypted bytes, and the result plaintext.
-    pub fn read_tls(&mut self, session: &mut Session, buffers: &BufferPool, bytes_max: usize) -> (usize, ReadEnd) {
+    pub(crate) fn read_tls(
+        &mut self,
+        session: &mut Session,
+        buffers: &BufferPool,
+        bytes_max: usize,
+    ) -> (usize, ReadEnd) {
         let before = self.buffer.len();
         let mut encrypted = 0;
         let end = loop {
@@ -124,7 +129,7 @@ impl Inbound {
     }
 
     /// Returns the next complete frame, if any. Its bytes stay in the buffer until [`Inbound::hand_over`].
-    pub fn next(&mut self, request_bytes_max: i32) -> NextFrame {
+    pub(crate) fn next(&mut self, request_bytes_max: i32) -> NextFrame {
         let Some(length) = self.length_prefix() else { return NextFrame::Partial };
         if length < 0 || length > request_bytes_max {
             return NextFrame::BadLength(length);
@@ -141,23 +146,23 @@ impl Inbound {
     }
 
     /// The number of frames returned so far, which is the slot of the next one.
-    pub fn frame_count(&self) -> u64 {
+    pub(crate) fn frame_count(&self) -> u64 {
         self.frames
     }
 
     /// The bytes of a frame returned by [`Inbound::next`].
-    pub fn bytes(&self, frame: Range<usize>) -> &[u8] {
+    pub(crate) fn bytes(&self, frame: Range<usize>) -> &[u8] {
         &self.buffer[frame]
     }
 
     /// Size of the previous or the incoming frame, whichever is larger.
-    pub fn recent_frame_bytes(&self) -> usize {
+    pub(crate) fn recent_frame_bytes(&self) -> usize {
         self.last_frame_bytes.max(self.frame_bytes())
     }
 
     /// Gives up the frames returned so far, in a buffer in which their ranges stay valid. Frames that fill only a
     /// small part of the read buffer are copied, so that they do not keep all of it alive.
-    pub fn hand_over(&mut self, buffers: &BufferPool) -> SharedBytes {
+    pub(crate) fn hand_over(&mut self, buffers: &BufferPool) -> SharedBytes {
         let taken = std::mem::take(&mut self.taken);
         let rest = self.buffer.len() - taken;
         self.is_busy = self.buffer.len() >= BUFFER_BYTES * 3 / 4 && self.last_frame_bytes < BUSY_BUFFER_BYTES;
@@ -176,19 +181,19 @@ impl Inbound {
     }
 
     /// Returns the buffer to the pool if it is empty.
-    pub fn recycle_buffer(&mut self, buffers: &BufferPool) {
+    pub(crate) fn recycle_buffer(&mut self, buffers: &BufferPool) {
         if self.buffer.is_empty() && self.buffer.capacity() > 0 {
             buffers.put(std::mem::take(&mut self.buffer));
         }
     }
 
     /// Reserves memory for the first frame, regardless of the budget.
-    pub fn reserve(&mut self) {
+    pub(crate) fn reserve(&mut self) {
         self.reservation = self.account.budget.as_ref().map(|budget| budget.reserve(self.frame_bytes()));
     }
 
     /// Whether the first frame holds a reservation.
-    pub fn has_reservation(&self) -> bool {
+    pub(crate) fn has_reservation(&self) -> bool {
         self.reservation.is_some()
     }
 
@@ -203,12 +208,12 @@ impl Inbound {
     }
 
     /// Number of buffered bytes not yet returned as frames.
-    pub fn unread(&self) -> usize {
+    pub(crate) fn unread(&self) -> usize {
         self.buffer.len() - self.taken
     }
 
     /// The buffered bytes not yet returned as frames. Used to recognize other protocols.
-    pub fn rest(&self) -> &[u8] {
+    pub(crate) fn rest(&self) -> &[u8] {
         &self.buffer[self.taken..]
     }
 

@@ -14,7 +14,7 @@ const PORT_ATTEMPTS: usize = 8;
 
 /// Queue and buffer sizes for a listener's sockets.
 #[derive(Clone, Copy, Debug)]
-pub struct SocketSizes {
+pub(crate) struct SocketSizes {
     /// Length of the accept queue. `None` binds without listening, until [`rustix::net::listen`] is called.
     pub backlog: Option<i32>,
     /// `socket.receive.buffer.bytes`, or `None` for the kernel's default.
@@ -25,7 +25,7 @@ pub struct SocketSizes {
 
 /// A listener's sockets: one for each address of its host, all on one port.
 #[derive(Debug)]
-pub struct Bound {
+pub(crate) struct Bound {
     pub sockets: Vec<OwnedFd>,
     /// The bound port, chosen by the kernel if 0 was requested.
     pub port: u16,
@@ -35,7 +35,7 @@ pub struct Bound {
 ///
 /// # Errors
 /// Returns a one-line message with the address and the cause.
-pub fn bind_all(host: &str, port: u16, sizes: SocketSizes) -> Result<Bound, String> {
+pub(crate) fn bind_all(host: &str, port: u16, sizes: SocketSizes) -> Result<Bound, String> {
     let mut attempt = 0;
     loop {
         attempt += 1;
@@ -52,7 +52,7 @@ pub fn bind_all(host: &str, port: u16, sizes: SocketSizes) -> Result<Bound, Stri
 ///
 /// # Errors
 /// Like [`bind_all`], because another process may have taken the port meanwhile.
-pub fn begin_listening(socket: &OwnedFd, backlog: i32) -> Result<(), String> {
+pub(crate) fn begin_listening(socket: &OwnedFd, backlog: i32) -> Result<(), String> {
     set_socket_reuseaddr(socket, true).and_then(|()| listen(socket, backlog)).map_err(|errno| {
         match getsockname(socket).and_then(SocketAddr::try_from) {
             Ok(address) => Failure::Address(address, errno).text("", address.port()),

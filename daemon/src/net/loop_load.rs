@@ -1,6 +1,6 @@
 //! [`LoopLoad`]: whether the event loop has time to spare for its connections.
 
-use kq::types::Millis;
+use kq_base::types::Millis;
 use rustix::time::{ClockId, clock_gettime};
 
 /// The time over which the load is measured. A shorter burst is over before a move would help.
@@ -18,7 +18,7 @@ pub(super) struct LoopLoad {
 
 impl LoopLoad {
     /// Call it on the event loop's thread, in every pass.
-    pub fn update(&mut self, now: Millis) {
+    pub(crate) fn update(&mut self, now: Millis) {
         if now - self.began_at < PERIOD_MS {
             return;
         }
@@ -29,7 +29,7 @@ impl LoopLoad {
         *self = LoopLoad { began_at: now, cpu_ms, is_busy };
     }
 
-    pub fn is_busy(&self) -> bool {
+    pub(crate) fn is_busy(&self) -> bool {
         self.is_busy
     }
 }

@@ -1,20 +1,20 @@
 //! Sockets: listeners, the processors that own connections, and connections to other nodes.
 
-pub mod admission;
-pub mod budget;
-pub mod buffer_pool;
-pub mod clients;
-pub mod fd_reserve;
-pub mod inbound;
-pub mod listener;
+pub(crate) mod admission;
+pub(crate) mod budget;
+pub(crate) mod buffer_pool;
+pub(crate) mod clients;
+pub(crate) mod fd_reserve;
+pub(crate) mod inbound;
+pub(crate) mod listener;
 mod loop_load;
-pub mod network;
-pub mod outbound;
-pub mod own_name;
-pub mod peers;
-pub mod processor;
-pub mod read_budget;
+pub(crate) mod network;
+pub(crate) mod outbound;
+pub(crate) mod own_name;
+pub(crate) mod peers;
+pub(crate) mod processor;
+pub(crate) mod read_budget;
 #[cfg(test)]
 mod tls_tests;
-pub mod transport;
-pub mod unsent;
+pub(crate) mod transport;
+pub(crate) mod unsent;

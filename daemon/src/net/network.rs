@@ -11,9 +11,9 @@ use crate::net::budget::MemoryBudget;
 use crate::net::processor::thread::{ProcessorThread, Report};
 use crate::net::processor::{Action, Command, Connection, Event, Place, Processor};
 use crate::runtime::mailbox::Sender;
-use kq::config::BrokerSettings;
-use kq::event::Level;
-use kq::types::{ConnId, Millis};
+use kq_base::event::Level;
+use kq_base::types::{ConnId, Millis};
+use kq_config::BrokerSettings;
 use rustix::event::epoll::EventFlags;
 use rustix::fd::OwnedFd;
 use std::collections::HashMap;
@@ -21,7 +21,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 /// The cores from which threads take work off a busy loop. With fewer, a hand-over costs more than it saves.
-pub const THREAD_CORES_MIN: usize = 3;
+pub(crate) const THREAD_CORES_MIN: usize = 3;
 /// How long a shutdown waits for a thread to send its last responses. It may be stuck on a failed disk.
 const SHUTDOWN_WAIT: Duration = Duration::from_secs(5);
 
@@ -42,7 +42,7 @@ struct Thread {
     connections: usize,
 }
 
-pub struct Network {
+pub(crate) struct Network {
     pub budget: Arc<MemoryBudget>,
     inline: Processor,
     /// They start on demand.
@@ -59,7 +59,7 @@ pub struct Network {
 }
 
 /// The number of cores. `KQD_CORES` lets tests and benchmarks choose the behaviour of a larger or smaller machine.
-pub fn cores() -> usize {
+pub(crate) fn cores() -> usize {
     let chosen = std::env::var("KQD_CORES").ok().and_then(|cores| cores.parse::<usize>().ok());
     chosen.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from)).max(1)
 }
@@ -73,7 +73,12 @@ fn threads_max(settings: &BrokerSettings, cores: usize) -> usize {
 
 impl Network {
     /// `epoll` and `mailbox` are the event loop's.
-    pub fn new(cores: usize, epoll: Arc<OwnedFd>, settings: Arc<BrokerSettings>, mailbox: Sender<Report>) -> Self {
+    pub(crate) fn new(
+        cores: usize,
+        epoll: Arc<OwnedFd>,
+        settings: Arc<BrokerSettings>,
+        mailbox: Sender<Report>,
+    ) -> Self {
         let budget = MemoryBudget::new(settings.queued_max_request_bytes);
         Network {
             inline: Processor::new(Place::Inline { cores }, epoll, Arc::clone(&settings), Arc::clone(&budget)),
@@ -89,14 +94,14 @@ impl Network {
     }
 
     /// Applies new settings. A change of `num.network.threads` moves no connection.
-    pub fn configure(&mut self, settings: &Arc<BrokerSettings>) {
+    pub(crate) fn configure(&mut self, settings: &Arc<BrokerSettings>) {
         self.settings = Arc::clone(settings);
         self.inline.execute(Command::Configure(Arc::clone(settings)));
         self.threads.iter_mut().for_each(|thread| thread.handle.push(Command::Configure(Arc::clone(settings))));
     }
 
     /// Takes a new connection, or one from [`Event::Handshaken`] or [`Network::take_inline`].
-    pub fn add(&mut self, link: Box<Connection>) {
+    pub(crate) fn add(&mut self, link: Box<Connection>) {
         self.forget_owner(link.id);
         match link.admission {
             Admission::Handshake if link.is_client() => self.move_to_thread(link, Kind::ClientHandshakes),
@@ -106,21 +111,21 @@ impl Network {
     }
 
     /// Gives up a connection that is on the event loop.
-    pub fn take_inline(&mut self, id: ConnId) -> Option<Box<Connection>> {
+    pub(crate) fn take_inline(&mut self, id: ConnId) -> Option<Box<Connection>> {
         self.inline.release(id)
     }
 
     /// See [`Processor::has_given_up`].
-    pub fn has_given_up(&self, id: ConnId) -> bool {
+    pub(crate) fn has_given_up(&self, id: ConnId) -> bool {
         self.inline.has_given_up(id)
     }
 
-    pub fn is_inline(&self, id: ConnId) -> bool {
+    pub(crate) fn is_inline(&self, id: ConnId) -> bool {
         !self.owners.contains_key(&id)
     }
 
     /// Passes a command to the connection's owner. A thread gets it with the next [`Network::flush`].
-    pub fn act(&mut self, id: ConnId, action: Action) {
+    pub(crate) fn act(&mut self, id: ConnId, action: Action) {
         let owner =
             if matches!(action, Action::Remove) { self.forget_owner(id) } else { self.owners.get(&id).copied() };
         match owner {
@@ -130,7 +135,7 @@ impl Network {
     }
 
     /// Sends the threads their commands, and writes the responses of the connections on the event loop.
-    pub fn flush(&mut self) {
+    pub(crate) fn flush(&mut self) {
         self.threads.iter_mut().for_each(|thread| thread.handle.flush());
         loop {
             self.inline.flush();
@@ -143,7 +148,7 @@ impl Network {
     }
 
     /// Like [`Network::flush`], and also writes some responses of the readers on the event loop. Call it once in a pass.
-    pub fn end_pass(&mut self) {
+    pub(crate) fn end_pass(&mut self) {
         self.flush();
         if self.inline.flush_readers() {
             self.flush();
@@ -151,27 +156,27 @@ impl Network {
     }
 
     /// How long the event loop may wait.
-    pub fn timeout_ms(&self) -> Option<Millis> {
+    pub(crate) fn timeout_ms(&self) -> Option<Millis> {
         if self.events.is_empty() { self.inline.timeout_ms() } else { Some(0) }
     }
 
-    pub fn begin_pass(&mut self) {
+    pub(crate) fn begin_pass(&mut self) {
         self.inline.begin_pass();
     }
 
     /// Records an event of the loop's epoll.
-    pub fn on_ready(&mut self, id: ConnId, flags: EventFlags) {
+    pub(crate) fn on_ready(&mut self, id: ConnId, flags: EventFlags) {
         self.inline.on_ready(id, flags);
     }
 
     /// Keeps a thread's event for [`Network::receive`].
-    pub fn on_event(&mut self, event: Event) {
+    pub(crate) fn on_event(&mut self, event: Event) {
         self.events.push(event);
     }
 
     /// Reads some ready connections of the event loop, and moves all events into `events`, which must be empty. Returns
     /// whether connections are left.
-    pub fn receive(&mut self, events: &mut Vec<Event>) -> bool {
+    pub(crate) fn receive(&mut self, events: &mut Vec<Event>) -> bool {
         let has_more = self.inline.receive();
         std::mem::swap(&mut self.events, events);
         events.extend(self.inline.take_events());
@@ -179,7 +184,7 @@ impl Network {
     }
 
     /// Adds the processors' counters to `total`.
-    pub fn add_metrics(&self, total: &mut Metrics) {
+    pub(crate) fn add_metrics(&self, total: &mut Metrics) {
         let inline = self.inline.metrics();
         for metrics in self.threads.iter().map(|thread| &thread.handle.metrics).chain([&inline]) {
             total.add_network(&metrics.lock().unwrap_or_else(PoisonError::into_inner));
@@ -187,7 +192,7 @@ impl Network {
     }
 
     /// Sends the last responses and shuts down the write side of every client's connection.
-    pub fn shut_down(&mut self) {
+    pub(crate) fn shut_down(&mut self) {
         let (done, processors) = std::sync::mpsc::channel();
         self.threads.iter_mut().for_each(|thread| thread.handle.shut_down(done.clone()));
         drop(done);

@@ -2,11 +2,11 @@
 //! 127.0.1.1, and the clones of such a machine keep that line.
 
 use kq::broker::Endpoint;
-use kq::config::BrokerSettings;
+use kq_config::BrokerSettings;
 use std::net::{IpAddr, ToSocketAddrs};
 
 /// Resolves the names on a thread, because DNS may be down. `endpoints` has the advertised address of each listener.
-pub fn warn_if_loopback(settings: &BrokerSettings, endpoints: &[Endpoint]) {
+pub(crate) fn warn_if_loopback(settings: &BrokerSettings, endpoints: &[Endpoint]) {
     let bound = settings.listeners.iter().chain(&settings.cluster.controller_listeners).map(|listener| &listener.host);
     // A single broker that listens on all interfaces works under any address of its name.
     let advertised = endpoints.iter().map(|endpoint| &endpoint.host).filter(|_| settings.cluster.is_cluster());

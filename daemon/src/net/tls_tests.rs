@@ -7,9 +7,9 @@ use crate::net::inbound::{Inbound, NextFrame, READ_BYTES_MAX, ReadEnd};
 use crate::net::outbound::{FilePart, Outbound, Part, WriteEnd};
 use crate::net::transport::Transport;
 use crate::tls::{Contexts, Session, client_config};
-use kq::config::BrokerSettings;
-use kq::config::security::{ClientAuth, KeyStore, ListenerSecurity, Secret, TlsSettings, TrustStore};
-use kq::log::{Disk, DiskFile};
+use kq_config::BrokerSettings;
+use kq_config::security::{ClientAuth, KeyStore, ListenerSecurity, Secret, TlsSettings, TrustStore};
+use kq_log::{Disk, DiskFile};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustls::{ClientConnection, ServerConfig, StreamOwned};
@@ -26,7 +26,7 @@ struct Server {
 
 /// A node that has a certificate for `host` and trusts its issuer: its settings, its contexts, and the configuration of
 /// its listener.
-pub fn trusting_node(host: &str) -> (BrokerSettings, Contexts, Arc<ServerConfig>) {
+pub(crate) fn trusting_node(host: &str) -> (BrokerSettings, Contexts, Arc<ServerConfig>) {
     let ca_key = KeyPair::generate().unwrap();
     let key = KeyPair::generate().unwrap();
     let mut ca = CertificateParams::default();

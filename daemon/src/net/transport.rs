@@ -3,20 +3,20 @@
 use crate::tls::Session;
 
 #[derive(Debug)]
-pub enum Transport {
+pub(crate) enum Transport {
     Plaintext,
     Tls(Box<Session>),
 }
 
 impl Transport {
-    pub fn session(&self) -> Option<&Session> {
+    pub(crate) fn session(&self) -> Option<&Session> {
         match self {
             Transport::Plaintext => None,
             Transport::Tls(session) => Some(session),
         }
     }
 
-    pub fn is_handshaking(&self) -> bool {
+    pub(crate) fn is_handshaking(&self) -> bool {
         self.session().is_some_and(Session::is_handshaking)
     }
 }

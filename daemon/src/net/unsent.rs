@@ -1,9 +1,10 @@
 //! Limits unsent responses: the memory of all connections, and what the kernel holds for one.
 
 use crate::runtime::memory;
-use kq::memory::Pool;
+use kq_base::limits::Pool;
 use rustix::fd::{AsRawFd, OwnedFd};
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// Fewer bytes of a connection are not counted, so that small responses touch no shared memory.
 const COUNTED_BYTES_MIN: usize = 16 * 1024;
@@ -14,19 +15,19 @@ static TOTAL_BYTES: AtomicUsize = AtomicUsize::new(0);
 
 /// One connection's part of the total.
 #[derive(Debug, Default)]
-pub struct UnsentBytes(usize);
+pub(crate) struct UnsentBytes(usize);
 
 impl UnsentBytes {
-    pub fn total() -> usize {
+    pub(crate) fn total() -> usize {
         TOTAL_BYTES.load(Relaxed)
     }
 
     /// Whether no more records may be copied into responses.
-    pub fn are_too_many() -> bool {
+    pub(crate) fn are_too_many() -> bool {
         UnsentBytes::total() >= memory::limit().of(Pool::UnsentResponses)
     }
 
-    pub fn set(&mut self, bytes: usize) {
+    pub(crate) fn set(&mut self, bytes: usize) {
         let bytes = if bytes < COUNTED_BYTES_MIN { 0 } else { bytes };
         if bytes != self.0 {
             TOTAL_BYTES.fetch_add(bytes.wrapping_sub(std::mem::replace(&mut self.0, bytes)), Relaxed);
@@ -42,7 +43,7 @@ impl Drop for UnsentBytes {
 
 /// Keeps the kernel from taking megabytes that the link cannot carry yet, so that an empty send queue means that they have left.
 #[allow(unsafe_code, reason = "rustix has no TCP_NOTSENT_LOWAT")]
-pub fn limit_kernel_queue(socket: &OwnedFd) {
+pub(crate) fn limit_kernel_queue(socket: &OwnedFd) {
     let value = std::ptr::from_ref(&KERNEL_QUEUE_BYTES).cast();
     let length = size_of::<libc::c_int>() as libc::socklen_t;
     // SAFETY: the socket is open, and the call reads `length` bytes of a constant. A failure only leaves the queue long.

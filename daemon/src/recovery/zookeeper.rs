@@ -1,11 +1,11 @@
-//! The recovery commands for a broker whose metadata is in ZooKeeper. See [`kq::meta::zookeeper::recovery`].
+//! The recovery commands for a broker whose metadata is in ZooKeeper. See [`kq_meta::zookeeper::recovery`].
 
 use super::{import, metadata_dir, node_dirs, read_with, save_before_recovery};
 use crate::disk::{self, format};
 use crate::zookeeper::BlockingSession;
-use kq::config::{BrokerSettings, ZooKeeperSettings};
-use kq::meta::zookeeper::recovery::{MetadataCopy, Outcome, rejoin};
-use kq::types::NodeId;
+use kq_base::types::NodeId;
+use kq_config::{BrokerSettings, ZooKeeperSettings};
+use kq_meta::zookeeper::recovery::{MetadataCopy, Outcome, rejoin};
 use std::path::Path;
 
 /// The output of `--describe-metadata`.

@@ -1,10 +1,10 @@
 //! Rights on subjects. The ACLs of a topic apply to its subjects, so a producer or consumer needs no further ones.
 
 use crate::http::calls::{LocalNode, LoopHandle};
-use kq::security::acl::{CLUSTER_NAME, Operation, ResourceKind};
-use kq::security::principal::Principal;
 use kq_registry::Error;
 use kq_registry::api::{Access, Right};
+use kq_security::acl::{CLUSTER_NAME, Operation, ResourceKind};
+use kq_security::principal::Principal;
 use std::sync::Arc;
 use tokio::runtime::Handle;
 
@@ -12,14 +12,14 @@ use tokio::runtime::Handle;
 const SUBJECTS_PER_CALL_MAX: usize = 500;
 
 /// The ACLs for one client. Its methods block, and must run on the runtime's blocking pool.
-pub struct Acls {
+pub(crate) struct Acls {
     event_loop: LoopHandle,
     principal: Principal,
     host: String,
 }
 
 impl Acls {
-    pub fn new(event_loop: LoopHandle, principal: Principal, host: String) -> Acls {
+    pub(crate) fn new(event_loop: LoopHandle, principal: Principal, host: String) -> Acls {
         Acls { event_loop, principal, host }
     }
 

@@ -19,21 +19,21 @@ use axum::http::header::{CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use axum::http::request::Parts;
 use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
-use kq::log_message::LogMessage;
-use kq::memory::Pool;
-use kq::security::principal::Principal;
+use kq_base::limits::Pool;
+use kq_base::monitoring::log_message::LogMessage;
 use kq_registry::Error;
 use kq_registry::api::{self, Access, Operation, Outcome, Unrestricted};
 use kq_registry::store::{Record, Registry};
+use kq_security::principal::Principal;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use store::{Append, Position, Snapshot, Store};
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep, timeout};
-pub use topic::TopicSettings;
+pub(crate) use topic::TopicSettings;
 
-pub const LIMITS: Limits = Limits { connections_max: 1024, time_max: Duration::from_secs(60), keep_alive: true };
+pub(crate) const LIMITS: Limits = Limits { connections_max: 1024, time_max: Duration::from_secs(60), keep_alive: true };
 
 /// A schema of the largest size fits with its escapes.
 const BODY_BYTES_MAX: usize = 2 * kq_registry::SCHEMA_BYTES_MAX;
@@ -85,7 +85,7 @@ impl AsRef<[u8]> for CountedBody {
 }
 
 /// Starts following the topic, and returns the routes.
-pub fn start(topic: TopicSettings, logins: Authenticator, event_loop: LoopHandle) -> io::Result<Router> {
+pub(crate) fn start(topic: TopicSettings, logins: Authenticator, event_loop: LoopHandle) -> io::Result<Router> {
     let service = Service {
         authorizer: topic.broker.security.authorizer.is_some().then(|| event_loop.clone()),
         store: Store::start(topic, event_loop)?,

@@ -5,11 +5,11 @@ use super::topic::{Batch, Failure, Leader, Topic, TopicSettings};
 use crate::http::calls::LoopHandle;
 use crate::logging::LogLimit;
 use crate::runtime::thread_pool::spawn_blocking;
-use kq::event::Level;
-use kq::log_message::LogMessage;
-use kq::record::batch::UNPACKED_BYTES_MAX;
-use kq::record::{batches, decode};
-use kq::types::{Epoch, Offset, TopicId};
+use kq_base::event::Level;
+use kq_base::monitoring::log_message::LogMessage;
+use kq_base::record::batch::UNPACKED_BYTES_MAX;
+use kq_base::record::{batches, decode};
+use kq_base::types::{Epoch, Offset, TopicId};
 use kq_registry::store::{Record, Registry};
 use std::io;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
@@ -34,7 +34,7 @@ static OUTAGES: LogLimit = LogLimit::new();
 
 /// The end of the replayed records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Position {
+pub(crate) struct Position {
     /// Counts how often the log has turned out to be another one than before.
     generation: u64,
     offset: Offset,
@@ -42,13 +42,13 @@ pub struct Position {
 
 /// A registry that has replayed every record that was committed before it was asked for.
 #[derive(Clone)]
-pub struct Snapshot {
+pub(crate) struct Snapshot {
     pub registry: Arc<Registry>,
     pub position: Position,
 }
 
 /// The result of one attempt to append.
-pub enum Append {
+pub(crate) enum Append {
     Committed,
     /// Other records are committed at the position, so these never will be.
     Overtaken,
@@ -70,7 +70,7 @@ struct Status {
     awaits_restore: bool,
 }
 
-pub struct Store {
+pub(crate) struct Store {
     jobs: Sender<Job>,
     status: Arc<Mutex<Status>>,
 }
@@ -80,7 +80,7 @@ fn lock(status: &Mutex<Status>) -> MutexGuard<'_, Status> {
 }
 
 impl Store {
-    pub fn start(settings: TopicSettings, event_loop: LoopHandle) -> io::Result<Store> {
+    pub(crate) fn start(settings: TopicSettings, event_loop: LoopHandle) -> io::Result<Store> {
         let (jobs, queue) = mpsc::channel();
         let store = Store { jobs, status: Arc::default() };
         let status = Arc::clone(&store.status);
@@ -94,30 +94,30 @@ impl Store {
     }
 
     /// The registry as far as it has been replayed, unless it is still being loaded.
-    pub fn registry(&self) -> Option<Arc<Registry>> {
+    pub(crate) fn registry(&self) -> Option<Arc<Registry>> {
         lock(&self.status).registry.clone()
     }
 
     /// Why the last attempt to read or write has failed.
-    pub fn problem(&self) -> Option<String> {
+    pub(crate) fn problem(&self) -> Option<String> {
         lock(&self.status).problem.clone()
     }
 
     /// The problem, if waiting will not end it.
-    pub fn refusal(&self) -> Option<String> {
+    pub(crate) fn refusal(&self) -> Option<String> {
         let status = lock(&self.status);
         status.problem.clone().filter(|_| status.awaits_restore)
     }
 
     /// Tries once to replay all committed records.
-    pub async fn catch_up(&self) -> Option<Snapshot> {
+    pub(crate) async fn catch_up(&self) -> Option<Snapshot> {
         let (reply, answer) = oneshot::channel();
         self.jobs.send(Job::CatchUp(reply)).ok()?;
         answer.await.ok()
     }
 
     /// Tries once to append records at a position. Only one change at a time may call this.
-    pub async fn append(&self, at: Position, records: Arc<[Record]>) -> Append {
+    pub(crate) async fn append(&self, at: Position, records: Arc<[Record]>) -> Append {
         let (reply, answer) = oneshot::channel();
         let _ = self.jobs.send(Job::Append(at, records, reply));
         answer.await.unwrap_or(Append::Undecided)
@@ -289,7 +289,7 @@ impl Follower {
         Ok(())
     }
 
-    fn apply(&mut self, bytes: &[u8], leader_epoch: Epoch) -> Result<(), kq::record::RecordError> {
+    fn apply(&mut self, bytes: &[u8], leader_epoch: Epoch) -> Result<(), kq_base::record::RecordError> {
         let Replay { registry, position, epochs, .. } = &mut self.replay;
         for batch in batches(bytes) {
             let (header, batch) = batch?;

@@ -14,12 +14,11 @@ use kq::api::produce::{
 };
 use kq::api::repair_replica::{RepairReplica, RepairReplicaRequest, VERIFY};
 use kq::client::{ClientError, Cluster, Response};
-use kq::config::BrokerSettings;
 use kq::engine::Status;
-use kq::error::ErrorCode;
-use kq::record::{Builder, Codec};
-use kq::types::{Epoch, Offset, TopicId};
-use kq::wire::Records;
+use kq_base::record::{Builder, Codec};
+use kq_base::types::{Epoch, ErrorCode, Offset, TopicId};
+use kq_base::wire::Records;
+use kq_config::BrokerSettings;
 use kq_connect::client::{CallError, Client, ConnectError, Connector, Stream, connect};
 use kq_registry::store::Record;
 use std::collections::BTreeMap;
@@ -43,14 +42,14 @@ const TOPIC_RESOURCE: i8 = 2;
 /// A host and a port.
 type Address = (String, u16);
 
-pub struct TopicSettings {
+pub(crate) struct TopicSettings {
     pub name: String,
     pub broker: Arc<BrokerSettings>,
     /// This broker's advertised inter-broker listener.
     pub own_address: Address,
 }
 
-pub enum Failure {
+pub(crate) enum Failure {
     NotServing,
     /// A later attempt may succeed.
     Transient(String),
@@ -74,7 +73,7 @@ impl From<ClientError> for Failure {
 }
 
 /// The leader of the topic's first partition.
-pub struct Leader {
+pub(crate) struct Leader {
     pub topic_id: TopicId,
     pub epoch: Epoch,
     address: Address,
@@ -83,13 +82,13 @@ pub struct Leader {
 
 impl Leader {
     /// See [`Status::epoch_jumps`].
-    pub fn epoch_jumps(&self) -> i32 {
+    pub(crate) fn epoch_jumps(&self) -> i32 {
         Status::epoch_jumps(self.epoch)
     }
 }
 
 /// The result of a fetch.
-pub enum Batch {
+pub(crate) enum Batch {
     Records(Vec<u8>),
     /// The offset is below the log's start, which is this.
     StartsAt(Offset),
@@ -97,7 +96,7 @@ pub enum Batch {
     Truncated,
 }
 
-pub struct Topic {
+pub(crate) struct Topic {
     settings: TopicSettings,
     event_loop: LoopHandle,
     runtime: &'static Runtime,
@@ -107,12 +106,12 @@ pub struct Topic {
 }
 
 impl Topic {
-    pub fn new(settings: TopicSettings, event_loop: LoopHandle, runtime: &'static Runtime) -> Topic {
+    pub(crate) fn new(settings: TopicSettings, event_loop: LoopHandle, runtime: &'static Runtime) -> Topic {
         Topic { settings, event_loop, runtime, links: BTreeMap::new(), reported: None }
     }
 
     /// Passes a lasting error, or its end, to the node's health.
-    pub fn report(&mut self, error: Option<String>) {
+    pub(crate) fn report(&mut self, error: Option<String>) {
         if error == self.reported {
             return;
         }
@@ -123,7 +122,7 @@ impl Topic {
     }
 
     /// The leader according to this broker's metadata, or `None` if that has no such topic.
-    pub fn find_leader(&mut self) -> Result<Option<Leader>, Failure> {
+    pub(crate) fn find_leader(&mut self) -> Result<Option<Leader>, Failure> {
         let name = self.settings.name.clone();
         let own = self.settings.own_address.clone();
         let topics = Some(vec![MetadataRequestTopic { name: Some(name.as_str().into()), ..Default::default() }]);
@@ -144,12 +143,12 @@ impl Topic {
     }
 
     /// Fails while the missing topic can be restored. An empty registry would make producers write untyped records.
-    pub fn check_not_deleted(&mut self) -> Result<(), Failure> {
+    pub(crate) fn check_not_deleted(&mut self) -> Result<(), Failure> {
         self.ask_node(|status, name| status.check_not_deleted(name))?.map_err(Failure::Permanent)
     }
 
     /// Asks the controller, because this broker's metadata may lag behind the topic's creation.
-    pub fn confirm_missing(&mut self) -> Result<(), Failure> {
+    pub(crate) fn confirm_missing(&mut self) -> Result<(), Failure> {
         match self.create(1, true)?.0 {
             code if code == ErrorCode::TopicAlreadyExists || code.is_retriable() => Err(self.failure(code, None)),
             _ => Ok(()),
@@ -158,7 +157,7 @@ impl Topic {
 
     /// Creates the topic if it is missing, and checks that it keeps its records. It is not created earlier, so that
     /// a mirror or a restore can bring it.
-    pub fn prepare_for_writing(&mut self) -> Result<Leader, Failure> {
+    pub(crate) fn prepare_for_writing(&mut self) -> Result<Leader, Failure> {
         if let Some(why) = self.ask_node(|status, name| status.why_read_only(name))? {
             return Err(Failure::Permanent(why));
         }
@@ -182,7 +181,7 @@ impl Topic {
         let resource = DescribeConfigsResource {
             resource_type: TOPIC_RESOURCE,
             resource_name: name.as_str().into(),
-            configuration_keys: Some(vec![kq::declared!(Topic, "cleanup.policy").into()]),
+            configuration_keys: Some(vec![kq_config::declared!(Topic, "cleanup.policy").into()]),
         };
         let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
         let answer = self.call::<DescribeConfigs>(&leader.address, &request)?;
@@ -198,12 +197,12 @@ impl Topic {
     }
 
     /// See [`Status::end_of_partial_copy`].
-    pub fn end_of_partial_copy(&self) -> Result<Option<Offset>, Failure> {
+    pub(crate) fn end_of_partial_copy(&self) -> Result<Option<Offset>, Failure> {
         self.ask_node(|status, name| status.end_of_partial_copy(name))
     }
 
     /// See [`Status::has_mirror`].
-    pub fn has_mirror(&self) -> Result<bool, Failure> {
+    pub(crate) fn has_mirror(&self) -> Result<bool, Failure> {
         self.ask_node(|status, name| status.has_mirror(name))
     }
 
@@ -216,11 +215,11 @@ impl Topic {
 
     fn create(&mut self, replication_factor: i16, validate_only: bool) -> Result<(ErrorCode, Option<String>), Failure> {
         let configs = [
-            (kq::declared!(Topic, "cleanup.policy"), "compact"),
-            (kq::declared!(Topic, "flush.messages"), "1"),
-            (kq::declared!(Topic, "max.message.bytes"), BATCH_BYTES_MAX),
-            (kq::declared!(Topic, "min.insync.replicas"), if replication_factor > 2 { "2" } else { "1" }),
-            (kq::declared!(Topic, "unclean.leader.election.enable"), "false"),
+            (kq_config::declared!(Topic, "cleanup.policy"), "compact"),
+            (kq_config::declared!(Topic, "flush.messages"), "1"),
+            (kq_config::declared!(Topic, "max.message.bytes"), BATCH_BYTES_MAX),
+            (kq_config::declared!(Topic, "min.insync.replicas"), if replication_factor > 2 { "2" } else { "1" }),
+            (kq_config::declared!(Topic, "unclean.leader.election.enable"), "false"),
         ];
         let config = |(name, value): (&'static str, &'static str)| CreatableTopicConfig {
             name: name.into(),
@@ -240,7 +239,7 @@ impl Topic {
     }
 
     /// The high watermark. Unlike a fetch, this fails while a new leader does not know it yet (KIP-207).
-    pub fn committed_end(&mut self, leader: &Leader) -> Result<Offset, Failure> {
+    pub(crate) fn committed_end(&mut self, leader: &Leader) -> Result<Offset, Failure> {
         self.offset_at(leader, LATEST_OFFSET)
     }
 
@@ -259,7 +258,7 @@ impl Topic {
     }
 
     /// Reads committed batches. With `last_epoch`, the leader first checks that its log has the batch before them.
-    pub fn fetch(
+    pub(crate) fn fetch(
         &mut self,
         leader: &Leader,
         offset: Offset,
@@ -291,7 +290,7 @@ impl Topic {
     }
 
     /// Appends the records as one batch if the log ends at `offset`. Either way, it then has a batch at that offset.
-    pub fn append(&mut self, leader: &Leader, offset: Offset, records: &[Record]) -> Result<(), Failure> {
+    pub(crate) fn append(&mut self, leader: &Leader, offset: Offset, records: &[Record]) -> Result<(), Failure> {
         let mut batch = Builder::new(Codec::None, None);
         let now = wall_us() / 1000;
         records.iter().for_each(|record| batch.push(now, Some(&record.key), record.value.as_deref(), &[]));
@@ -334,7 +333,7 @@ impl Topic {
     }
 
     /// Has the leader check its copy of a batch, which starts the repair.
-    pub fn report_damage(&mut self, leader: &Leader, offset: Offset) {
+    pub(crate) fn report_damage(&mut self, leader: &Leader, offset: Offset) {
         let request = RepairReplicaRequest {
             topic_id: leader.topic_id,
             action: VERIFY,

@@ -8,9 +8,9 @@
 
 use super::client::Client;
 use crate::logging::LogLimit;
-use kq::config::StoreSettings;
-use kq::event::Level;
-use kq::remote::StoreResult;
+use kq_base::event::Level;
+use kq_config::StoreSettings;
+use kq_remote::StoreResult;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
@@ -76,7 +76,7 @@ enum Admission {
 }
 
 impl Cache {
-    pub fn new(client: Arc<Client>, settings: &StoreSettings) -> Cache {
+    pub(crate) fn new(client: Arc<Client>, settings: &StoreSettings) -> Cache {
         Cache {
             client,
             dir: PathBuf::from(&settings.cache_dir),
@@ -89,7 +89,7 @@ impl Cache {
     }
 
     /// Only a sequential read adds chunks, so that an index costs one small request. This blocks on the disk.
-    pub async fn read(
+    pub(crate) async fn read(
         self: &Arc<Self>,
         key: &str,
         object_bytes: u64,
@@ -130,10 +130,10 @@ impl Cache {
     }
 
     /// Starts to download `range` and the bytes after it.
-    pub fn read_ahead(self: &Arc<Self>, key: &str, object_bytes: u64, range: Range<u64>) {
+    pub(crate) fn read_ahead(self: &Arc<Self>, key: &str, object_bytes: u64, range: Range<u64>) {
         let end = range.end.saturating_add(self.read_ahead_bytes).min(object_bytes);
         // Read-ahead pauses while downloads fill their pool, unless one reader's read-ahead is larger.
-        let pool_bytes = crate::runtime::memory::limit().of(kq::memory::Pool::RemoteDownloads) as u64;
+        let pool_bytes = crate::runtime::memory::limit().of(kq_base::limits::Pool::RemoteDownloads) as u64;
         let downloads_max = pool_bytes.max(self.read_ahead_bytes) / self.chunk_bytes;
         for index in self.indexes(&(range.start..end)) {
             let may_add = self.read_ahead_bytes > 0 && self.lock().downloads < downloads_max;
@@ -144,7 +144,7 @@ impl Cache {
         }
     }
 
-    pub fn evict(&self, key: &str) {
+    pub(crate) fn evict(&self, key: &str) {
         let mut state = self.lock();
         state.uses.retain(|(other, _), _| other != key);
         state.release(key, u64::MAX);

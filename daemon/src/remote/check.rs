@@ -1,7 +1,7 @@
 //! The check that a store works and enforces conditional writes, on which the fencing of deposed leaders depends.
 
 use crate::random::Random;
-use kq::remote::{ObjectStore, ObjectVersion, PutMode, StoreError, StoreErrorKind, StoreResult};
+use kq_remote::{ObjectStore, ObjectVersion, PutMode, StoreError, StoreErrorKind, StoreResult};
 
 const PREFIX: &str = "checks/";
 /// How some stores refuse a condition.
@@ -15,7 +15,7 @@ pub(super) enum CheckError {
 }
 
 impl CheckError {
-    pub fn describe(&self, url: &str) -> String {
+    pub(crate) fn describe(&self, url: &str) -> String {
         match self {
             CheckError::CannotFence(why) => format!(
                 "the remote store {url} cannot fence a deposed leader: {why} (hint: upgrade the store, or use one that \

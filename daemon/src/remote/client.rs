@@ -3,8 +3,8 @@
 use super::credentials::{AZURE_VARIABLE, CredentialsFile, select_provider, with_azure_variable};
 use super::transport::Connector;
 use bytes::Bytes;
-use kq::config::{StoreKind, StoreSettings};
-use kq::remote::{StoreError, StoreErrorKind, StoreResult};
+use kq_config::{StoreKind, StoreSettings};
+use kq_remote::{StoreError, StoreErrorKind, StoreResult};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::azure::{AzureAccessKey, AzureConfigKey, AzureCredential, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
@@ -47,7 +47,7 @@ pub(super) struct Client {
 impl Client {
     /// # Errors
     /// Returns a one-line message if an option or a credential file is wrong.
-    pub fn new(settings: &StoreSettings) -> Result<Client, String> {
+    pub(crate) fn new(settings: &StoreSettings) -> Result<Client, String> {
         let settings = &with_azure_variable(settings, &std::env::var(AZURE_VARIABLE).unwrap_or_default())?;
         let failed = |why: String| {
             format!("cannot use the remote store {}: {}", settings.url(), sanitize(&why, &secrets(settings)))
@@ -55,7 +55,7 @@ impl Client {
         build(settings).map(|store| Client::over(store, settings)).map_err(failed)
     }
 
-    pub fn over(store: Box<dyn ObjectStore>, settings: &StoreSettings) -> Client {
+    pub(crate) fn over(store: Box<dyn ObjectStore>, settings: &StoreSettings) -> Client {
         let prefix = if settings.prefix.is_empty() { String::new() } else { format!("{}/", settings.prefix) };
         let mut segment_attributes = Attributes::new();
         if let Some(class) = settings.options.get(STORAGE_CLASS).filter(|_| settings.kind == StoreKind::S3) {
@@ -64,24 +64,24 @@ impl Client {
         Client { store, url: settings.url(), segment_attributes, prefix, secrets: secrets(settings) }
     }
 
-    pub fn path(&self, key: &str) -> StoreResult<Path> {
+    pub(crate) fn path(&self, key: &str) -> StoreResult<Path> {
         Path::parse(format!("{}{key}", self.prefix)).map_err(|error| self.error("use", key, &error.into()))
     }
 
     /// The key of a listed object.
-    pub fn key(&self, path: &Path) -> Option<String> {
+    pub(crate) fn key(&self, path: &Path) -> Option<String> {
         let path: &str = path.as_ref();
         path.strip_prefix(&self.prefix).map(str::to_owned)
     }
 
-    pub async fn read(&self, key: &str, range: Range<u64>) -> StoreResult<Bytes> {
+    pub(crate) async fn read(&self, key: &str, range: Range<u64>) -> StoreResult<Bytes> {
         let path = self.path(key)?;
         let bytes = self.store.get_range(&path, range.clone()).await.map_err(|e| self.error("read", key, &e))?;
         if bytes.len() as u64 == range.end - range.start { Ok(bytes) } else { Err(truncated(key)) }
     }
 
     /// Only the status and the error code of a response are kept, because its body may quote the request's credentials.
-    pub fn error(&self, verb: &str, key: &str, error: &Error) -> StoreError {
+    pub(crate) fn error(&self, verb: &str, key: &str, error: &Error) -> StoreError {
         let causes =
             std::iter::successors(Some(error as &(dyn std::error::Error + 'static)), |error| (*error).source());
         let text = causes.last().map(ToString::to_string).unwrap_or_default();

@@ -5,8 +5,8 @@ use super::check::{self, CheckError};
 use super::client::Client;
 use bytes::Bytes;
 use futures::StreamExt;
-use kq::config::StoreSettings;
-use kq::remote::{ObjectStore, ObjectVersion, PutMode, StoreError, StoreErrorKind, StoreFuture, StoreResult, Upload};
+use kq_config::StoreSettings;
+use kq_remote::{ObjectStore, ObjectVersion, PutMode, StoreError, StoreErrorKind, StoreFuture, StoreResult, Upload};
 use object_store::path::Path;
 use object_store::{Error, GetOptions, MultipartUpload, ObjectStoreExt, PutPayload, UpdateVersion};
 use std::ops::Range;
@@ -27,14 +27,14 @@ pub(super) struct CloudStore {
 }
 
 impl CloudStore {
-    pub fn new(client: Client, settings: &StoreSettings) -> CloudStore {
+    pub(crate) fn new(client: Client, settings: &StoreSettings) -> CloudStore {
         let client = Arc::new(client);
         let cache = Arc::new(Cache::new(Arc::clone(&client), settings));
         CloudStore { client, cache, part_bytes: settings.part_bytes as usize, checked: Some(Arc::default()) }
     }
 
     /// Runs the check unless it has passed. The store may have been down at the start, so every put calls this.
-    pub async fn check_once(&self) -> Result<(), CheckError> {
+    pub(crate) async fn check_once(&self) -> Result<(), CheckError> {
         let Some(checked) = &self.checked else { return Ok(()) };
         let unchecked = CloudStore { checked: None, ..self.clone() };
         checked.get_or_try_init(|| check::run(&unchecked)).await.copied()

@@ -2,8 +2,8 @@
 
 use crate::input::{SECRET_BYTES_MAX, read_text};
 use futures::future::BoxFuture;
-use kq::config::text::Legacy;
-use kq::config::{StoreKind, StoreSettings, parse_properties};
+use kq_config::text::Legacy;
+use kq_config::{StoreKind, StoreSettings, parse_properties};
 use object_store::CredentialProvider;
 use object_store::aws::{AmazonS3ConfigKey as Key, AwsCredential};
 use object_store::azure::AzureConfigKey;
@@ -38,7 +38,7 @@ struct State {
 }
 
 impl CredentialsFile {
-    pub fn open(path: &str) -> Result<CredentialsFile, String> {
+    pub(crate) fn open(path: &str) -> Result<CredentialsFile, String> {
         let state = State { keys: Arc::new(read_keys(path)?), read_at: Instant::now(), is_failing: false };
         Ok(CredentialsFile { path: path.to_owned(), state: Mutex::new(state) })
     }

@@ -6,8 +6,8 @@
 use super::client::truncated;
 use aws_lc_rs::digest::{SHA256, digest};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use kq::config::StoreSettings;
-use kq::remote::{ObjectStore, ObjectVersion, PutMode, StoreError, StoreErrorKind, StoreFuture, StoreResult, Upload};
+use kq_config::StoreSettings;
+use kq_remote::{ObjectStore, ObjectVersion, PutMode, StoreError, StoreErrorKind, StoreFuture, StoreResult, Upload};
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Write};
@@ -35,7 +35,7 @@ pub(super) struct DirectoryStore {
 }
 
 impl DirectoryStore {
-    pub fn new(settings: &StoreSettings) -> DirectoryStore {
+    pub(crate) fn new(settings: &StoreSettings) -> DirectoryStore {
         let lock_wait = Duration::from_millis(settings.request_timeout_ms.unsigned_abs());
         DirectoryStore { root: PathBuf::from(&settings.bucket), lock_wait, is_created: Arc::default() }
     }

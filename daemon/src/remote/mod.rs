@@ -18,9 +18,9 @@ use check::CheckError;
 use client::Client;
 use cloud::CloudStore;
 use directory::DirectoryStore;
-use kq::config::{BrokerSettings, StoreKind, StoreSettings};
-use kq::engine::{RemoteJob, RemoteResult};
-use kq::remote::Store;
+use kq_config::{BrokerSettings, StoreKind, StoreSettings};
+use kq_remote::Store;
+use kq_step::{RemoteJob, RemoteResult};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::sync::mpsc;
@@ -64,7 +64,10 @@ impl RemoteWorkers {
     ///
     /// # Errors
     /// The store's settings are wrong, or it cannot fence a deposed leader.
-    pub fn start(settings: &BrokerSettings, mailbox: Sender<JobOutcome>) -> Result<Option<RemoteWorkers>, String> {
+    pub(crate) fn start(
+        settings: &BrokerSettings,
+        mailbox: Sender<JobOutcome>,
+    ) -> Result<Option<RemoteWorkers>, String> {
         let Some(remote) = &settings.remote else { return Ok(None) };
         let backend = Backend::open(&remote.store)?;
         let url = remote.store.url();
@@ -76,7 +79,7 @@ impl RemoteWorkers {
         Ok(Some(RemoteWorkers { backend, threads: ThreadPool::on_runtime(JOBS_MAX), mailbox }))
     }
 
-    pub fn run(&self, job: RemoteJob) {
+    pub(crate) fn run(&self, job: RemoteJob) {
         let backend = self.backend.clone();
         let mailbox = self.mailbox.clone();
         self.threads.run(move || {

@@ -7,9 +7,9 @@ use super::cloud::CloudStore;
 use super::credentials::{CredentialsFile, RELOAD_INTERVAL, select_provider, with_azure_variable};
 use super::directory::DirectoryStore;
 use super::{Backend, check_settings, check_store};
-use kq::config::{BrokerSettings, StoreSettings, parse_properties};
-use kq::metrics::Sink;
-use kq::remote::{ObjectStore, PutMode, StoreErrorKind, StoreResult};
+use kq_base::monitoring::metrics::Sink;
+use kq_config::{BrokerSettings, StoreSettings, parse_properties};
+use kq_remote::{ObjectStore, PutMode, StoreErrorKind, StoreResult};
 use object_store::ObjectStoreExt;
 use object_store::aws::AmazonS3ConfigKey as Key;
 use object_store::memory::InMemory;
@@ -345,7 +345,7 @@ fn other_readers_do_not_evict_unread_chunks() {
     assert!(reads(&store, 0, 3 * CHUNK, false));
 }
 
-fn open(properties: &str, endpoint: &str) -> kq::remote::Store {
+fn open(properties: &str, endpoint: &str) -> kq_remote::Store {
     Backend::open(&settings(&format!("{properties}\nremote.log.storage.endpoint={endpoint}"))).unwrap().store()
 }
 
@@ -479,7 +479,11 @@ fn the_request_metric_counts_http_requests_and_their_retries() {
     let store = open(S3, &endpoint);
     upload(&*store, "0.segment", b"1");
     let _ = block_on(store.get("0.segment"));
-    let metric = kq::metrics::ALL.iter().copied().find(|metric| metric.name == "kqd_remote_requests_total").unwrap();
+    let metric = kq_base::monitoring::metrics::ALL
+        .iter()
+        .copied()
+        .find(|metric| metric.name == "kqd_remote_requests_total")
+        .unwrap();
     for (operation, requests) in [("copy", "2"), ("fetch", "1")] {
         let mut page = crate::metrics::page::Page::default();
         super::WithSentRequests(&mut page).sample(metric, &[("operation", operation)], 99.0);

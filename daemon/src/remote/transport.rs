@@ -5,7 +5,7 @@ use futures::future::BoxFuture;
 use hyper::body::Body;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{Method, StatusCode};
-use kq::metrics::{Metric, Sink};
+use kq_base::monitoring::metrics::{Metric, Sink};
 use object_store::ClientOptions;
 use object_store::azure::{AzureAuthorizer, AzureCredential};
 use object_store::client::{
@@ -58,7 +58,7 @@ fn count(request: &HttpRequest) {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Connector {
+pub(crate) struct Connector {
     pub timeout: Duration,
     /// Whether writes get a `Content-MD5` header. The library has checksums only for S3.
     pub adds_md5: bool,

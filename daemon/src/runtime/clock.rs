@@ -5,11 +5,11 @@
 //! clock follows `CLOCK_BOOTTIME`, which includes suspend, and slews towards the wall clock by at most an eighth of the
 //! elapsed time. It jumps only if the wall clock is more than a year ahead (the machine booted without the time).
 
-use kq::types::Millis;
+use kq_base::types::Millis;
 use rustix::time::{ClockId, clock_gettime};
 use std::time::Duration;
 
-pub use kq_connect::clock::wall_us;
+pub(crate) use kq_connect::clock::wall_us;
 
 const JUMP_US: i64 = 365 * 24 * 3_600_000_000;
 /// The wall clock is trusted once it has been ahead for this long.
@@ -20,7 +20,7 @@ const DRIFT_WARNING_INTERVAL: Duration = Duration::from_secs(3_600);
 
 /// A monotonic clock that slews towards the wall clock.
 #[derive(Debug)]
-pub struct Clock {
+pub(crate) struct Clock {
     last: Duration,
     now_us: i64,
     wall_us: i64,
@@ -32,12 +32,12 @@ pub struct Clock {
 
 impl Clock {
     /// Creates a clock set to the current wall-clock time.
-    pub fn start() -> Clock {
+    pub(crate) fn start() -> Clock {
         Clock { last: since_boot(), now_us: wall_us(), wall_us: wall_us(), ahead_since: None, warned_at: None }
     }
 
     /// Advances the clock and returns the current time.
-    pub fn now(&mut self) -> Millis {
+    pub(crate) fn now(&mut self) -> Millis {
         let since_boot = since_boot();
         let elapsed = since_boot.saturating_sub(self.last);
         self.last = since_boot;
@@ -50,14 +50,14 @@ impl Clock {
     }
 
     /// Wall-clock time at the last call to [`Clock::now`], in milliseconds since the Unix epoch.
-    pub fn wall(&self) -> Millis {
+    pub(crate) fn wall(&self) -> Millis {
         self.wall_us / 1000
     }
 
     /// The time used to compute the age of records, in milliseconds since the Unix epoch. It is the earlier of the two
     /// clocks, so that records never expire early. Once the wall clock has been ahead for [`STEADY`], it is used
     /// instead, so that records do expire eventually.
-    pub fn retention_time(&self) -> Millis {
+    pub(crate) fn retention_time(&self) -> Millis {
         let is_steady = self.ahead_since.is_some_and(|since| self.last.saturating_sub(since) >= STEADY);
         if is_steady { self.wall_us / 1000 } else { self.now_us.min(self.wall_us) / 1000 }
     }
@@ -91,7 +91,7 @@ impl Clock {
 }
 
 /// Microseconds since boot, for timeouts and latencies outside the core.
-pub fn since_boot_us() -> u64 {
+pub(crate) fn since_boot_us() -> u64 {
     since_boot().as_micros() as u64
 }
 

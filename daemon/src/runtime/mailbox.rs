@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A queue with an eventfd for wakeups. Clones share the same queue.
 #[derive(Debug)]
-pub struct Mailbox<T> {
+pub(crate) struct Mailbox<T> {
     shared: Arc<Shared<T>>,
 }
 
@@ -29,7 +29,7 @@ struct Queue<T> {
 }
 
 /// Posts one kind of message to a [`Mailbox`], without knowing the type of its items.
-pub struct Sender<M>(Arc<PostAll<M>>);
+pub(crate) struct Sender<M>(Arc<PostAll<M>>);
 
 type PostAll<M> = dyn Fn(&mut dyn Iterator<Item = M>) + Send + Sync;
 
@@ -40,12 +40,12 @@ impl<M> Clone for Sender<M> {
 }
 
 impl<M> Sender<M> {
-    pub fn post(&self, message: M) {
+    pub(crate) fn post(&self, message: M) {
         self.post_all(std::iter::once(message));
     }
 
     /// Adds messages, taking the lock and waking the receiver once.
-    pub fn post_all(&self, mut messages: impl Iterator<Item = M>) {
+    pub(crate) fn post_all(&self, mut messages: impl Iterator<Item = M>) {
         (self.0)(&mut messages);
     }
 }
@@ -59,7 +59,7 @@ impl<T> Clone for Mailbox<T> {
 impl<T> Mailbox<T> {
     /// # Errors
     /// Fails if the process is out of file descriptors.
-    pub fn new() -> io::Result<Self> {
+    pub(crate) fn new() -> io::Result<Self> {
         let wake = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
         let queue = Mutex::new(Queue { items: Vec::new(), needs_wakeup: false });
         Ok(Mailbox { shared: Arc::new(Shared { queue, wake }) })
@@ -69,13 +69,13 @@ impl<T> Mailbox<T> {
     ///
     /// # Errors
     /// Any error of `epoll_ctl`.
-    pub fn register(&self, epoll: &OwnedFd, token: u64) -> io::Result<()> {
+    pub(crate) fn register(&self, epoll: &OwnedFd, token: u64) -> io::Result<()> {
         // With edge triggering, each write is an event, and the counter need not be read.
         Ok(epoll::add(epoll, &self.shared.wake, EventData::new_u64(token), EventFlags::IN | EventFlags::ET)?)
     }
 
     /// A sender whose messages `wrap` turns into items. `wrap` may run under the queue's lock.
-    pub fn sender<M: 'static>(&self, wrap: impl Fn(M) -> T + Send + Sync + 'static) -> Sender<M>
+    pub(crate) fn sender<M: 'static>(&self, wrap: impl Fn(M) -> T + Send + Sync + 'static) -> Sender<M>
     where
         T: Send + 'static,
     {
@@ -83,12 +83,12 @@ impl<T> Mailbox<T> {
         Sender(Arc::new(move |messages: &mut dyn Iterator<Item = M>| mailbox.post_all(messages.map(&wrap))))
     }
 
-    pub fn post(&self, item: T) {
+    pub(crate) fn post(&self, item: T) {
         self.post_all(std::iter::once(item));
     }
 
     /// Adds items, waking the receiver once.
-    pub fn post_all(&self, more: impl IntoIterator<Item = T>) {
+    pub(crate) fn post_all(&self, more: impl IntoIterator<Item = T>) {
         let mut more = more.into_iter().peekable();
         if more.peek().is_none() {
             return;
@@ -106,14 +106,14 @@ impl<T> Mailbox<T> {
     }
 
     /// Whether the queue is empty. If so, the next post wakes the receiver.
-    pub fn may_sleep(&self) -> bool {
+    pub(crate) fn may_sleep(&self) -> bool {
         let mut queue = self.lock();
         queue.needs_wakeup = queue.items.is_empty();
         queue.needs_wakeup
     }
 
     /// Moves all items into `out`, which must be empty. The allocation of `out` is reused for later items.
-    pub fn take(&self, out: &mut Vec<T>) {
+    pub(crate) fn take(&self, out: &mut Vec<T>) {
         debug_assert!(out.is_empty());
         let mut queue = self.lock();
         queue.needs_wakeup = false;

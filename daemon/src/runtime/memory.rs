@@ -1,6 +1,6 @@
 //! The memory that this process may use, and the memory that it uses.
 
-use kq::memory::MemoryLimit;
+use kq_base::limits::MemoryLimit;
 use std::fs::{File, read_to_string};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -17,17 +17,17 @@ static LIMIT: LazyLock<MemoryLimit> = LazyLock::new(|| {
 static STATM: LazyLock<Option<File>> = LazyLock::new(|| File::open("/proc/self/statm").ok());
 
 /// The lowest limit of the process's cgroup and its parents, or else the machine's memory. It is read once.
-pub fn limit() -> MemoryLimit {
+pub(crate) fn limit() -> MemoryLimit {
     *LIMIT
 }
 
 /// Whether the kernel may swap the process out at its limit, instead of killing it.
-pub fn may_swap() -> bool {
+pub(crate) fn may_swap() -> bool {
     machine_bytes("SwapTotal:").is_some_and(|bytes| bytes > 0) && CGROUPS.allows_swap()
 }
 
 /// The resident memory without the page cache, or 0 if that is unknown.
-pub fn used_bytes() -> u64 {
+pub(crate) fn used_bytes() -> u64 {
     let read = || {
         let mut buffer = [0; 128];
         let length = STATM.as_ref()?.read_at(&mut buffer, 0).ok()?;

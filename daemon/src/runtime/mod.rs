@@ -1,8 +1,8 @@
 //! The clock, timers, worker threads, and the mailbox through which they report.
 
-pub mod clock;
-pub mod mailbox;
-pub mod memory;
-pub mod poller;
-pub mod thread_pool;
-pub mod timers;
+pub(crate) mod clock;
+pub(crate) mod mailbox;
+pub(crate) mod memory;
+pub(crate) mod poller;
+pub(crate) mod thread_pool;
+pub(crate) mod timers;

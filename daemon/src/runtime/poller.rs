@@ -1,6 +1,6 @@
 //! An epoll instance with its buffer of events.
 
-use kq::types::Millis;
+use kq_base::types::Millis;
 use rustix::event::Timespec;
 use rustix::event::epoll::{self, CreateFlags, Event, EventFlags};
 use rustix::fd::OwnedFd;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// Maximum number of events per `epoll_wait` call.
 const EVENTS_MAX: usize = 512;
 
-pub struct Poller {
+pub(crate) struct Poller {
     epoll: Arc<OwnedFd>,
     ready: Vec<(u64, EventFlags)>,
 }
@@ -20,12 +20,12 @@ pub struct Poller {
 impl Poller {
     /// # Errors
     /// Fails if the process is out of file descriptors.
-    pub fn new() -> io::Result<Poller> {
+    pub(crate) fn new() -> io::Result<Poller> {
         Ok(Poller { epoll: Arc::new(epoll::create(CreateFlags::CLOEXEC)?), ready: Vec::new() })
     }
 
     /// The descriptor with which sources are registered.
-    pub fn epoll(&self) -> Arc<OwnedFd> {
+    pub(crate) fn epoll(&self) -> Arc<OwnedFd> {
         Arc::clone(&self.epoll)
     }
 
@@ -33,7 +33,7 @@ impl Poller {
     ///
     /// # Errors
     /// Any error of `epoll_wait` except an interruption.
-    pub fn wait(&mut self, timeout_ms: Option<Millis>) -> io::Result<impl Iterator<Item = (u64, EventFlags)>> {
+    pub(crate) fn wait(&mut self, timeout_ms: Option<Millis>) -> io::Result<impl Iterator<Item = (u64, EventFlags)>> {
         // Older kernels take at most `i32::MAX` milliseconds.
         let timeout = timeout_ms.map(|ms| ms.min(i32::MAX.into()));
         let timeout = timeout.map(|ms| Timespec { tv_sec: ms / 1000, tv_nsec: (ms % 1000) * 1_000_000 });

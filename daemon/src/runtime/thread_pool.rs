@@ -4,12 +4,11 @@
 //! of each kind keeps one that hangs from taking the threads of the others.
 
 use std::collections::VecDeque;
-use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 const LINGER: Duration = Duration::from_secs(5);
 
@@ -17,7 +16,7 @@ type Job = Box<dyn FnOnce() + Send>;
 
 /// A job queue with a bounded number of threads. Clones share the same pool.
 #[derive(Clone)]
-pub struct ThreadPool {
+pub(crate) struct ThreadPool {
     shared: Arc<Shared>,
 }
 
@@ -46,12 +45,12 @@ impl Shared {
 
 impl ThreadPool {
     /// Creates a pool with no threads yet. `name` is the thread name shown by `top -H`.
-    pub fn new(name: &str, threads_max: usize) -> ThreadPool {
+    pub(crate) fn new(name: &str, threads_max: usize) -> ThreadPool {
         ThreadPool::with_name(Some(name.to_owned()), threads_max)
     }
 
     /// Creates a pool that borrows the tokio runtime's blocking threads. The first job starts the runtime.
-    pub fn on_runtime(threads_max: usize) -> ThreadPool {
+    pub(crate) fn on_runtime(threads_max: usize) -> ThreadPool {
         ThreadPool::with_name(None, threads_max)
     }
 
@@ -67,12 +66,12 @@ impl ThreadPool {
     }
 
     /// Changes the thread limit. Existing threads exit only when they become idle.
-    pub fn set_thread_limit(&self, threads_max: usize) {
+    pub(crate) fn set_thread_limit(&self, threads_max: usize) {
         self.shared.threads_max.store(threads_max.max(1), Ordering::Relaxed);
     }
 
     /// Runs `job` on a pool thread, or on the calling thread if the pool has none and cannot spawn one.
-    pub fn run(&self, job: impl FnOnce() + Send + 'static) {
+    pub(crate) fn run(&self, job: impl FnOnce() + Send + 'static) {
         let mut state = self.shared.lock();
         state.jobs.push_back(Box::new(job));
         if state.waiting >= state.jobs.len() || state.threads >= self.shared.threads_max.load(Ordering::Relaxed) {
@@ -101,7 +100,7 @@ impl ThreadPool {
     }
 
     /// Waits until nothing is queued or running.
-    pub fn drain(&self) {
+    pub(crate) fn drain(&self) {
         let mut state = self.shared.lock();
         while !state.jobs.is_empty() || state.running > 0 {
             state = self.shared.idle.wait(state).unwrap_or_else(PoisonError::into_inner);
@@ -113,7 +112,7 @@ impl ThreadPool {
 ///
 /// # Errors
 /// The runtime or a thread cannot be started. The job then never runs.
-pub fn spawn_blocking(job: impl FnOnce() + Send + 'static) -> io::Result<()> {
+pub(crate) fn spawn_blocking(job: impl FnOnce() + Send + 'static) -> io::Result<()> {
     fn take<T>(slot: &Mutex<Option<T>>) -> Option<T> {
         slot.lock().unwrap_or_else(PoisonError::into_inner).take()
     }

@@ -1,6 +1,6 @@
 //! The daemon's timers. There is no periodic tick: a timer exists only while something is waiting for it.
 
-use kq::types::Millis;
+use kq_base::types::Millis;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
@@ -9,7 +9,7 @@ const PURGE_THRESHOLD: usize = 4096;
 
 /// Pending timers, earliest first. `T` is the action to take.
 #[derive(Debug)]
-pub struct Timers<T>(BinaryHeap<Reverse<(Millis, T)>>);
+pub(crate) struct Timers<T>(BinaryHeap<Reverse<(Millis, T)>>);
 
 impl<T: Ord> Default for Timers<T> {
     fn default() -> Self {
@@ -18,24 +18,24 @@ impl<T: Ord> Default for Timers<T> {
 }
 
 impl<T: Ord> Timers<T> {
-    pub fn add(&mut self, at: Millis, timer: T) {
+    pub(crate) fn add(&mut self, at: Millis, timer: T) {
         self.0.push(Reverse((at, timer)));
     }
 
     /// Removes the timers of closed connections once enough have accumulated. `open` connections remain.
-    pub fn purge(&mut self, open: usize, is_needed: impl Fn(&T) -> bool) {
+    pub(crate) fn purge(&mut self, open: usize, is_needed: impl Fn(&T) -> bool) {
         if self.0.len() > 3 * open + PURGE_THRESHOLD {
             self.0.retain(|Reverse((_, timer))| is_needed(timer));
         }
     }
 
     /// The earliest deadline.
-    pub fn next(&self) -> Option<Millis> {
+    pub(crate) fn next(&self) -> Option<Millis> {
         self.0.peek().map(|Reverse((at, _))| *at)
     }
 
     /// Removes and returns an expired timer.
-    pub fn take(&mut self, now: Millis) -> Option<T> {
+    pub(crate) fn take(&mut self, now: Millis) -> Option<T> {
         if self.next()? > now {
             return None;
         }

@@ -7,12 +7,12 @@ mod otlp;
 use crate::logging::LogLimit;
 use crate::metrics::page::Page;
 use crate::oauth::{async_http_client, with_causes};
-use kq::config::BrokerSettings;
-use kq::config::security::EndpointOptions;
-use kq::engine::TelemetryPush;
-use kq::event::Level;
-use kq::log_message::LogMessage;
-use kq::record::compress::decompress;
+use kq_base::event::Level;
+use kq_base::monitoring::log_message::LogMessage;
+use kq_base::record::compress::decompress;
+use kq_config::BrokerSettings;
+use kq_config::security::EndpointOptions;
+use kq_step::TelemetryPush;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
 use reqwest::{Client, Response, Url};
 use std::sync::Arc;
@@ -44,7 +44,7 @@ struct Drops {
     limit: LogLimit,
 }
 
-pub struct Exporter {
+pub(crate) struct Exporter {
     collector: Arc<Collector>,
     queue: UnboundedSender<TelemetryPush>,
 }
@@ -58,7 +58,7 @@ struct Collector {
 
 impl Exporter {
     /// Returns `None` if no collector is configured. It does not connect, so a broker starts without its collector.
-    pub fn start(settings: &BrokerSettings) -> Result<Option<Exporter>, String> {
+    pub(crate) fn start(settings: &BrokerSettings) -> Result<Option<Exporter>, String> {
         let Some(endpoint) = &settings.otlp_endpoint else { return Ok(None) };
         let mut url =
             Url::parse(endpoint).map_err(|error| format!("telemetry.otlp.endpoint is not a valid URL: {error}"))?;
@@ -84,9 +84,9 @@ impl Exporter {
     }
 
     /// Queues a push, or drops it if the queue is full.
-    pub fn export(&self, push: TelemetryPush) {
+    pub(crate) fn export(&self, push: TelemetryPush) {
         let bytes = charged_bytes(&push);
-        let bytes_max = crate::runtime::memory::limit().of(kq::memory::Pool::TelemetryQueue);
+        let bytes_max = crate::runtime::memory::limit().of(kq_base::limits::Pool::TelemetryQueue);
         if self.collector.queued_bytes.load(Ordering::Relaxed) + bytes > bytes_max {
             return QUEUE_FULL.record(|message| message.field("limit_bytes", bytes_max));
         }
@@ -96,7 +96,7 @@ impl Exporter {
     }
 }
 
-pub fn add_metrics(page: &mut Page) {
+pub(crate) fn add_metrics(page: &mut Page) {
     page.counter("kqd_telemetry_forwarded_total", "Pushes of client metrics that the collector has accepted.")
         .add(&[], FORWARDED.load(Ordering::Relaxed) as f64);
     let family = page.counter("kqd_telemetry_dropped_total", "Pushes of client metrics that were dropped, by reason.");

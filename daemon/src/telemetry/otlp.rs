@@ -1,7 +1,7 @@
 //! Adds resource attributes to OTLP `MetricsData`, which has the same encoding as a collector's
 //! `ExportMetricsServiceRequest`. Only the outer messages are read, and the metrics are copied as they are.
 
-use kq::wire::{Reader, Writer};
+use kq_base::wire::{Reader, Writer};
 
 /// `MetricsData.resource_metrics`.
 const RESOURCE_METRICS: u32 = 1;
@@ -30,7 +30,11 @@ const FIXED_32: u32 = 5;
 /// Gives each resource the `attributes`, in place of any that the client has sent under their names.
 ///
 /// The Java client repeats its resource for every metric, so neighbours with the same resource are merged.
-pub fn with_attributes(metrics: &[u8], attributes: &[(&str, String)], max_bytes: usize) -> Result<Vec<u8>, String> {
+pub(crate) fn with_attributes(
+    metrics: &[u8],
+    attributes: &[(&str, String)],
+    max_bytes: usize,
+) -> Result<Vec<u8>, String> {
     let added: Vec<u8> = attributes.iter().flat_map(|(name, value)| attribute(name, value)).collect();
     let mut merged: Vec<Vec<u8>> = Vec::new();
     let mut previous = None;
@@ -60,7 +64,7 @@ pub fn with_attributes(metrics: &[u8], attributes: &[(&str, String)], max_bytes:
 }
 
 /// The number of rejected data points and the message in a collector's response, if it has either.
-pub fn partial_success(response: &[u8]) -> Option<(u32, String)> {
+pub(crate) fn partial_success(response: &[u8]) -> Option<(u32, String)> {
     let partial = last_field(response, PARTIAL_SUCCESS).ok()?;
     let message = String::from_utf8_lossy(last_field(partial, ERROR_MESSAGE).ok()?).into_owned();
     let mut reader = Reader::new(partial);

@@ -2,13 +2,13 @@
 
 use super::security::{acls, explain};
 use super::{close, connect_to, fault, runtime, send};
-use kq::config::ZooKeeperSettings;
-use kq::config::security::ZooKeeperSecurity;
-use kq::event::{ZkError, ZkRequest, ZkResponse};
+use kq_base::event::{ZkError, ZkRequest, ZkResponse};
+use kq_config::ZooKeeperSettings;
+use kq_config::security::ZooKeeperSecurity;
 use tokio::runtime::Runtime;
 use zookeeper_client::{Acls, Client};
 
-pub struct BlockingSession {
+pub(crate) struct BlockingSession {
     runtime: &'static Runtime,
     client: Client,
     acls: Acls<'static>,
@@ -19,7 +19,7 @@ impl BlockingSession {
     ///
     /// # Errors
     /// Returns a one-line message if ZooKeeper is unreachable.
-    pub fn open(settings: &ZooKeeperSettings, security: &ZooKeeperSecurity) -> Result<BlockingSession, String> {
+    pub(crate) fn open(settings: &ZooKeeperSettings, security: &ZooKeeperSecurity) -> Result<BlockingSession, String> {
         let runtime = runtime()?;
         let client = runtime
             .block_on(connect_to(settings, security, None))
@@ -28,14 +28,14 @@ impl BlockingSession {
     }
 
     /// Sends a request and waits for its response.
-    pub fn call(&self, request: ZkRequest) -> Result<ZkResponse, ZkError> {
+    pub(crate) fn call(&self, request: ZkRequest) -> Result<ZkResponse, ZkError> {
         self.runtime.block_on(async {
             let response = send(&self.client, self.acls, request).expect("the session has begun");
             response.await.result.map_err(fault)
         })
     }
 
-    pub fn close(self) {
+    pub(crate) fn close(self) {
         self.runtime.block_on(close(self.client));
     }
 }

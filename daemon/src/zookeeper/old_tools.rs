@@ -4,8 +4,8 @@
 use super::RETRY_BACKOFF;
 use crate::logging::LogLimit;
 use futures::future::join_all;
-use kq::event::Level;
-use kq::log_message::LogMessage;
+use kq_base::event::Level;
+use kq_base::monitoring::log_message::LogMessage;
 use std::collections::BTreeSet;
 use zookeeper_client::{Client, Error};
 
@@ -28,7 +28,7 @@ const LEAVES: [&str; 2] = ["/admin/reassign_partitions", "/admin/preferred_repli
 static IGNORED_ZNODES: LogLimit = LogLimit::new();
 
 /// Logs each such znode once, including those that exist already. Never completes: it is dropped with its session.
-pub async fn watch(client: &Client) {
+pub(crate) async fn watch(client: &Client) {
     join_all(PARENTS.into_iter().chain(LEAVES).map(|path| watch_path(client, path))).await;
     std::future::pending().await
 }

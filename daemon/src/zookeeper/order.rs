@@ -6,7 +6,7 @@ use std::task::Poll;
 
 /// `FuturesUnordered` polls its futures in the order in which they were added or woken. A response that arrives before
 /// its future's first poll would overtake earlier ones, so that future goes to the end of the queue once.
-pub fn after_earlier_responses<'c, T: Send + 'c>(mut response: BoxFuture<'c, T>) -> BoxFuture<'c, T> {
+pub(crate) fn after_earlier_responses<'c, T: Send + 'c>(mut response: BoxFuture<'c, T>) -> BoxFuture<'c, T> {
     let mut is_first_poll = true;
     let mut early: Option<T> = None;
     Box::pin(poll_fn(move |context| {

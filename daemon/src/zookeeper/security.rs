@@ -5,11 +5,11 @@ use crate::{kerberos, tls};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::join_all;
-use kq::config::ZooKeeperSettings;
-use kq::config::listener::split_host_port;
-use kq::config::security::{TlsSettings, ZooKeeperSecurity};
-use kq::meta::zookeeper::CLUSTER_ID;
+use kq_config::ZooKeeperSettings;
+use kq_config::listener::split_host_port;
+use kq_config::security::{TlsSettings, ZooKeeperSecurity};
 use kq_connect::client;
+use kq_meta::zookeeper::CLUSTER_ID;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::ParsedCertificate;
 use std::collections::BTreeMap;
@@ -116,7 +116,7 @@ fn pem(label: &str, der: &[u8]) -> String {
 
 /// The reason why the TLS handshake with the first reachable server fails, if it does. The library reports only a lost
 /// connection.
-pub fn tls_failure(settings: &ZooKeeperSettings, security: &ZooKeeperSecurity) -> Option<String> {
+pub(crate) fn tls_failure(settings: &ZooKeeperSettings, security: &ZooKeeperSecurity) -> Option<String> {
     let connector = client::Connector::with_tls(tls::webpki_client_config(security.tls.as_ref()?).ok()?);
     let (server, host, tcp) = settings.servers.iter().find_map(|server| {
         let (host, port) = split_host_port(server)?;
@@ -130,7 +130,7 @@ pub fn tls_failure(settings: &ZooKeeperSettings, security: &ZooKeeperSecurity) -
 }
 
 /// The error, with a hint if the security settings or the server's version are its cause.
-pub fn explain(error: &Error) -> String {
+pub(crate) fn explain(error: &Error) -> String {
     if let Some(why) = kerberos::zookeeper_failure() {
         return why;
     }
@@ -149,13 +149,13 @@ pub fn explain(error: &Error) -> String {
 
 /// The ACL of new znodes. Unlike Kafka's, a restricted znode is not world-readable, because the metadata log holds
 /// SCRAM credentials.
-pub fn acls(security: &ZooKeeperSecurity) -> Acls<'static> {
+pub(crate) fn acls(security: &ZooKeeperSecurity) -> Acls<'static> {
     if security.set_acl { Acls::creator_all() } else { Acls::anyone_all() }
 }
 
 /// Restricts those of kq's znodes that are open to everybody to this session's identity. Every start does this, so the
 /// last restart of a rolling change covers the znodes that the other nodes have created in the meantime.
-pub async fn restrict_znodes(client: &Client, has_chroot: bool) -> Result<(), Error> {
+pub(crate) async fn restrict_znodes(client: &Client, has_chroot: bool) -> Result<(), Error> {
     for path in has_chroot.then_some("/").into_iter().chain(SINGLE_ZNODES) {
         restrict(client, path).await?;
     }
@@ -199,7 +199,7 @@ async fn restrict(client: &Client, path: &str) -> Result<i32, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::config::security::{KeyStore, Secret, TrustStore};
+    use kq_config::security::{KeyStore, Secret, TrustStore};
 
     #[test]
     fn the_stores_reach_the_library_and_a_broken_one_is_an_error() {

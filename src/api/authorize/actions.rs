@@ -4,8 +4,8 @@ use super::{Authorize, Verdict};
 use crate::api::heal_cluster::{DESCRIBE, HealCluster, HealClusterResponse};
 use crate::api::manage_switch::{self, ManageSwitch, ManageSwitchResponse};
 use crate::broker::Access;
-use crate::error::ErrorCode;
-use crate::security::acl::Operation;
+use kq_base::types::ErrorCode;
+use kq_security::acl::Operation;
 
 impl Authorize for HealCluster {
     fn authorize<'a>(access: &Access<'_>, _: i16, request: &mut Self::Request<'a>) -> Verdict<Self::Response<'a>> {

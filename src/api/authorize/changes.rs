@@ -36,8 +36,8 @@ use crate::api::transfer_quorum_leader::TransferQuorumLeader;
 use crate::api::unregister_broker::UnregisterBroker;
 use crate::api::update_features::UpdateFeatures;
 use crate::broker::security::Quoted;
-use crate::security::acl::{MATCH, Operation, PatternType, Permission, ResourceKind};
-use crate::wire::Message;
+use kq_base::wire::Message;
+use kq_security::acl::{MATCH, Operation, PatternType, Permission, ResourceKind};
 
 /// Maximum number of items that one list in an entry names. The rest are counted.
 const ITEMS_MAX: usize = 1_000;

@@ -70,10 +70,10 @@ use crate::api::write_txn_markers::{
     WriteTxnMarkersResponse,
 };
 use crate::broker::Access;
-use crate::error::ErrorCode;
-use crate::security::acl::Operation::{Alter, AlterConfigs, ClusterAction, Describe, DescribeConfigs};
-use crate::security::acl::{CLUSTER_NAME, ResourceKind};
-use crate::wire::Str;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
+use kq_security::acl::Operation::{Alter, AlterConfigs, ClusterAction, Describe, DescribeConfigs};
+use kq_security::acl::{CLUSTER_NAME, ResourceKind};
 use std::collections::BTreeSet;
 
 const DENIED: i16 = ErrorCode::ClusterAuthorizationFailed as i16;

@@ -8,9 +8,9 @@ use crate::api::describe_configs::{DescribeConfigs, DescribeConfigsResponse, Des
 use crate::api::incremental_alter_configs::{self, IncrementalAlterConfigs, IncrementalAlterConfigsResponse};
 use crate::api::loggers::BROKER_LOGGER;
 use crate::broker::Access;
-use crate::error::ErrorCode;
-use crate::meta::ResourceType;
-use crate::security::acl::{Operation, ResourceKind};
+use kq_base::types::ErrorCode;
+use kq_meta::ResourceType;
+use kq_security::acl::{Operation, ResourceKind};
 
 /// The error for a denied config resource. Brokers, loggers, client metrics and unknown types belong to the cluster.
 fn denial(access: &Access<'_>, operation: Operation, resource_type: i8, name: &str) -> Option<ErrorCode> {

@@ -3,8 +3,8 @@
 use super::{Authorize, Verdict};
 use crate::api::create_delegation_token::{CreateDelegationToken, refusal};
 use crate::broker::Access;
-use crate::error::ErrorCode;
-use crate::security::acl::{Operation, ResourceKind};
+use kq_base::types::ErrorCode;
+use kq_security::acl::{Operation, ResourceKind};
 
 impl Authorize for CreateDelegationToken {
     fn authorize<'a>(access: &Access<'_>, _: i16, request: &mut Self::Request<'a>) -> Verdict<Self::Response<'a>> {

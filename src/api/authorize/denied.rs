@@ -1,7 +1,7 @@
 //! Removes the denied items from a request, and merges their errors into the handler's response.
 
-use crate::error::ErrorCode;
-use crate::wire::Str;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Str;
 use std::collections::BTreeSet;
 
 /// The response entries of denied items, each with the number of allowed items before it. It allocates only if an item
@@ -10,7 +10,7 @@ pub(super) struct Denied<R>(Vec<(usize, R)>);
 
 impl<R> Denied<R> {
     /// Removes the items for which `denial` returns a response entry.
-    pub fn remove<T>(items: &mut Vec<T>, mut denial: impl FnMut(&T) -> Option<R>) -> Denied<R> {
+    pub(crate) fn remove<T>(items: &mut Vec<T>, mut denial: impl FnMut(&T) -> Option<R>) -> Denied<R> {
         let mut entries = Vec::new();
         let mut allowed = 0;
         items.retain(|item| match denial(item) {
@@ -27,7 +27,7 @@ impl<R> Denied<R> {
     }
 
     /// Removes the names that are not allowed. Each gets one entry, so that repeats cannot inflate the response.
-    pub fn remove_names(
+    pub(crate) fn remove_names(
         names: &mut Vec<Str<'_>>,
         is_allowed: impl Fn(&str) -> bool,
         entry: impl Fn(Str<'static>) -> R,
@@ -38,16 +38,16 @@ impl<R> Denied<R> {
         Denied(distinct.map(|(position, name)| (position, entry(name.into()))).collect())
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub fn into_entries(self) -> Vec<R> {
+    pub(crate) fn into_entries(self) -> Vec<R> {
         self.0.into_iter().map(|(_, entry)| entry).collect()
     }
 
     /// Inserts the entries among the handler's results, in the order of the request.
-    pub fn restore(self, results: &mut Vec<R>) {
+    pub(crate) fn restore(self, results: &mut Vec<R>) {
         let mut handled = std::mem::take(results).into_iter();
         let mut taken = 0;
         for (position, entry) in self.0 {

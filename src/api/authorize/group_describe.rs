@@ -5,8 +5,8 @@ use super::groups::{GROUP_DENIED, TOPIC_DENIED, group_operations};
 use super::{Authorize, Verdict, amend};
 use crate::api::{consumer_group_describe, share_group_describe, streams_group_describe};
 use crate::broker::Access;
-use crate::security::acl::Operation::Describe;
-use crate::security::acl::ResourceKind::{Group, Topic};
+use kq_security::acl::Operation::Describe;
+use kq_security::acl::ResourceKind::{Group, Topic};
 
 const HIDDEN_TOPICS: &str = "The group has described topic(s) that the client is not authorized to describe.";
 const HIDDEN_STREAMS_TOPICS: &str = "The described group uses topics that the client is not authorized to describe.";

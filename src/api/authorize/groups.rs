@@ -3,17 +3,16 @@
 use super::denied::{Denied, message, owned, verdict};
 use super::{Authorize, Verdict, amend};
 use crate::api::consumer_group_heartbeat::{ConsumerGroupHeartbeat, ConsumerGroupHeartbeatResponse};
-use crate::api::delete_groups::DeleteGroups;
-use crate::api::delete_groups::{DeletableGroupResult, DeleteGroupsResponse};
+use crate::api::delete_groups::{DeletableGroupResult, DeleteGroups, DeleteGroupsResponse};
 use crate::api::describe_groups::{self, DescribeGroups, DescribeGroupsResponse};
 use crate::api::find_coordinator::{self, Coordinator, FindCoordinator, FindCoordinatorResponse, error_coordinator};
 use crate::api::heartbeat::{Heartbeat, HeartbeatResponse};
 use crate::api::join_group::{JoinGroup, JoinGroupResponse};
 use crate::api::leave_group::{LeaveGroup, LeaveGroupResponse};
 use crate::api::list_groups::ListGroups;
-use crate::api::offset_commit::OffsetCommitRequestTopic;
 use crate::api::offset_commit::{
-    OffsetCommit, OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+    OffsetCommit, OffsetCommitRequestTopic, OffsetCommitResponse, OffsetCommitResponsePartition,
+    OffsetCommitResponseTopic,
 };
 use crate::api::offset_delete::{
     OffsetDelete, OffsetDeleteResponse, OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
@@ -25,10 +24,9 @@ use crate::api::offset_fetch::{
 };
 use crate::api::sync_group::{SyncGroup, SyncGroupResponse};
 use crate::broker::Access;
-use crate::error::ErrorCode;
-use crate::security::acl::Operation::{ClusterAction, Delete, Describe, Read};
-use crate::security::acl::ResourceKind::{Group, Topic, TransactionalId};
-use crate::types::Uuid;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_security::acl::Operation::{ClusterAction, Delete, Describe, Read};
+use kq_security::acl::ResourceKind::{Group, Topic, TransactionalId};
 
 pub(super) const GROUP_DENIED: ErrorCode = ErrorCode::GroupAuthorizationFailed;
 pub(super) const TOPIC_DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;

@@ -25,13 +25,13 @@ use super::sasl_handshake::SaslHandshake;
 use super::{Api, Context, Frame};
 use crate::broker::security::{Amendment, Forwarded, Origin, PendingAmendment, Quoted, UNKNOWN_HOST};
 use crate::broker::{Access, Broker, Caller};
-use crate::error::ErrorCode;
-use crate::event::CloseKind;
-use crate::security::acl::Operation;
-use crate::security::principal::Principal;
-use crate::step::Effect;
-use crate::wire::header::{decode_response, encode_response};
-use crate::wire::{Message, Reader, Writer};
+use kq_base::event::CloseKind;
+use kq_base::types::ErrorCode;
+use kq_base::wire::header::{decode_response, encode_response};
+use kq_base::wire::{Message, Reader, Writer};
+use kq_security::acl::Operation;
+use kq_security::principal::Principal;
+use kq_step::Effect;
 
 /// The rights that an API requires.
 pub(super) trait Authorize: Api {

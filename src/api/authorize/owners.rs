@@ -4,11 +4,11 @@ use super::{Authorize, Verdict};
 use crate::api::alter_owners::{AlterOwners, AlterOwnersResponse, OwnerChange};
 use crate::api::describe_owners::{DescribeOwners, topic_of_subject};
 use crate::broker::Access;
-use crate::config::excerpt;
-use crate::error::ErrorCode;
-use crate::meta::owners::{OwnedKind, REGISTRY};
-use crate::security::acl::Operation::{Alter, AlterConfigs, Create, Write};
-use crate::security::acl::ResourceKind::{Group, Topic};
+use kq_base::types::ErrorCode;
+use kq_config::excerpt;
+use kq_meta::owners::{OwnedKind, REGISTRY};
+use kq_security::acl::Operation::{Alter, AlterConfigs, Create, Write};
+use kq_security::acl::ResourceKind::{Group, Topic};
 
 /// The handler leaves out what the caller may not describe.
 impl Authorize for DescribeOwners {

@@ -7,8 +7,9 @@ use crate::api::delete_records::{
 };
 use crate::api::describe_producers::{DescribeProducers, DescribeProducersResponse, PartitionResponse, TopicResponse};
 use crate::api::fetch::{Fetch, FetchResponse, FetchTopic, FetchableTopicResponse, PartitionData};
-use crate::api::list_offsets::ListOffsets;
-use crate::api::list_offsets::{ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse};
+use crate::api::list_offsets::{
+    ListOffsets, ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
+};
 use crate::api::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpoch, OffsetForLeaderEpochResponse, OffsetForLeaderTopicResult,
 };
@@ -16,11 +17,11 @@ use crate::api::produce::{
     PartitionProduceResponse, Produce, ProduceRequest, ProduceResponse, TopicProduceData, TopicProduceResponse,
 };
 use crate::broker::Access;
-use crate::error::ErrorCode;
-use crate::record::BatchHeader;
-use crate::security::acl::Operation::{ClusterAction, Delete, Describe, Read, Write};
-use crate::security::acl::ResourceKind::{Topic, TransactionalId};
-use crate::wire::Records;
+use kq_base::record::BatchHeader;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Records;
+use kq_security::acl::Operation::{ClusterAction, Delete, Describe, Read, Write};
+use kq_security::acl::ResourceKind::{Topic, TransactionalId};
 
 const TOPIC_DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
 

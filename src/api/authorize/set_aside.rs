@@ -4,8 +4,8 @@ use super::{Authorize, Verdict};
 use crate::api::erase_records::{EraseRecords, EraseRecordsResponse};
 use crate::api::manage_set_aside::{LIST, ManageSetAside, ManageSetAsideResponse, READ};
 use crate::broker::Access;
-use crate::error::ErrorCode;
-use crate::security::acl::{Operation, ResourceKind};
+use kq_base::types::ErrorCode;
+use kq_security::acl::{Operation, ResourceKind};
 
 fn denial(access: &Access<'_>, on_cluster: Operation, on_topic: Option<Operation>, topic: &str) -> Option<i16> {
     if !access.allows_cluster(on_cluster) {

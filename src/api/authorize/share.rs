@@ -19,18 +19,17 @@ use crate::api::describe_share_group_offsets::{
 use crate::api::describe_share_waits::{DescribeShareWaits, DescribeShareWaitsResponse};
 use crate::api::export_share_state::{ExportShareState, ExportShareStateResponse};
 use crate::api::import_share_state::{ImportShareState, ImportShareStateResponse};
-use crate::api::reconcile_share_state;
 use crate::api::share_acknowledge::{ShareAcknowledge, ShareAcknowledgeResponse};
 use crate::api::share_fetch::{ShareFetch, ShareFetchResponse};
 use crate::api::share_group_heartbeat::{ShareGroupHeartbeat, ShareGroupHeartbeatResponse};
 use crate::api::{
     delete_share_group_state, initialize_share_group_state, read_share_group_state, read_share_group_state_summary,
-    write_share_group_state,
+    reconcile_share_state, write_share_group_state,
 };
 use crate::broker::Access;
-use crate::error::ErrorCode;
-use crate::security::acl::Operation::{ClusterAction, Delete, Describe, Read};
-use crate::security::acl::ResourceKind::{Group, Topic};
+use kq_base::types::ErrorCode;
+use kq_security::acl::Operation::{ClusterAction, Delete, Describe, Read};
+use kq_security::acl::ResourceKind::{Group, Topic};
 
 impl Authorize for ShareGroupHeartbeat {
     fn authorize<'a>(access: &Access<'_>, _: i16, request: &mut Self::Request<'a>) -> Verdict<Self::Response<'a>> {

@@ -8,8 +8,8 @@ use crate::api::streams_group_topology_description_update::{
     StreamsGroupTopologyDescriptionUpdate, StreamsGroupTopologyDescriptionUpdateResponse,
 };
 use crate::broker::Access;
-use crate::security::acl::Operation::{Describe, Read};
-use crate::security::acl::ResourceKind::{Group, Topic};
+use kq_security::acl::Operation::{Describe, Read};
+use kq_security::acl::ResourceKind::{Group, Topic};
 
 /// The handler checks CREATE, because the group decides which internal topics are missing. It also refuses invalid topic
 /// names, which Kafka reports before it checks any topic.

@@ -9,10 +9,9 @@ use crate::api::describe_remote_logs::DescribeRemoteLogs;
 use crate::api::describe_topic_partitions::DescribeTopicPartitions;
 use crate::api::metadata::Metadata;
 use crate::broker::Access;
-use crate::error::ErrorCode;
-use crate::security::acl::Operation::{Alter, Create, Delete, Describe, DescribeConfigs};
-use crate::security::acl::ResourceKind::Topic;
-use crate::types::Uuid;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_security::acl::Operation::{Alter, Create, Delete, Describe, DescribeConfigs};
+use kq_security::acl::ResourceKind::Topic;
 
 const TOPIC_DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
 

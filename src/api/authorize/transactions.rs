@@ -12,12 +12,14 @@ use crate::api::end_txn::{EndTxn, EndTxnResponse};
 use crate::api::init_producer_id::{InitProducerId, InitProducerIdResponse};
 use crate::api::list_transactions::ListTransactions;
 use crate::api::metadata::is_internal;
-use crate::api::txn_offset_commit::{TOPIC_IDS_FROM, TxnOffsetCommit, TxnOffsetCommitResponsePartition};
-use crate::api::txn_offset_commit::{TxnOffsetCommitResponse, TxnOffsetCommitResponseTopic};
+use crate::api::txn_offset_commit::{
+    TOPIC_IDS_FROM, TxnOffsetCommit, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
+    TxnOffsetCommitResponseTopic,
+};
 use crate::broker::Access;
-use crate::error::ErrorCode;
-use crate::security::acl::Operation::{ClusterAction, Describe, IdempotentWrite, Read, Write};
-use crate::security::acl::ResourceKind::{Group, Topic, TransactionalId};
+use kq_base::types::ErrorCode;
+use kq_security::acl::Operation::{ClusterAction, Describe, IdempotentWrite, Read, Write};
+use kq_security::acl::ResourceKind::{Group, Topic, TransactionalId};
 
 const ID_DENIED: ErrorCode = ErrorCode::TransactionalIdAuthorizationFailed;
 

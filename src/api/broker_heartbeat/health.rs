@@ -3,14 +3,14 @@
 use super::{
     CommitSetProposal, DamagedReplica, Dir, FinalLogEnd, HandoverOffer, Health, ReplicaSize, ReplicaStart, RoundTrip,
 };
-use crate::collections::CollectMap;
-use crate::log::DiskSpace;
-use crate::meta::commit_set::{CommitSetChange, FinalEnd};
-use crate::meta::comparison::ReportedStart;
-use crate::meta::handover::{Offer, OfferKind};
-use crate::meta::healing::{DirReport, HealthReport, MovedBytes, REPORTED_REPLICAS_MAX};
-use crate::meta::topic_history::ShortenedStart;
-use crate::meta::topic_usage::REPORTED_TOPICS_MAX;
+use kq_base::collections::CollectMap;
+use kq_base::types::DiskSpace;
+use kq_meta::commit_set::{CommitSetChange, FinalEnd};
+use kq_meta::comparison::ReportedStart;
+use kq_meta::handover::{Offer, OfferKind};
+use kq_meta::healing::{DirReport, HealthReport, MovedBytes, REPORTED_REPLICAS_MAX};
+use kq_meta::topic_history::ShortenedStart;
+use kq_meta::topic_usage::REPORTED_TOPICS_MAX;
 
 impl<'a> Health<'a> {
     pub(crate) fn of(report: &'a HealthReport) -> Self {

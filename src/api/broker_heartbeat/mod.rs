@@ -8,12 +8,12 @@ mod health;
 
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, ReplyTo, cx, respond};
-use crate::collections::CollectMap;
-use crate::message;
-use crate::meta::{Command, Heartbeat, Refusal, Reply};
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::collections::CollectMap;
+use kq_base::message;
+use kq_base::types::Uuid;
+use kq_base::wire::Str;
+use kq_meta::{Command, Heartbeat, Refusal, Reply};
+use kq_step::Effect;
 
 pub enum BrokerHeartbeat {}
 

@@ -8,8 +8,8 @@
 //! its name and the name; then the length of all that, and a marker.
 
 use super::DeleteTopicsRequest;
-use crate::meta::Image;
-use crate::types::Uuid;
+use kq_base::types::Uuid;
+use kq_meta::Image;
 use std::collections::BTreeMap;
 
 const MARKER: &[u8] = b"kq.repeated.deletion";

@@ -1,10 +1,10 @@
 //! Converts the v0 response, which has the flag `is_default` in place of a config's source.
 
 use super::{DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult};
-use crate::config::Source;
-use crate::message;
-use crate::meta::ResourceType;
-use crate::wire::{Message, Reader, Str, WireError, Writer};
+use kq_base::message;
+use kq_base::wire::{Message, Reader, Str, WireError, Writer};
+use kq_config::Source;
+use kq_meta::ResourceType;
 
 /// Kafka's code for a config whose source is not known.
 const UNKNOWN_SOURCE: i8 = 0;

@@ -3,8 +3,8 @@
 use super::{EraseRecordsResponse, ErasedItem, response};
 use crate::broker::procedures::erasure::list::{Item, Listing};
 use crate::broker::{Callback, ReplyTo, respond};
-use crate::remote::erasure::{CopyKind, ErasedCopy};
-use crate::types::{Partition, TopicId};
+use kq_base::types::{Partition, TopicId};
+use kq_remote::erasure::{CopyKind, ErasedCopy};
 
 /// The kind of an item that stands for records that could not be listed.
 pub const UNKNOWN: &str = "unknown";

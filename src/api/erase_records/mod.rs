@@ -9,10 +9,10 @@ use super::restore_backup::error_fields;
 use super::{Api, Context, ServedBy};
 use crate::broker::procedures::erasure::{self, Progress, Step};
 use crate::broker::{Broker, respond};
-use crate::message;
-use crate::step::Effect;
-use crate::types::Uuid;
-use crate::wire::Str;
+use kq_base::message;
+use kq_base::types::Uuid;
+use kq_base::wire::Str;
+use kq_step::Effect;
 
 /// Ends the grace periods of deleted topics in the bucket.
 pub const AT_CONTROLLER: i8 = 0;

@@ -5,8 +5,8 @@
 //! would list every aborted transaction up to the end of the log.
 
 use super::AbortedTransaction;
-use crate::record::producer::Producers;
-use crate::types::Offset;
+use kq_base::record::producer::Producers;
+use kq_base::types::Offset;
 use std::ops::Range;
 
 /// Maximum number of aborted transactions that begin after the fetch offset in one read.
@@ -44,7 +44,7 @@ pub(super) fn in_range(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::{BatchHeader, Builder, Codec, Marker};
+    use kq_base::record::{BatchHeader, Builder, Codec, Marker};
 
     /// `count` aborted transactions of one producer, each with a record at a multiple of 10 and a marker after it.
     fn aborted(count: Offset) -> Producers {

@@ -1,18 +1,16 @@
 //! Serves a consumer's fetch. Each attempt checks the partitions that are due, locates their records, and responds or waits.
 
-use super::FetchRequest;
 use super::plan::{self, PartitionPlan};
-use super::{bytes_of, old_records, remote, response, session};
+use super::{FetchRequest, bytes_of, old_records, remote, response, session};
 use crate::api::Context;
 use crate::broker::{
     Broker, Caller, Delayed, LeadershipChecks, ReadOptions, ReaderTask, ReplyTo, SetRef, WAIT_MS_MAX, Waiting,
     WakeReason, cx,
 };
-use crate::error::ErrorCode;
-use crate::event::{QueryResult, Read, StorageQuery};
-use crate::step::Effect;
-use crate::types::{LogId, Millis};
-use crate::wire::Records;
+use kq_base::event::{QueryResult, Read, StorageQuery};
+use kq_base::types::{ErrorCode, LogId, Millis};
+use kq_base::wire::Records;
+use kq_step::Effect;
 
 /// The state of a consumer's fetch, kept while it is delayed.
 pub(super) struct DelayedFetch {

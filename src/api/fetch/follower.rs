@@ -1,24 +1,24 @@
 //! Handles follower fetches, which always use a session. `broker::fetch` holds the session state.
 
-use super::{EpochEndOffset, FetchableTopicResponse, PartitionData};
-use super::{FetchRequest, FetchResponse, PartitionStart, REPORT_EPOCH, SyncedByAll, SyncedOffset};
+use super::{
+    EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData, PartitionStart, REPORT_EPOCH,
+    SyncedByAll, SyncedOffset,
+};
 use crate::api::Context;
-use crate::broker::WakeReason;
 use crate::broker::replica_manager::estimate_bytes;
 use crate::broker::{
-    Broker, Delayed, FetchPosition, FollowerFetchRequest, PendingFetch, SyncedPart, cx, diverging_epoch,
+    Broker, Delayed, FetchPosition, FollowerFetchRequest, PendingFetch, SyncedPart, WakeReason, cx, diverging_epoch,
     is_prefix_of_leader,
 };
-use crate::error::ErrorCode;
-use crate::event::{QueryResult, Read, StorageQuery};
-use crate::replica::{Leader, ReplicaView};
-use crate::step::Effect;
-use crate::types::{LogId, NodeId, Offset, is_coordinator_topic};
-use crate::wire::Records;
+use kq_base::event::{QueryResult, Read, StorageQuery};
+use kq_base::types::{ErrorCode, LogId, NodeId, Offset, is_coordinator_topic};
+use kq_base::wire::Records;
+use kq_replica::{Leader, ReplicaView};
+use kq_step::Effect;
 
 /// Whether this response completes a pending fetch, so that the follower must send its position again. A high watermark
 /// update alone does not.
-pub fn completes_fetch(data: &PartitionData<'_>) -> bool {
+pub(crate) fn completes_fetch(data: &PartitionData<'_>) -> bool {
     let has_records = match &data.records {
         Some(Records::Range(range)) => range.len > 0,
         Some(Records::Bytes(bytes)) => !bytes.is_empty(),
@@ -264,7 +264,7 @@ impl Delayed<QueryResult> for LocatingFetch {
     }
 }
 
-type Located = Vec<Result<Option<crate::types::FileRange>, crate::event::StorageError>>;
+type Located = Vec<Result<Option<kq_base::types::FileRange>, kq_base::event::StorageError>>;
 
 fn fill(broker: &Broker, fetch: &mut DelayedFollowerFetch, part_indexes: &[usize], found: Located) {
     let mut total = 0u64;

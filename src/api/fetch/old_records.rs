@@ -3,9 +3,9 @@
 use super::consumer::DelayedFetch;
 use crate::broker::Broker;
 use crate::broker::replica_manager::estimate_bytes;
-use crate::event::Read;
-use crate::step::Effect;
-use crate::types::ConnId;
+use kq_base::event::Read;
+use kq_base::types::ConnId;
+use kq_step::Effect;
 
 /// Limits the response of a fetch that reads old records, because nothing can overtake it once it is sent. Returns
 /// whether the fetch has to wait for its turn.

@@ -7,12 +7,11 @@ use super::{EpochEndOffset, Fetch, PartitionData, aborted, remote};
 use crate::api::Api;
 use crate::broker::clients::{NOTE_INTERVAL_MS, Role};
 use crate::broker::{Access, Baseline, Broker, Offsets, PartitionKey};
-use crate::error::ErrorCode;
-use crate::event::Read;
-use crate::replica::ReplicaView;
-use crate::security::acl::{Operation, ResourceKind};
-use crate::types::{LogId, Uuid};
-use crate::wire::Records;
+use kq_base::event::Read;
+use kq_base::types::{ErrorCode, LogId, Uuid};
+use kq_base::wire::Records;
+use kq_replica::ReplicaView;
+use kq_security::acl::{Operation, ResourceKind};
 
 pub(super) struct PartitionPlan {
     /// The partition's index in the fetch's set.
@@ -47,29 +46,29 @@ impl PartitionPlan {
     }
 
     /// Whether the read ends early, to limit the number of aborted transactions.
-    pub fn is_shortened(&self) -> bool {
+    pub(crate) fn is_shortened(&self) -> bool {
         self.read.is_some_and(|read| read.upto < self.data.last_stable_offset)
     }
 
     /// Whether new records cannot enlarge the partition's response.
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         matches!(&self.data.records, Some(Records::Range(range)) if range.more || self.is_shortened())
     }
 
     /// Whether the consumer has to do something other than fetch on.
-    pub fn has_error(&self) -> bool {
+    pub(crate) fn has_error(&self) -> bool {
         self.data.error_code != 0 || self.data.diverging_epoch.epoch >= 0 || self.data.preferred_read_replica >= 0
     }
 
     /// Whether the log has been truncated, reopened or deleted since the check.
-    pub fn is_stale(&self, broker: &Broker) -> bool {
+    pub(crate) fn is_stale(&self, broker: &Broker) -> bool {
         let current = |read: &Read| {
             broker.replicas.table().hosted(read.log).is_some_and(|hosted| hosted.generation == self.generation)
         };
         self.read.is_some_and(|read| !current(&read))
     }
 
-    pub fn offsets(&self) -> Offsets {
+    pub(crate) fn offsets(&self) -> Offsets {
         Offsets {
             high_watermark: self.data.high_watermark,
             last_stable: self.data.last_stable_offset,
@@ -78,7 +77,7 @@ impl PartitionPlan {
     }
 
     /// The index and the offsets of a partition that has nothing else to report.
-    pub fn if_quiet(&self) -> Option<(usize, Offsets)> {
+    pub(crate) fn if_quiet(&self) -> Option<(usize, Offsets)> {
         if self.is_quiet { Some((self.index, self.offsets())) } else { None }
     }
 }

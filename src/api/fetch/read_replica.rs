@@ -3,8 +3,8 @@
 use super::consumer::DelayedFetch;
 use super::replica::FOLLOWER_FETCH_MIN_VERSION;
 use crate::broker::{Broker, SessionPart};
-use crate::replica::Leader;
-use crate::types::NodeId;
+use kq_base::types::NodeId;
+use kq_replica::Leader;
 
 /// The most caught-up in-sync replica in the consumer's rack, unless the leader is in that rack (KIP-392, Kafka's
 /// `RackAwareReplicaSelector`).

@@ -7,12 +7,12 @@ use super::AbortedTransaction;
 use super::consumer::{DelayedFetch, attempt};
 use super::plan::PartitionPlan;
 use crate::broker::{Broker, Callback, Delayed, ReadFailure, ReadResult, cx, fan_out};
-use crate::event::Read;
-use crate::remote::RemoteRead;
-use crate::replica::ReplicaView;
-use crate::step::Effect;
-use crate::types::{FileRange, Offset};
-use crate::wire::{Chunk, Records};
+use kq_base::event::Read;
+use kq_base::types::{FileRange, Offset};
+use kq_base::wire::{Chunk, Records};
+use kq_remote::RemoteRead;
+use kq_replica::ReplicaView;
+use kq_step::Effect;
 use std::collections::BTreeMap;
 
 /// Maximum number of remote reads for one fetch. Its other remote partitions are served by the next ones.

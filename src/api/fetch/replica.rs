@@ -3,9 +3,8 @@
 use super::consumer::DelayedFetch;
 use super::remote;
 use crate::broker::{Broker, SessionPart};
-use crate::error::ErrorCode;
-use crate::replica::ReplicaView;
-use crate::types::{Epoch, LogId, Offset};
+use kq_base::types::{Epoch, ErrorCode, LogId, Offset};
+use kq_replica::ReplicaView;
 
 /// The first version in which consumers send their rack and may fetch from followers.
 pub(super) const FOLLOWER_FETCH_MIN_VERSION: i16 = 11;

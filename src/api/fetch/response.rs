@@ -2,14 +2,16 @@
 
 use super::consumer::{DelayedFetch, SessionMode};
 use super::plan::{PartitionPlan, empty_partition, is_same_topic};
-use super::{Fetch, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData};
-use super::{bytes_of, old_records, remote};
+use super::{
+    Fetch, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData, bytes_of, old_records,
+    remote,
+};
 use crate::api::old_errors::adapt_error;
 use crate::broker::clients::Measure;
 use crate::broker::{Broker, LiveBroker, PartitionKey, PartitionSet};
-use crate::error::ErrorCode;
-use crate::step::Effect;
-use crate::wire::Records;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Records;
+use kq_step::Effect;
 
 /// The first version whose responses carry the new leader and its endpoint.
 const LEADER_HINTS_MIN_VERSION: i16 = 16;

@@ -1,11 +1,10 @@
 //! Applies a consumer's Fetch request to its fetch session (KIP-227).
 
-use super::FetchPartition;
-use super::FetchRequest;
 use super::consumer::SessionMode;
+use super::{FetchPartition, FetchRequest};
 use crate::broker::{Broker, Caller, PartitionKey, PartitionSet, ReadOptions, SessionPart, SessionRequest, SetRef};
-use crate::error::ErrorCode;
-use crate::meta::TOPIC_NAME_BYTES_MAX;
+use kq_base::types::ErrorCode;
+use kq_meta::TOPIC_NAME_BYTES_MAX;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -2,8 +2,8 @@
 
 use super::{MetadataResponseBroker, MetadataResponseTopic};
 use crate::broker::EncodedTopic;
-use crate::message;
-use crate::wire::{Cx, Field, Message, Reader, Str, WireError, Writer};
+use kq_base::message;
+use kq_base::wire::{Cx, Field, Message, Reader, Str, WireError, Writer};
 use std::sync::Arc;
 
 message! {
@@ -20,7 +20,7 @@ message! {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum Topic<'a> {
+pub(crate) enum Topic<'a> {
     Plain(MetadataResponseTopic<'a>),
     Encoded(Arc<EncodedTopic>),
 }

@@ -4,8 +4,7 @@ use super::{header, old_versions, request, response};
 use crate::api::allocate_producer_ids::{AllocateProducerIds, AllocateProducerIdsRequest};
 use crate::api::alter_partition::{self as alter, AlterPartition, AlterPartitionRequest};
 use crate::api::assign_replicas_to_dirs::{self as assign, AssignReplicasToDirs};
-use crate::api::broker_heartbeat::{BrokerHeartbeat, LogEnd};
-use crate::api::broker_heartbeat::{BrokerHeartbeatRequest, Health};
+use crate::api::broker_heartbeat::{BrokerHeartbeat, BrokerHeartbeatRequest, Health, LogEnd};
 use crate::api::broker_registration::{self as registration, BrokerRegistration, BrokerRegistrationRequest};
 use crate::api::create_topics::{self, CreateTopics, CreateTopicsRequest};
 use crate::api::envelope::{self, ControlResponse, Envelope, EnvelopeResponse};
@@ -13,16 +12,15 @@ use crate::api::report_backup::{self, ReportBackup};
 use crate::api::report_mirrors::ReportMirrorsRequest;
 use crate::api::update_features::{FeatureUpdateKey, UpdateFeatures, UpdateFeaturesRequest};
 use crate::broker::{Broker, ControllerRequest, MirrorInput, NodeState, RequestBody, ResponseMatch, cx};
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::meta::healing::HealthReport;
-use crate::meta::{
+use kq_base::event::Level;
+use kq_base::types::{ErrorCode, Millis, NodeId, Partition, TopicId};
+use kq_base::wire::{Bytes, Chunk};
+use kq_meta::healing::HealthReport;
+use kq_meta::{
     Command, Created, DryRun, FeatureUpdate, Heartbeat, IsrChange, LevelChange, NewTopic, PRODUCER_ID_BLOCK,
     PartitionState, Refusal, Registration, Reply,
 };
-use crate::step::{Channel, Effect};
-use crate::types::{Millis, NodeId, Partition, TopicId};
-use crate::wire::{Bytes, Chunk};
+use kq_step::{Channel, Effect};
 use std::collections::BTreeMap;
 
 /// The timeout sent in CreateTopics, in milliseconds. The controller responds once the records are committed.

@@ -3,11 +3,10 @@
 use super::{call_response, request};
 use crate::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use crate::broker::{Broker, DEAD_LETTER_TIMEOUT_MS, DeadLetterBatch, cx};
-use crate::error::ErrorCode;
-use crate::share::ShareError;
-use crate::step::{Channel, Effect};
-use crate::types::NodeId;
-use crate::wire::{Bytes, Records};
+use kq_base::types::{ErrorCode, NodeId};
+use kq_base::wire::{Bytes, Records};
+use kq_share::ShareError;
+use kq_step::{Channel, Effect};
 
 pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     let now = broker.state.now;

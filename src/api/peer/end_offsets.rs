@@ -6,8 +6,8 @@ use crate::api::offset_for_leader_epoch::{
     OffsetForLeaderEpoch, OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use crate::broker::Broker;
-use crate::step::{Channel, Effect};
-use crate::types::NodeId;
+use kq_base::types::NodeId;
+use kq_step::{Channel, Effect};
 
 const CHANNEL: Channel = Channel::EndOffsets;
 

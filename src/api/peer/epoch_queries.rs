@@ -5,9 +5,8 @@ use crate::api::offset_for_leader_epoch::{
     OffsetForLeaderEpoch, OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use crate::broker::{Broker, EpochQuery, cx};
-use crate::error::ErrorCode;
-use crate::step::{Channel, Effect};
-use crate::types::NodeId;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_step::{Channel, Effect};
 
 const CHANNEL: Channel = Channel::EpochQueries;
 

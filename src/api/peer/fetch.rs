@@ -2,17 +2,18 @@
 //! responses.
 
 use super::{request, response};
-use crate::api::fetch::{Fetch, FetchPartition, FetchTopic, PartitionData, ReplicaState, completes_fetch};
-use crate::api::fetch::{FetchRequest, REPORT_EPOCH, SyncedOffset, leader_start};
+use crate::api::fetch::{
+    Fetch, FetchPartition, FetchRequest, FetchTopic, PartitionData, REPORT_EPOCH, ReplicaState, SyncedOffset,
+    completes_fetch, leader_start,
+};
 use crate::broker::replica_manager::set_synced_by_all;
 use crate::broker::{Broker, FetchPart, ResponseFreshness, SentFetch, State, SyncedPart, cx};
-use crate::error::ErrorCode;
-use crate::record::batch;
-use crate::removal::LogStart;
-use crate::replica::FetchPartitionResponse;
-use crate::step::{Channel, Effect, VerifiedFetch};
-use crate::types::{Millis, NodeId};
-use crate::wire::{Reader, Records};
+use kq_base::record::batch;
+use kq_base::types::{ErrorCode, Millis, NodeId};
+use kq_base::wire::{Reader, Records};
+use kq_log::removal::LogStart;
+use kq_replica::FetchPartitionResponse;
+use kq_step::{Channel, Effect, VerifiedFetch};
 use std::borrow::Cow;
 
 /// The correlation id of a sync report. No other request has a negative one.

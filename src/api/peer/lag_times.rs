@@ -3,8 +3,8 @@
 use super::{call_response, request};
 use crate::api::describe_lag_times::{DescribeLagTimes, DescribeLagTimesRequest, LagPosition, PositionTime};
 use crate::broker::Broker;
-use crate::step::{Channel, Effect};
-use crate::types::NodeId;
+use kq_base::types::NodeId;
+use kq_step::{Channel, Effect};
 
 const CHANNEL: Channel = Channel::LagTimes;
 

@@ -16,10 +16,10 @@ mod txn;
 
 use super::{Api, observe_quorum, quorum_message};
 use crate::broker::Broker;
-use crate::step::{Channel, Effect, VerifiedFetch};
-use crate::types::{Millis, NodeId};
-use crate::wire::header::{RequestHeader, decode_response};
-use crate::wire::{Message, Reader, Writer};
+use kq_base::types::{Millis, NodeId};
+use kq_base::wire::header::{RequestHeader, decode_response};
+use kq_base::wire::{Message, Reader, Writer};
+use kq_step::{Channel, Effect, VerifiedFetch};
 
 /// The client id in requests to other nodes.
 pub(super) const CLIENT_ID: &str = "kqd";

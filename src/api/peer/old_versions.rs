@@ -11,8 +11,8 @@ use crate::api::delete_topics::DeleteTopics;
 use crate::api::expire_delegation_token::ExpireDelegationToken;
 use crate::api::renew_delegation_token::RenewDelegationToken;
 use crate::api::{Api, read_throttle_time_ms};
-use crate::wire::header::RequestHeader;
-use crate::wire::{Message, Reader, WireError, Writer};
+use kq_base::wire::header::RequestHeader;
+use kq_base::wire::{Message, Reader, WireError, Writer};
 
 /// Reads a body in the first version and writes it in the second.
 type Convert = fn(&mut Reader<'_>, i16, &mut Writer, i16) -> Result<(), WireError>;

@@ -3,9 +3,8 @@
 use super::{call_response, request};
 use crate::api::repair_replica::{RepairReplica, RepairReplicaRequest};
 use crate::broker::{Broker, cx};
-use crate::error::ErrorCode;
-use crate::step::{Channel, Effect};
-use crate::types::NodeId;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_step::{Channel, Effect};
 
 const CHANNEL: Channel = Channel::Repair;
 

@@ -9,13 +9,12 @@ use crate::api::read_share_group_state_summary::{self as summary, ReadShareGroup
 use crate::api::reconcile_share_state::{self as reconcile, ReconcileShareState};
 use crate::api::write_share_group_state::{self as write, WriteShareGroupState};
 use crate::broker::{Broker, PeerQueue, StateCall, cx};
-use crate::error::ErrorCode;
-use crate::share::{
+use kq_base::types::{ErrorCode, NodeId, Partition, TopicId};
+use kq_base::wire::Str;
+use kq_share::{
     RecordState, ShareError, SharePartitionKey, ShareState, StateBatch, StateCommand, StateRequest, StateResult,
 };
-use crate::step::{Channel, Effect};
-use crate::types::{NodeId, Partition, TopicId};
-use crate::wire::Str;
+use kq_step::{Channel, Effect};
 
 pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     let now = broker.state.now;
@@ -212,8 +211,8 @@ mod tests {
     use super::*;
     use crate::broker::in_flight::CorrelationIds;
     use crate::broker::{Callback, respond};
-    use crate::types::Uuid;
-    use crate::wire::{Message, Writer, header};
+    use kq_base::types::Uuid;
+    use kq_base::wire::{Message, Writer, header};
 
     fn push(queue: &mut PeerQueue<StateCall>, group: &str, partition: Partition, command: StateCommand) {
         let key = SharePartitionKey { group: group.into(), topic_id: Uuid([1; 16]), partition };

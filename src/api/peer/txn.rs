@@ -10,10 +10,9 @@ use crate::api::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkers, WriteTxnMarkersRequest, transaction_version,
 };
 use crate::broker::{Broker, Cx, MarkerWrite, PeerQueue, Verification, cx};
-use crate::error::ErrorCode;
-use crate::step::{Channel, Effect};
-use crate::txn::TopicPartition;
-use crate::types::{NodeId, Partition};
+use kq_base::types::{ErrorCode, NodeId, Partition};
+use kq_step::{Channel, Effect};
+use kq_txn::TopicPartition;
 use std::collections::BTreeMap;
 
 pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {

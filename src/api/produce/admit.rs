@@ -4,7 +4,7 @@
 use super::validate::{Checks, owned, request_bytes, validate_and_append};
 use super::{ProduceRequest, Sender};
 use crate::broker::{AppendWait, Broker, Delayed, OrderingClass, PartitionStatus, cx, wait_ms};
-use crate::step::Effect;
+use kq_step::Effect;
 
 /// What the request has to wait for, if anything.
 #[cold]

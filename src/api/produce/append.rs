@@ -8,11 +8,10 @@ use crate::api::metadata::is_internal;
 use crate::broker::clients::Role;
 use crate::broker::replica_manager::transactions;
 use crate::broker::{AppendInfo, BatchRejection, Broker, TopicRef, cx};
-use crate::error::ErrorCode;
-use crate::record::BatchHeader;
-use crate::step::Effect;
-use crate::types::{LogId, TopicId, Uuid};
-use crate::wire::Records;
+use kq_base::record::BatchHeader;
+use kq_base::types::{ErrorCode, LogId, TopicId, Uuid};
+use kq_base::wire::Records;
+use kq_step::Effect;
 
 /// The properties of a request that apply to each of its batches.
 pub(super) struct Appender {
@@ -33,7 +32,7 @@ pub(super) struct TargetTopic {
 
 impl Appender {
     #[inline(always)]
-    pub fn new(sender: Sender, request: &ProduceRequest<'_>) -> Appender {
+    pub(crate) fn new(sender: Sender, request: &ProduceRequest<'_>) -> Appender {
         Appender {
             sender,
             acks: request.acks,
@@ -44,7 +43,7 @@ impl Appender {
 
     /// Finds the request's topic at index `t`, and records that the client writes to it.
     #[inline(always)]
-    pub fn resolve_topic(
+    pub(crate) fn resolve_topic(
         &self,
         broker: &mut Broker,
         checks: &Checks,
@@ -65,7 +64,7 @@ impl Appender {
     /// Finds the log of a partition. A batch without one is recorded under the `name` or `topic_id` in the request,
     /// because this node may be about to lead the partition.
     #[inline(always)]
-    pub fn find_log(
+    pub(crate) fn find_log(
         &self,
         broker: &mut Broker,
         target: TargetTopic,
@@ -87,7 +86,7 @@ impl Appender {
 
     /// Returns the log if the request may append to it. The first error that applies is the one that the client gets.
     #[inline(always)]
-    pub fn check_access(
+    pub(crate) fn check_access(
         &self,
         broker: &Broker,
         target: TargetTopic,
@@ -109,7 +108,7 @@ impl Appender {
 
     /// Checks a batch against its transaction, if it has one, and appends it. `position` is its key in `checks`.
     #[inline(always)]
-    pub fn append<'a>(
+    pub(crate) fn append<'a>(
         &self,
         broker: &mut Broker,
         checks: &mut Checks,

@@ -7,12 +7,12 @@ use super::{
     rejected,
 };
 use crate::broker::{Broker, Delayed, OrderingClass, cx};
-use crate::error::ErrorCode;
-use crate::record::inspect::ValidationError;
-use crate::record::job::{RecordJob, RecordJobResult};
-use crate::record::legacy::{self, ProducedMessages};
-use crate::step::Effect;
-use crate::wire::Records;
+use kq_base::record::inspect::ValidationError;
+use kq_base::record::job::{RecordJob, RecordJobResult};
+use kq_base::record::legacy::{self, ProducedMessages};
+use kq_base::types::ErrorCode;
+use kq_base::wire::Records;
+use kq_step::Effect;
 
 /// The first version that carries only batches.
 pub(super) const BATCHES_FROM: i16 = 3;

@@ -2,8 +2,8 @@
 
 use super::{PartitionProduceResponse, ProduceResponse};
 use crate::broker::ReplyTo;
-use crate::types::Uuid;
-use crate::wire::{Chunk, Field, Message, Str, Writer, header};
+use kq_base::types::Uuid;
+use kq_base::wire::{Chunk, Field, Message, Str, Writer, header};
 
 /// Covers most topic names, and keeps a waiting request small.
 const INLINE_NAME_BYTES_MAX: usize = 62;
@@ -64,7 +64,7 @@ pub(super) fn encode(to: ReplyTo, name: &str, topic_id: Uuid, partition: &Partit
 mod tests {
     use super::*;
     use crate::api::produce::TopicProduceResponse;
-    use crate::types::ConnId;
+    use kq_base::types::ConnId;
 
     #[test]
     fn the_frame_equals_that_of_the_declared_response() {

@@ -2,10 +2,10 @@
 
 use super::{Produce, ProduceRequest};
 use crate::api::{Api, find};
-use crate::record::ValidationSummary;
-use crate::record::batch::without_partial_tail;
-use crate::wire::header::RequestHeader;
-use crate::wire::{Message, Reader};
+use kq_base::record::ValidationSummary;
+use kq_base::record::batch::without_partial_tail;
+use kq_base::wire::header::RequestHeader;
+use kq_base::wire::{Message, Reader};
 
 /// Checks and summarizes all batches of a frame, for `Node::step_summarized`. Decompressed bytes are subtracted from
 /// `budget`. Returns `None` if the frame is not a Produce request, or if the core has to validate a batch itself.

@@ -5,14 +5,13 @@
 use super::verify::verify;
 use super::{PartitionProduceData, ProduceRequest, Sender, TopicProduceData, admit, append_and_respond};
 use crate::broker::{Broker, Delayed, OrderingClass, PassedGates, VerificationGuard, validation_rules};
-use crate::error::ErrorCode;
-use crate::event::{QueryResult, StorageQuery};
-use crate::record::inspect::{LogValidator, ValidationError, ValidationResult, ValidationRules};
-use crate::record::summary::DECODER_COST_BYTES;
-use crate::record::{BatchHeader, RecordError, ValidationSummary};
-use crate::step::Effect;
-use crate::types::TopicId;
-use crate::wire::Records;
+use kq_base::event::{QueryResult, StorageQuery};
+use kq_base::record::inspect::{LogValidator, ValidationError, ValidationResult, ValidationRules};
+use kq_base::record::summary::DECODER_COST_BYTES;
+use kq_base::record::{BatchHeader, RecordError, ValidationSummary};
+use kq_base::types::{ErrorCode, TopicId};
+use kq_base::wire::Records;
+use kq_step::Effect;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The results of a request's checks so far, by topic and partition index in the request.
@@ -31,7 +30,7 @@ pub(super) struct Checks {
 
 impl Checks {
     /// The id of the request's topic at index `t`.
-    pub fn topic_of(
+    pub(crate) fn topic_of(
         &self,
         broker: &Broker,
         version: i16,

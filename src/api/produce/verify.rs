@@ -6,11 +6,11 @@ use super::{ProduceRequest, Sender};
 use crate::api::old_errors::verification_error;
 use crate::broker::replica_manager::transactions;
 use crate::broker::{Broker, Delayed, OrderingClass, TxnProducer, Verification, VerificationGuard, cx};
-use crate::error::ErrorCode;
-use crate::record::BatchHeader;
-use crate::step::Effect;
-use crate::txn::{AddPartitions, Protocol};
-use crate::wire::Records;
+use kq_base::record::BatchHeader;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Records;
+use kq_step::Effect;
+use kq_txn::{AddPartitions, Protocol};
 
 /// The first version whose transactions use the second protocol.
 const PROTOCOL_V2_FROM: i16 = 12;

@@ -2,12 +2,12 @@
 
 use super::{StreamsGroupHeartbeatRequest, Topology};
 use crate::api::metadata::is_internal;
-use crate::config::excerpt;
-use crate::error::ErrorCode;
-use crate::group::Refusal;
-use crate::group::consumer::{JOIN_EPOCH, STATIC_LEAVE_EPOCH};
-use crate::group::streams::{TASKS_MAX, summarize};
-use crate::meta::check_topic_name;
+use kq_base::types::ErrorCode;
+use kq_config::excerpt;
+use kq_group::Refusal;
+use kq_group::consumer::{JOIN_EPOCH, STATIC_LEAVE_EPOCH};
+use kq_group::streams::{TASKS_MAX, summarize};
+use kq_meta::check_topic_name;
 use std::collections::BTreeSet;
 
 /// Maximum length of a subtopology's id. Kafka Streams uses small numbers.

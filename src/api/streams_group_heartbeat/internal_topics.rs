@@ -3,11 +3,11 @@
 use super::{CONTROLLER_WAIT_MS, Sender, StreamsGroupHeartbeat, TopicInfo};
 use crate::api::Api;
 use crate::broker::{Access, Broker, Callback, map};
-use crate::error::ErrorCode;
-use crate::group::streams::summarize;
-use crate::meta::{Command, Created, DryRun, NewTopic, Refusal, Reply};
-use crate::security::acl::{Operation, ResourceKind};
-use crate::step::Effect;
+use kq_base::types::ErrorCode;
+use kq_group::streams::summarize;
+use kq_meta::{Command, Created, DryRun, NewTopic, Refusal, Reply};
+use kq_security::acl::{Operation, ResourceKind};
+use kq_step::Effect;
 
 /// Maximum length of the reason for one topic's failure, which may quote the client's configs.
 const REASON_CHARS_MAX: usize = 500;

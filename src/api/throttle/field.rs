@@ -5,8 +5,8 @@ use crate::api::delegation_tokens::is_token_api;
 use crate::api::offset_delete::OffsetDelete;
 use crate::api::produce::{Produce, TopicProduceResponse};
 use crate::api::{Api, Visitor, find, visit};
-use crate::wire::header::decode_response;
-use crate::wire::{Cx, Field, Reader, StructInfo, WireError};
+use kq_base::wire::header::decode_response;
+use kq_base::wire::{Cx, Field, Reader, StructInfo, WireError};
 
 struct ResponseSchema;
 
@@ -72,8 +72,8 @@ mod tests {
     use crate::api::describe_delegation_token::DescribeDelegationTokenResponse;
     use crate::api::offset_delete::OffsetDeleteResponse;
     use crate::api::produce::ProduceResponse;
-    use crate::wire::header::encode_response;
-    use crate::wire::{Message, Writer};
+    use kq_base::wire::header::encode_response;
+    use kq_base::wire::{Message, Writer};
 
     #[test]
     fn no_other_response_has_a_field_before_it() {

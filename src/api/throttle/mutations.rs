@@ -4,9 +4,8 @@
 //! already shows to be invalid.
 
 use crate::broker::{Broker, ReplyTo};
-use crate::error::ErrorCode;
-use crate::meta::{Created, DryRun, MorePartitions, NewTopic, Refusal, TOPIC_PARTITIONS_MAX};
-use crate::types::TopicId;
+use kq_base::types::{ErrorCode, TopicId};
+use kq_meta::{Created, DryRun, MorePartitions, NewTopic, Refusal, TOPIC_PARTITIONS_MAX};
 
 /// The results of the refused topics, by name.
 type Throttled<T> = Vec<(String, Result<T, Refusal>)>;

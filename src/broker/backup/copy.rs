@@ -7,24 +7,23 @@ use super::verify::{has_dropped_segments, record_gap};
 use super::{BackupResult, Parts, Task, is_due, refusal_of, warn};
 use crate::broker::continuation::to_backups;
 use crate::broker::replica_manager::{delay_until_all, log_start};
-use crate::broker::{Callback, Cx, HostedReplica, PartitionStatus, Pool, ReplicaManager, Replicas, WaitFor};
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::log_message::LogMessage;
-use crate::meta::backup::RestoredTopic;
-use crate::meta::{Image, Refusal};
-use crate::record::batch::{self, UNPACKED_BYTES_MAX};
-use crate::record::compact::filler;
-use crate::record::transactions::Cut;
-use crate::record::{BatchHeader, Builder, Marker, RecordError, TimestampType, decode};
-use crate::remote::format::damaged;
-use crate::remote::version_in;
-use crate::remote::with_grace_copies;
-use crate::remote::{
+use crate::broker::{Callback, Cx, HostedReplica, PartitionStatus, ReplicaManager, Replicas, WaitFor};
+use kq_base::event::Level;
+use kq_base::monitoring::log_message::LogMessage;
+use kq_base::record::batch::{self, UNPACKED_BYTES_MAX};
+use kq_base::record::compact::filler;
+use kq_base::record::transactions::Cut;
+use kq_base::record::{BatchHeader, Builder, Marker, RecordError, TimestampType, decode};
+use kq_base::types::{ErrorCode, LogId, Millis, Offset, Partition, ProducerId, TopicId, Uuid};
+use kq_log::removal::Trim;
+use kq_meta::backup::RestoredTopic;
+use kq_meta::{Image, Refusal};
+use kq_remote::format::damaged;
+use kq_remote::{
     Cache, Manifest, RemoteLog, Store, StoreError, StoreErrorKind, StoreResult, add_lost_end, load_or_rebuild,
+    version_in, with_grace_copies,
 };
-use crate::removal::Trim;
-use crate::types::{LogId, Millis, Offset, Partition, ProducerId, TopicId, Uuid};
+use kq_step::Pool;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
@@ -123,21 +122,21 @@ pub(super) enum Outcome {
 
 impl Copies {
     /// Queues a log, unless it is waiting or running.
-    pub fn add(&mut self, log: LogId) {
+    pub(crate) fn add(&mut self, log: LogId) {
         if self.logs.insert(log) {
             self.waiting.push_back(log);
         }
     }
 
-    pub fn running(&self) -> usize {
+    pub(crate) fn running(&self) -> usize {
         self.running.len()
     }
 
-    pub fn can_start(&self) -> bool {
+    pub(crate) fn can_start(&self) -> bool {
         !self.waiting.is_empty() && self.running.len() < COPIES_MAX
     }
 
-    pub fn start_waiting(&mut self, now: Millis) {
+    pub(crate) fn start_waiting(&mut self, now: Millis) {
         while self.can_start()
             && let Some(log) = self.waiting.pop_front()
         {
@@ -146,11 +145,11 @@ impl Copies {
         }
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.running.values().filter_map(PartitionCopy::deadline).min()
     }
 
-    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>) {
+    pub(crate) fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>) {
         let now = cx.now;
         let due: Vec<_> = self.running.extract_if(.., |_, copy| is_due(copy.deadline(), now)).collect();
         for (log, copy) in due {
@@ -164,7 +163,7 @@ impl Copies {
         }
     }
 
-    pub fn on_outcome(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, log: LogId, outcome: Outcome) {
+    pub(crate) fn on_outcome(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, log: LogId, outcome: Outcome) {
         let copy = self.running.get_mut(&log).expect("a copy runs until it has its result");
         copy.phase = match (std::mem::replace(&mut copy.phase, Phase::Paused(cx.now)), outcome) {
             (Phase::Committing(source, end), Outcome::Committed(status)) if status == [PartitionStatus::Done] => {
@@ -190,7 +189,7 @@ impl Copies {
         };
     }
 
-    pub fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         assert!(self.running.len() <= COPIES_MAX, "concurrent copies are limited");
         assert_eq!(self.logs.len(), self.waiting.len() + self.running.len(), "a log has one copy");
         assert!(self.waiting.iter().chain(self.running.keys()).all(|log| self.logs.contains(log)), "copies are listed");
@@ -444,7 +443,7 @@ fn slice(bytes: &[u8], offsets: &Range<Offset>) -> Result<Option<Vec<u8>>, Recor
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::Codec;
+    use kq_base::record::Codec;
 
     fn source_batch(base: Offset, count: i64) -> Vec<u8> {
         let mut builder = Builder::new(Codec::Lz4, None);

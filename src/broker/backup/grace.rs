@@ -1,10 +1,10 @@
 //! Grace periods. Each controller adds the time that it has waited to the metadata, so no two clocks are compared.
 
-use crate::meta::backup::TopicBackup;
-use crate::meta::backup_state::GracePeriod;
-use crate::meta::{Image, MetadataRecord};
-use crate::remote::GRACE_STEPS;
-use crate::types::Millis;
+use kq_base::types::Millis;
+use kq_meta::backup::TopicBackup;
+use kq_meta::backup_state::GracePeriod;
+use kq_meta::{Image, MetadataRecord};
+use kq_remote::GRACE_STEPS;
 use std::collections::BTreeMap;
 
 /// The time that each row has waited on this controller, and that is not recorded yet.
@@ -14,7 +14,7 @@ pub(super) struct GracePeriods(BTreeMap<GracePeriod, Millis>);
 impl GracePeriods {
     /// Lets `passed_ms` pass. Returns the periods once the records are committed, the records that store the time and
     /// end the holds that are due, and the deleted topics whose grace period is over.
-    pub fn count(
+    pub(crate) fn count(
         &self,
         image: &Image,
         passed_ms: Millis,

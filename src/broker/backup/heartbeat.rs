@@ -1,14 +1,15 @@
 //! The heartbeat, which tells a restore that a backup's cluster is still running. An idle one writes nothing else.
 
 use super::{BackupResult, Parts, Task, backup_prefix};
+use crate::broker::Cx;
 use crate::broker::continuation::to_backups;
-use crate::broker::{Cx, Pool};
-use crate::meta::MetadataRecord;
-use crate::meta::backup_state::{BackupField, set};
-use crate::remote::format::{seal, unseal};
-use crate::remote::{PutMode, Store, StoreErrorKind, StoreResult};
-use crate::types::{Millis, Uuid};
-use crate::wire::Reader;
+use kq_base::types::{Millis, Uuid};
+use kq_base::wire::Reader;
+use kq_meta::MetadataRecord;
+use kq_meta::backup_state::{BackupField, set};
+use kq_remote::format::{seal, unseal};
+use kq_remote::{PutMode, Store, StoreErrorKind, StoreResult};
+use kq_step::Pool;
 
 const MAGIC: &[u8; 4] = b"KQBH";
 /// The range of the time between heartbeats.
@@ -34,20 +35,20 @@ enum Phase {
 }
 
 impl Heartbeat {
-    pub fn is_running(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         !matches!(self.phase, Phase::Stopped)
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         if let Phase::Paused { until, .. } = self.phase { Some(until) } else { None }
     }
 
-    pub fn pause(&mut self, now: Millis, parts: &Parts<'_>) {
+    pub(crate) fn pause(&mut self, now: Millis, parts: &Parts<'_>) {
         let interval_ms = interval_ms(parts);
         self.phase = Phase::Paused { until: now.saturating_add(interval_ms), interval_ms };
     }
 
-    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>) {
+    pub(crate) fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>) {
         if let Phase::Paused { until, interval_ms } = self.phase
             && until <= cx.now
         {

@@ -6,19 +6,19 @@
 use super::restore::add_security;
 use super::{BackupResult, Decided, Parts, Task, backup_prefix, heartbeat, is_due, no_controller, refusal_of, warn};
 use crate::broker::continuation::to_backups;
-use crate::broker::{Callback, Cx, Pool};
-use crate::collections::SharedSort;
-use crate::config::BrokerSettings;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::meta::backup::TopicBackup;
-use crate::meta::backup_state::{BackupField, set};
-use crate::meta::controller::backup::{decide_backup_write, merge_backup};
-use crate::meta::{Image, MetadataRecord, Refusal, Reply, SecurityChange, decode_records, encode_records};
-use crate::remote::format::{confirmed, damaged, read_bytes, read_text, seal, unseal, write_bytes};
-use crate::remote::{PutMode, Store, StoreError, StoreErrorKind, StoreResult, delete_obsolete};
-use crate::removal::ObsoleteObjects;
-use crate::types::{Millis, Offset, Uuid};
+use crate::broker::{Callback, Cx};
+use kq_base::collections::SharedSort;
+use kq_base::event::Level;
+use kq_base::types::{ErrorCode, Millis, Offset, Uuid};
+use kq_config::BrokerSettings;
+use kq_log::removal::ObsoleteObjects;
+use kq_meta::backup::TopicBackup;
+use kq_meta::backup_state::{BackupField, set};
+use kq_meta::controller::backup::{decide_backup_write, merge_backup};
+use kq_meta::{Image, MetadataRecord, Refusal, Reply, SecurityChange, decode_records, encode_records};
+use kq_remote::format::{confirmed, damaged, read_bytes, read_text, seal, unseal, write_bytes};
+use kq_remote::{PutMode, Store, StoreError, StoreErrorKind, StoreResult, delete_obsolete};
+use kq_step::Pool;
 use std::sync::Arc;
 
 const MAGIC: &[u8; 4] = b"KQBM";
@@ -132,55 +132,55 @@ pub(super) enum Outcome {
 }
 
 impl MetadataUploader {
-    pub fn is_running(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         !matches!(self.phase, Phase::Stopped)
     }
 
-    pub fn synced_at(&self) -> Option<Millis> {
+    pub(crate) fn synced_at(&self) -> Option<Millis> {
         self.synced_at
     }
 
     /// Whether this controller's last upload has succeeded.
-    pub fn is_stored(&self) -> bool {
+    pub(crate) fn is_stored(&self) -> bool {
         self.result.as_ref().is_some_and(Result::is_ok)
     }
 
     /// Why the last upload has failed.
-    pub fn error(&self) -> Option<String> {
+    pub(crate) fn error(&self) -> Option<String> {
         let refusal = self.result.as_ref()?.as_ref().err()?;
         Some(format!("cannot back up the metadata: {}", refusal.message))
     }
 
-    pub fn expedite(&mut self) {
+    pub(crate) fn expedite(&mut self) {
         self.is_expedited = true;
     }
 
     /// Continues `operation` once the bucket has the current metadata.
-    pub fn flush(&mut self, operation: Callback<Result<(), Refusal>>) {
+    pub(crate) fn flush(&mut self, operation: Callback<Result<(), Refusal>>) {
         assert!(!self.is_flushing(), "one restore point is taken at a time");
         self.next_waiter = Some(operation);
         self.expedite();
     }
 
-    pub fn is_flushing(&self) -> bool {
+    pub(crate) fn is_flushing(&self) -> bool {
         self.waiter.is_some() || self.next_waiter.is_some()
     }
 
-    pub fn deadline(&self, now: Millis) -> Option<Millis> {
+    pub(crate) fn deadline(&self, now: Millis) -> Option<Millis> {
         match self.phase {
             Phase::Paused(until) => Some(if self.is_expedited { now } else { until }),
             _ => None,
         }
     }
 
-    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>) {
+    pub(crate) fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>) {
         if is_due(self.deadline(cx.now), cx.now) {
             self.is_expedited = false;
             self.begin_upload(cx, parts);
         }
     }
 
-    pub fn begin_upload(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>) {
+    pub(crate) fn begin_upload(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>) {
         self.synced_at = cx.status.is_controller.then_some(self.synced_at.unwrap_or(cx.now));
         self.began_at = cx.now;
         self.waiter = self.next_waiter.take();
@@ -198,7 +198,7 @@ impl MetadataUploader {
         };
     }
 
-    pub fn on_outcome(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, outcome: Outcome) {
+    pub(crate) fn on_outcome(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, outcome: Outcome) {
         self.phase = match (std::mem::take(&mut self.phase), outcome) {
             (_, Outcome::Decided(Err(refusal))) => self.finish(cx, parts, Err(refusal)),
             (_, Outcome::Read(Err(error)) | Outcome::Written(Err(error))) => {
@@ -233,7 +233,7 @@ impl MetadataUploader {
         };
     }
 
-    pub fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         assert!(self.next_waiter.is_none() || self.is_expedited, "a flush does not wait for the interval");
         if matches!(self.phase, Phase::Paused(_)) {
             assert!(self.waiter.is_none(), "the end of an upload completes its flush");

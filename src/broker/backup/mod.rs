@@ -41,15 +41,14 @@ pub(crate) use verify::{Findings, Subject};
 use super::metadata_log::MetadataLog;
 use super::remote::RemoteLogManager;
 use super::{Callback, Cx, GroupCoordinator, ReplicaManager, Replicas, ShareCoordinator, TxnCoordinator, map};
-use crate::change_log::Change;
-use crate::config::RemoteSettings;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::meta::{ControllerContext, MetadataRecord, Refusal, Reply};
-use crate::metrics::{self, Sink};
-use crate::remote::{StoreError, StoreErrorKind, StoreResult};
-use crate::types::{LogId, Millis, Uuid};
 pub(crate) use copy::COPIED_PRODUCER;
+use kq_base::event::Level;
+use kq_base::monitoring::change_log::Change;
+use kq_base::monitoring::metrics::{self, Sink};
+use kq_base::types::{ErrorCode, LogId, Millis, Uuid};
+use kq_config::RemoteSettings;
+use kq_meta::{ControllerContext, MetadataRecord, Refusal, Reply};
+use kq_remote::{StoreError, StoreErrorKind, StoreResult};
 use std::collections::{BTreeMap, VecDeque};
 
 const BACKUPS_PREFIX: &str = "backups/";
@@ -114,7 +113,7 @@ struct Parts<'p> {
 }
 
 impl Backups {
-    pub fn deadline(&self, now: Millis) -> Option<Millis> {
+    pub(crate) fn deadline(&self, now: Millis) -> Option<Millis> {
         if !self.results.is_empty() || self.copies.can_start() { Some(now) } else { self.next_timer(now) }
     }
 
@@ -134,7 +133,7 @@ impl Backups {
         timers.into_iter().flatten().min()
     }
 
-    pub fn tick(
+    pub(crate) fn tick(
         &mut self,
         cx: &mut Cx<'_, '_>,
         (replicas, remote): (&mut ReplicaManager, &mut RemoteLogManager),
@@ -180,7 +179,7 @@ impl Backups {
         }
     }
 
-    pub fn on_result(&mut self, result: BackupResult) {
+    pub(crate) fn on_result(&mut self, result: BackupResult) {
         self.results.push_back(result.0);
     }
 
@@ -225,36 +224,36 @@ impl Backups {
     }
 
     /// Continues the restore of a partition that this broker has begun to lead.
-    pub fn on_leader_ready(&mut self, cx: &Cx<'_, '_>, replicas: &Replicas, log: LogId) {
+    pub(crate) fn on_leader_ready(&mut self, cx: &Cx<'_, '_>, replicas: &Replicas, log: LogId) {
         if copy::source_of(cx.image, replicas, log).is_some() && cx.settings.remote.is_some() {
             self.copies.add(log);
         }
     }
 
     /// Takes a broker's report on the controller.
-    pub fn on_report(&mut self, cx: &Cx<'_, '_>, report: Report) -> Option<Order> {
+    pub(crate) fn on_report(&mut self, cx: &Cx<'_, '_>, report: Report) -> Option<Order> {
         cx.status.is_controller.then(|| self.points.on_report(cx.now, cx.image, report))
     }
 
-    pub fn on_order(&mut self, now: Millis, order: Option<Order>) {
+    pub(crate) fn on_order(&mut self, now: Millis, order: Option<Order>) {
         if let Some(order) = order {
             self.participant.on_order(now, order);
         }
     }
 
     /// What this node knows about the restore points.
-    pub fn status(&self, cx: &Cx<'_, '_>) -> Order {
+    pub(crate) fn status(&self, cx: &Cx<'_, '_>) -> Order {
         self.participant.order(cx.now).filter(|_| !cx.status.is_controller).unwrap_or_else(|| self.points.order(cx.now))
     }
 
     /// Has the controller take a restore point at once.
-    pub fn request_point(&mut self) {
+    pub(crate) fn request_point(&mut self) {
         self.points.request_point();
         self.metadata.expedite();
     }
 
     /// Reports the age of the bucket's copy of the metadata and of the group offsets, if this node uploads them.
-    pub fn collect_metrics(&self, now: Millis, sink: &mut dyn Sink) {
+    pub(crate) fn collect_metrics(&self, now: Millis, sink: &mut dyn Sink) {
         let metadata_synced_at = self.metadata.synced_at();
         let offsets_synced_at = self.offsets.synced_at();
         let point_at = self.points.age_ms(now).map(|age_ms| now - age_ms);
@@ -267,7 +266,7 @@ impl Backups {
     }
 
     /// Runs a client's request.
-    pub fn serve(&mut self, cx: &mut Cx<'_, '_>, request: BackupRequest) {
+    pub(crate) fn serve(&mut self, cx: &mut Cx<'_, '_>, request: BackupRequest) {
         if let Err(refusal) = self.admit(cx) {
             return request.refuse(cx, refusal);
         }
@@ -276,7 +275,7 @@ impl Backups {
     }
 
     /// Starts a restore on the controller, unless it has begun. Returns its result once it has ended.
-    pub fn restore(&mut self, cx: &Cx<'_, '_>, id: i64, call: RestoreCall) -> Option<RestoreResult> {
+    pub(crate) fn restore(&mut self, cx: &Cx<'_, '_>, id: i64, call: RestoreCall) -> Option<RestoreResult> {
         let restores = &mut self.restores;
         match restores.get(&id).map(restore::Restorer::ended_at) {
             Some(Some(_)) => return restores.remove(&id).map(restore::Restorer::into_result),

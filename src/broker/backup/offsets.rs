@@ -4,17 +4,18 @@
 use super::points::stored;
 use super::{BackupResult, Parts, REQUESTS_MAX, Task, backup_prefix, is_due, refusal_of, warn};
 use crate::broker::continuation::to_backups;
-use crate::broker::{Callback, Cx, Pool};
-use crate::collections::{CollectMap, SharedSort};
-use crate::group::OFFSETS_TOPIC;
-use crate::meta::backup::{RestoredTopic, TopicBackup};
-use crate::record::crc::crc32c;
-use crate::remote::format::{read_list, read_text, read_uuid, seal, unseal, write_bytes, write_list};
-use crate::remote::{PutMode, Store, StoreError, StoreErrorKind, StoreResult, join_all};
-use crate::share::SHARE_STATE_TOPIC;
-use crate::share::state::to_text;
-use crate::types::{Epoch, Millis, Offset, Partition, TopicId, Uuid};
-use crate::wire::{Reader, WireError, Writer};
+use crate::broker::{Callback, Cx};
+use kq_base::collections::{CollectMap, SharedSort};
+use kq_base::record::crc::crc32c;
+use kq_base::types::{Epoch, Millis, Offset, Partition, TopicId, Uuid};
+use kq_base::wire::{Reader, WireError, Writer};
+use kq_group::OFFSETS_TOPIC;
+use kq_meta::backup::{RestoredTopic, TopicBackup};
+use kq_remote::format::{read_list, read_text, read_uuid, seal, unseal, write_bytes, write_list};
+use kq_remote::{PutMode, Store, StoreError, StoreErrorKind, StoreResult, join_all};
+use kq_share::SHARE_STATE_TOPIC;
+use kq_share::state::to_text;
+use kq_step::Pool;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 const MAGIC: &[u8; 4] = b"KQBO";
@@ -47,7 +48,7 @@ pub(crate) struct StoredOffsets {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     Committed,
     Share,
 }
@@ -59,7 +60,7 @@ impl Kind {
     }
 }
 
-pub(super) type Shard = (Kind, Partition);
+pub(crate) type Shard = (Kind, Partition);
 
 #[derive(Debug, Default)]
 pub(super) struct OffsetUploader {
@@ -128,32 +129,32 @@ fn decode(key: &str, bytes: &[u8]) -> StoreResult<(Epoch, Vec<GroupOffset>)> {
 }
 
 impl OffsetUploader {
-    pub fn is_running(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         !matches!(self.phase, Phase::Stopped)
     }
 
-    pub fn synced_at(&self) -> Option<Millis> {
+    pub(crate) fn synced_at(&self) -> Option<Millis> {
         self.synced_at
     }
 
     /// Continues `operation` after a new round. A topic that is deleted after a restore point gets these offsets back.
-    pub fn flush(&mut self, operation: Callback<()>) {
+    pub(crate) fn flush(&mut self, operation: Callback<()>) {
         assert!(!self.is_flushing(), "a broker writes its part of one restore point at a time");
         self.next_waiter = Some(operation);
     }
 
-    pub fn is_flushing(&self) -> bool {
+    pub(crate) fn is_flushing(&self) -> bool {
         self.waiter.is_some() || self.next_waiter.is_some()
     }
 
-    pub fn deadline(&self, now: Millis) -> Option<Millis> {
+    pub(crate) fn deadline(&self, now: Millis) -> Option<Millis> {
         match self.phase {
             Phase::Paused(until) => Some(if self.next_waiter.is_some() { now } else { until }),
             _ => None,
         }
     }
 
-    pub fn pause(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>) {
+    pub(crate) fn pause(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>) {
         if let Some(operation) = self.waiter.take() {
             cx.complete(operation, ());
         }
@@ -163,7 +164,7 @@ impl OffsetUploader {
         self.phase = Phase::Paused(cx.now.saturating_add(interval_ms));
     }
 
-    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>) {
+    pub(crate) fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>) {
         if is_due(self.deadline(cx.now), cx.now) {
             self.waiter = self.next_waiter.take();
             match self.begin_round(cx, parts) {
@@ -173,7 +174,7 @@ impl OffsetUploader {
         }
     }
 
-    pub fn on_written(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>, shard: Shard, result: StoreResult<()>) {
+    pub(crate) fn on_written(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>, shard: Shard, result: StoreResult<()>) {
         let Phase::Uploading(mut round) = std::mem::take(&mut self.phase) else {
             unreachable!("a round lasts until its uploads have ended");
         };
@@ -182,7 +183,7 @@ impl OffsetUploader {
         self.continue_round(cx, parts, round);
     }
 
-    pub fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         if let Phase::Uploading(round) = &self.phase {
             assert!((1..=UPLOADS_MAX).contains(&round.running.len()), "a round has uploads, within the limit");
             assert!(round.waiting.is_empty() || round.running.len() == UPLOADS_MAX, "shards wait only at the limit");
@@ -294,7 +295,7 @@ pub(super) fn read_all(cx: &Cx<'_, '_>, parts: &Parts<'_>) -> Option<(Vec<GroupO
             OFFSETS_TOPIC => (Kind::Committed, &mut committed),
             SHARE_STATE_TOPIC => (Kind::Share, &mut share),
             // Its unloaded shard may hide a transaction that is committing.
-            crate::txn::STATE_TOPIC if hosted.is_suspended() => return None,
+            kq_txn::STATE_TOPIC if hosted.is_suspended() => return None,
             _ => continue,
         };
         all.extend(read_shard(cx, parts, (kind, hosted.name.partition))?.1);

@@ -2,16 +2,15 @@
 
 use super::REQUESTS_MAX;
 use super::points::stored;
-use crate::config::key::declared;
-use crate::meta::TOPIC_PARTITIONS_MAX;
-use crate::meta::backup::TopicBackup;
-use crate::record::transactions::Cut;
-use crate::remote::with_grace_copies;
-use crate::remote::{
+use kq_base::record::transactions::Cut;
+use kq_base::types::{Millis, Offset, Partition, Uuid};
+use kq_config::declared;
+use kq_meta::TOPIC_PARTITIONS_MAX;
+use kq_meta::backup::TopicBackup;
+use kq_remote::{
     Cache, Gap, Manifest, PutMode, RemoteLog, RemoteSegment, Store, StoreError, StoreErrorKind, StoreResult,
-    add_lost_end, join_all, lacks_manifest, load_or_rebuild, topic_prefix,
+    add_lost_end, join_all, lacks_manifest, load_or_rebuild, topic_prefix, with_grace_copies,
 };
-use crate::types::{Millis, Offset, Partition, Uuid};
 use std::ops::Range;
 use std::sync::Arc;
 

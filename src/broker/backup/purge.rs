@@ -8,14 +8,15 @@ use super::metadata::MetadataUploader;
 use super::verify::gap_keys;
 use super::{BackupResult, Decided, Parts, Task, is_due, refusal_of, warn};
 use crate::broker::continuation::to_backups;
-use crate::broker::{Callback, Cx, Pool};
-use crate::meta::backup::{RestoredTopic, TopicBackup};
-use crate::meta::controller::backup::{decide_copied, decide_purge, decide_purged, only_for_existing_rows};
-use crate::meta::{Refusal, Reply};
-use crate::remote::erasure::keys_by_partition;
-use crate::remote::{Store, StoreResult, delete_obsolete, load_manifest, manifest_key, mark_deleted};
-use crate::removal::ObsoleteObjects;
-use crate::types::{Millis, Offset, TopicId, Uuid};
+use crate::broker::{Callback, Cx};
+use kq_base::types::{Millis, Offset, TopicId, Uuid};
+use kq_log::removal::ObsoleteObjects;
+use kq_meta::backup::{RestoredTopic, TopicBackup};
+use kq_meta::controller::backup::{decide_copied, decide_purge, decide_purged, only_for_existing_rows};
+use kq_meta::{Refusal, Reply};
+use kq_remote::erasure::keys_by_partition;
+use kq_remote::{Store, StoreResult, delete_obsolete, load_manifest, manifest_key, mark_deleted};
+use kq_step::Pool;
 use std::collections::VecDeque;
 use std::ops::Range;
 
@@ -65,19 +66,19 @@ pub(super) enum CopyState {
 }
 
 impl Purger {
-    pub fn start(&mut self, now: Millis, parts: &Parts<'_>) {
+    pub(crate) fn start(&mut self, now: Millis, parts: &Parts<'_>) {
         self.phase = self.pause(now, parts);
     }
 
-    pub fn is_running(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         !matches!(self.phase, Phase::Stopped)
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         if let Phase::Paused(until) = self.phase { Some(until) } else { None }
     }
 
-    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, metadata: &MetadataUploader) {
+    pub(crate) fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, metadata: &MetadataUploader) {
         if is_due(self.deadline(), cx.now) {
             let all = RestoredTopic::all(cx.image).filter(|(_, origin)| cx.status.is_controller && origin.is_copying);
             self.copies = all.collect();
@@ -85,7 +86,7 @@ impl Purger {
         }
     }
 
-    pub fn on_outcome(
+    pub(crate) fn on_outcome(
         &mut self,
         cx: &mut Cx<'_, '_>,
         parts: &mut Parts<'_>,
@@ -132,7 +133,7 @@ impl Purger {
         };
     }
 
-    pub fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         let is_checking = matches!(self.phase, Phase::CheckingCopy(_) | Phase::RecordingCopy(_));
         assert!(is_checking || self.copies.is_empty(), "all copies are checked before anything is deleted");
         let is_purging = matches!(self.phase, Phase::RecordingPurge(..) | Phase::Deleting(..) | Phase::RemovingRow(_));

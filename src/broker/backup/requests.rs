@@ -5,11 +5,11 @@ use super::offsets::{StoredOffsets, read_offsets};
 use super::verify::{self, Findings, Subject};
 use super::{BACKUPS_PREFIX, BackupResult, Decided, Parts, REQUESTS_MAX, Task, refusal_of};
 use crate::broker::continuation::to_backups;
-use crate::broker::{Callback, Cx, Pool};
-use crate::error::ErrorCode;
-use crate::meta::{MetadataRecord, Refusal};
-use crate::remote::{Store, StoreResult};
-use crate::types::{TopicId, Uuid};
+use crate::broker::{Callback, Cx};
+use kq_base::types::{ErrorCode, TopicId, Uuid};
+use kq_meta::{MetadataRecord, Refusal};
+use kq_remote::{Store, StoreResult};
+use kq_step::Pool;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Each backup by its id, or why it cannot be read.
@@ -75,18 +75,18 @@ impl BackupRequest {
 }
 
 impl Requests {
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.running.len()
     }
 
     /// Returns the id of the request, which begins with [`Outcome::Admitted`].
-    pub fn add(&mut self, request: BackupRequest) -> u64 {
+    pub(crate) fn add(&mut self, request: BackupRequest) -> u64 {
         self.last_id += 1;
         self.running.insert(self.last_id, Phase::New(request));
         self.last_id
     }
 
-    pub fn on_outcome(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, id: u64, outcome: Outcome) {
+    pub(crate) fn on_outcome(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, id: u64, outcome: Outcome) {
         let next = match (self.running.remove(&id).expect("a request is kept until it is answered"), outcome) {
             (Phase::New(request), Outcome::Admitted) => begin(cx, parts, id, request),
             (Phase::Listing(_, to), Outcome::Listed(Err(error))) => answer(cx, to, Err(refusal_of(error))),
@@ -120,7 +120,7 @@ impl Requests {
         self.running.extend(next.map(|phase| (id, phase)));
     }
 
-    pub fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         for phase in self.running.values() {
             if let Phase::Loading(loads, _) = phase {
                 assert!((1..=REQUESTS_MAX).contains(&loads.running), "a listing has reads, within the limit");

@@ -6,16 +6,15 @@ use super::points::{history, stored};
 use super::restore_topic::{self, Scope, TopicRestorer};
 use super::{BackupResult, Decided, Parts, RestoreResult, Task, refusal_of};
 use crate::broker::continuation::to_backups;
-use crate::broker::{Callback, Cx, Pool};
-use crate::config::CommitRule;
-use crate::error::ErrorCode;
-use crate::meta::ControllerContext;
-use crate::meta::backup_state::{BackupField, set};
-use crate::meta::commit_set::default_rule_record;
-use crate::meta::controller::backup::{decide_restore_configs, decide_restore_security};
-use crate::meta::{MetadataRecord, Refusal, SECURITY_CHANGES_MAX, SecurityChange};
-use crate::remote::{Store, StoreResult};
-use crate::types::{Millis, TopicId, Uuid};
+use crate::broker::{Callback, Cx};
+use kq_base::types::{ErrorCode, Millis, TopicId, Uuid};
+use kq_config::CommitRule;
+use kq_meta::backup_state::{BackupField, set};
+use kq_meta::commit_set::default_rule_record;
+use kq_meta::controller::backup::{decide_restore_configs, decide_restore_security};
+use kq_meta::{ControllerContext, MetadataRecord, Refusal, SECURITY_CHANGES_MAX, SecurityChange};
+use kq_remote::{Store, StoreResult};
+use kq_step::Pool;
 
 /// The number of topics that are restored at a time.
 const TOPICS_MAX: usize = 4;
@@ -40,7 +39,7 @@ pub(crate) enum RestoreEnd {
 }
 
 impl RestoreEnd {
-    pub fn until(self) -> Option<Millis> {
+    pub(crate) fn until(self) -> Option<Millis> {
         match self {
             RestoreEnd::Until(time) => Some(time),
             RestoreEnd::Consistent | RestoreEnd::Latest => None,
@@ -122,20 +121,20 @@ pub(super) enum Outcome {
 
 impl Restorer {
     /// A restore that begins with [`Outcome::Admitted`].
-    pub fn new(id: i64, request: RestoreRequest) -> Restorer {
+    pub(crate) fn new(id: i64, request: RestoreRequest) -> Restorer {
         Restorer { id, request, phase: Phase::New }
     }
 
-    pub fn ended_at(&self) -> Option<Millis> {
+    pub(crate) fn ended_at(&self) -> Option<Millis> {
         if let Phase::Ended(at, _) = self.phase { Some(at) } else { None }
     }
 
-    pub fn into_result(self) -> RestoreResult {
+    pub(crate) fn into_result(self) -> RestoreResult {
         let Phase::Ended(_, result) = self.phase else { unreachable!("a restore is kept until it ends") };
         result
     }
 
-    pub fn on_outcome(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, outcome: Outcome) {
+    pub(crate) fn on_outcome(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, outcome: Outcome) {
         self.phase = match (std::mem::replace(&mut self.phase, Phase::New), outcome) {
             (_, Outcome::Loaded(Err(refusal)) | Outcome::Decided(Err(refusal))) => Phase::Ended(cx.now, Err(refusal)),
             (_, Outcome::PointRead(Err(error))) => Phase::Ended(cx.now, Err(refusal_of(error))),
@@ -160,7 +159,7 @@ impl Restorer {
         };
     }
 
-    pub fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         match &self.phase {
             Phase::SettingConfigs(_) | Phase::PinningPoint(_) | Phase::AddingSecurity(..) => {
                 assert!(!self.request.validate_only, "a dry run changes nothing");

@@ -6,22 +6,21 @@
 
 use super::copy::COPIED_PRODUCER;
 use super::metadata::Backup;
-use super::plan::config;
-use super::plan::{Found, PartitionPlan, deleted_since, read_topic, warnings};
+use super::plan::{Found, PartitionPlan, config, deleted_since, read_topic, warnings};
 use super::points::stored;
 use super::restore::{self, RestoreEnd, RestoreRequest, TopicPlan};
 use super::{Decided, Parts, REQUESTS_MAX, accepted, refusal_of};
-use crate::broker::{Callback, Cx, Pool};
-use crate::collections::CollectMap;
-use crate::config::key::declared;
-use crate::error::ErrorCode;
-use crate::meta::backup::{RestoredTopic, TopicBackup};
-use crate::meta::backup_state::keep_longer;
-use crate::meta::controller::backup::{Restore, RestoreMethod, decide_backup_write, decide_restore};
-use crate::meta::{DryRun, Refusal, Reply, TOPIC_PARTITIONS_MAX};
-use crate::record::transactions::Cut;
-use crate::remote::{Manifest, PutMode, Store, StoreError, StoreErrorKind, StoreResult, adopt, join_all, manifest_key};
-use crate::types::{Millis, Offset, Partition, TopicId};
+use crate::broker::{Callback, Cx};
+use kq_base::collections::CollectMap;
+use kq_base::record::transactions::Cut;
+use kq_base::types::{ErrorCode, Millis, Offset, Partition, TopicId};
+use kq_config::declared;
+use kq_meta::backup::{RestoredTopic, TopicBackup};
+use kq_meta::backup_state::keep_longer;
+use kq_meta::controller::backup::{Restore, RestoreMethod, decide_backup_write, decide_restore};
+use kq_meta::{DryRun, Refusal, Reply, TOPIC_PARTITIONS_MAX};
+use kq_remote::{Manifest, PutMode, Store, StoreError, StoreErrorKind, StoreResult, adopt, join_all, manifest_key};
+use kq_step::Pool;
 
 /// How often a topic is tried whose manifests keep changing.
 const ATTEMPTS_MAX: usize = 5;
@@ -76,22 +75,28 @@ impl Scope<'_> {
 }
 
 impl TopicRestorer {
-    pub fn start(cx: &mut Cx<'_, '_>, scope: Scope<'_>) -> TopicRestorer {
+    pub(crate) fn start(cx: &mut Cx<'_, '_>, scope: Scope<'_>) -> TopicRestorer {
         let mut topic = TopicRestorer::default();
         topic.phase = topic.begin_attempt(cx, scope);
         topic
     }
 
-    pub fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         matches!(self.phase, Phase::Idle)
     }
 
-    pub fn into_plan(self) -> TopicPlan {
+    pub(crate) fn into_plan(self) -> TopicPlan {
         assert!(self.has_ended(), "a restore waits for all of its topics");
         self.plan
     }
 
-    pub fn on_outcome(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, scope: Scope<'_>, outcome: Outcome) {
+    pub(crate) fn on_outcome(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        parts: &mut Parts<'_>,
+        scope: Scope<'_>,
+        outcome: Outcome,
+    ) {
         self.phase = match self.next_phase(cx, parts, scope, outcome) {
             Ok(phase) => phase,
             // A manifest has changed since it was read.
@@ -102,7 +107,7 @@ impl TopicRestorer {
         };
     }
 
-    pub fn check_invariants(&self, request: &RestoreRequest) {
+    pub(crate) fn check_invariants(&self, request: &RestoreRequest) {
         assert!((1..=ATTEMPTS_MAX).contains(&self.attempts), "the attempts at a topic are limited");
         assert!(self.has_ended() || self.plan.refusal.is_none(), "a refused topic is not restored");
         let is_writing = matches!(self.phase, Phase::TakingOver(_) | Phase::Creating);

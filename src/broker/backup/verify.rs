@@ -3,13 +3,12 @@
 use super::points::stored;
 use super::{Parts, backup_prefix, metadata};
 use crate::broker::Cx;
-use crate::record::batch;
-use crate::remote::with_grace_copies;
-use crate::remote::{
+use kq_base::record::batch;
+use kq_base::types::{Millis, Offset, Partition, TopicId, Uuid};
+use kq_remote::{
     Cache, Gap, PutMode, RemoteLog, Store, StoreError, StoreErrorKind, StoreResult, add_lost_end, lacks_manifest,
-    load_manifest, load_or_rebuild,
+    load_manifest, load_or_rebuild, with_grace_copies,
 };
-use crate::types::{Millis, Offset, Partition, TopicId, Uuid};
 use std::sync::Arc;
 
 const READ_BYTES: u32 = 4 << 20;
@@ -125,7 +124,7 @@ pub(super) async fn check_partition(
 }
 
 /// Whether an object that is missing may have been deleted on purpose since `known` was read.
-pub(super) async fn has_dropped_segments(store: &Store, known: &crate::remote::Manifest) -> StoreResult<bool> {
+pub(super) async fn has_dropped_segments(store: &Store, known: &kq_remote::Manifest) -> StoreResult<bool> {
     if known.cluster_id.is_empty() {
         return Ok(false);
     }

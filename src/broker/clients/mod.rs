@@ -9,18 +9,16 @@ mod usage;
 
 pub(crate) use rates::Measure;
 pub(crate) use refusals::Refusal;
-pub(crate) use usage::NOTE_INTERVAL_MS;
 pub use usage::UsageGap;
-pub(crate) use usage::UsageReporter;
+pub(crate) use usage::{NOTE_INTERVAL_MS, UsageReporter};
 
 use super::security::Sessions;
-use crate::error::ErrorCode;
-use crate::event::CloseKind;
-use crate::log_message::shorten;
-use crate::step::Effect;
-use crate::types::{ConnId, Millis, TopicId, Uuid};
-use crate::wire::Reader;
-use crate::wire::header::RequestHeader;
+use kq_base::event::CloseKind;
+use kq_base::monitoring::log_message::shorten;
+use kq_base::types::{ConnId, ErrorCode, Millis, TopicId, Uuid};
+use kq_base::wire::Reader;
+use kq_base::wire::header::RequestHeader;
+use kq_step::Effect;
 use rates::Rates;
 use refusals::Refusals;
 use std::collections::BTreeMap;
@@ -63,11 +61,11 @@ pub(crate) struct Client {
 
 impl Client {
     /// Indexed by [`Measure`].
-    pub fn rates(&self, now: Millis) -> [u64; 3] {
+    pub(crate) fn rates(&self, now: Millis) -> [u64; 3] {
         self.rates.per_second(now, self.opened_at)
     }
 
-    pub fn topics(&self, now: Millis, role: Role) -> impl Iterator<Item = TopicId> {
+    pub(crate) fn topics(&self, now: Millis, role: Role) -> impl Iterator<Item = TopicId> {
         let active = self.topics[role as usize].iter().filter(move |(_, at)| now - **at < ACTIVE_MS);
         active.map(|(id, _)| Uuid(id.to_be_bytes()))
     }
@@ -78,12 +76,12 @@ impl Client {
         role == Role::Writer || self.client_id.as_deref() != Some(MIRROR_CLIENT_ID)
     }
 
-    pub fn topic_count(&self) -> usize {
+    pub(crate) fn topic_count(&self) -> usize {
         self.topics.iter().map(BTreeMap::len).sum()
     }
 
     /// Whether it has used more topics than [`Client::topics`] has.
-    pub fn has_more_topics(&self, now: Millis) -> bool {
+    pub(crate) fn has_more_topics(&self, now: Millis) -> bool {
         self.truncated_at.is_some_and(|at| now - at < ACTIVE_MS)
     }
 }
@@ -96,7 +94,7 @@ pub(crate) struct Clients {
 }
 
 impl Clients {
-    pub fn connected(&mut self, now: Millis, conn: ConnId, ip: IpAddr) {
+    pub(crate) fn connected(&mut self, now: Millis, conn: ConnId, ip: IpAddr) {
         self.by_conn.entry(conn).or_insert_with(|| {
             Box::new(Client {
                 ip,
@@ -111,12 +109,12 @@ impl Clients {
         });
     }
 
-    pub fn disconnected(&mut self, conn: ConnId) {
+    pub(crate) fn disconnected(&mut self, conn: ConnId) {
         self.topic_count -= self.by_conn.remove(&conn).map_or(0, |client| client.topic_count());
     }
 
     /// Takes the client id from a connection's first frame, whether or not its version is supported.
-    pub fn identify(&mut self, conn: ConnId, frame: &[u8]) {
+    pub(crate) fn identify(&mut self, conn: ConnId, frame: &[u8]) {
         let Some(client) = self.by_conn.get_mut(&conn).filter(|client| client.client_id.is_none()) else { return };
         // Other bytes may be a secret that was sent in another protocol.
         let is_kafka = RequestHeader::peek(frame).is_ok_and(|(key, version, _)| {
@@ -126,7 +124,7 @@ impl Clients {
         client.client_id = Some(kept(&header.and_then(|header| header.client_id).unwrap_or_default()));
     }
 
-    pub fn set_software(&mut self, conn: ConnId, name: &str, version: &str) {
+    pub(crate) fn set_software(&mut self, conn: ConnId, name: &str, version: &str) {
         if let Some(client) = self.by_conn.get_mut(&conn).filter(|_| !name.is_empty()) {
             client.software = format!("{name:.TEXT_CHARS_MAX$} {version:.TEXT_CHARS_MAX$}").into();
         }
@@ -134,7 +132,7 @@ impl Clients {
 
     /// Counts a request for a topic, with the bytes that it writes. Returns whether the [`UsageReporter`] is to know.
     #[inline]
-    pub fn on_use(&mut self, now: Millis, conn: ConnId, role: Role, topic: TopicId, bytes: usize) -> bool {
+    pub(crate) fn on_use(&mut self, now: Millis, conn: ConnId, role: Role, topic: TopicId, bytes: usize) -> bool {
         let Some(client) = self.by_conn.get_mut(&conn) else { return true };
         if role == Role::Writer {
             client.rates.add(now, Measure::BytesIn, bytes as u64);
@@ -148,20 +146,20 @@ impl Clients {
     }
 
     #[inline]
-    pub fn count(&mut self, now: Millis, conn: ConnId, measure: Measure, amount: u64) {
+    pub(crate) fn count(&mut self, now: Millis, conn: ConnId, measure: Measure, amount: u64) {
         if let Some(client) = self.by_conn.get_mut(&conn) {
             client.rates.add(now, measure, amount);
         }
     }
 
-    pub fn on_error(&mut self, now: Millis, conn: ConnId, api: &'static str, error: &'static str) {
+    pub(crate) fn on_error(&mut self, now: Millis, conn: ConnId, api: &'static str, error: &'static str) {
         if let Some(client) = self.by_conn.get_mut(&conn) {
             client.last_error = Some((now, api, error));
         }
     }
 
     /// Notes the error or the refusal that an effect stands for.
-    pub fn on_failure(&mut self, now: Millis, sessions: &Sessions, effect: &Effect<'_>) {
+    pub(crate) fn on_failure(&mut self, now: Millis, sessions: &Sessions, effect: &Effect<'_>) {
         match effect {
             // Both are steps of a normal start.
             Effect::RequestFailed { code: ErrorCode::MemberIdRequired, .. }
@@ -174,7 +172,7 @@ impl Clients {
         }
     }
 
-    pub fn refuse(&mut self, now: Millis, conn: ConnId, user: &str, reason: &str) {
+    pub(crate) fn refuse(&mut self, now: Millis, conn: ConnId, user: &str, reason: &str) {
         let Some(client) = self.by_conn.get(&conn) else { return };
         let client_id = client.client_id.clone().unwrap_or_default();
         let software = client.software.clone();
@@ -183,21 +181,21 @@ impl Clients {
     }
 
     /// Notes a connection that was closed as soon as it was accepted.
-    pub fn refuse_address(&mut self, now: Millis, ip: IpAddr, reason: &str) {
+    pub(crate) fn refuse_address(&mut self, now: Millis, ip: IpAddr, reason: &str) {
         let [user, client_id, software] = Default::default();
         self.refusals.record(now, Refusal { ip, user, client_id, software, reason: reason.into() });
     }
 
-    pub fn connections_from(&self, first: ConnId) -> impl Iterator<Item = (ConnId, &Client)> {
+    pub(crate) fn connections_from(&self, first: ConnId) -> impl Iterator<Item = (ConnId, &Client)> {
         self.by_conn.range(first..).map(|(conn, client)| (*conn, &**client))
     }
 
     /// Each refusal of the last hour, with its count and its last time.
-    pub fn refusals(&self, now: Millis) -> impl Iterator<Item = (&Refusal, u64, Millis)> {
+    pub(crate) fn refusals(&self, now: Millis) -> impl Iterator<Item = (&Refusal, u64, Millis)> {
         self.refusals.recent(now)
     }
 
-    pub fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         assert_eq!(self.by_conn.values().map(|client| client.topic_count()).sum::<usize>(), self.topic_count);
     }
 }

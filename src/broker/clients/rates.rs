@@ -1,6 +1,6 @@
 //! [`Rates`]: a connection's traffic and throttling over the last 15 to 30 seconds.
 
-use crate::types::Millis;
+use kq_base::types::Millis;
 
 const WINDOW_MS: Millis = 15_000;
 /// A young connection's first request must not look like a high rate.
@@ -22,12 +22,12 @@ pub(super) struct Rates {
 }
 
 impl Rates {
-    pub fn new(now: Millis) -> Rates {
+    pub(crate) fn new(now: Millis) -> Rates {
         Rates { window_end: now.saturating_add(WINDOW_MS), current: [0; 3], previous: [0; 3] }
     }
 
     #[inline]
-    pub fn add(&mut self, now: Millis, measure: Measure, amount: u64) {
+    pub(crate) fn add(&mut self, now: Millis, measure: Measure, amount: u64) {
         if now >= self.window_end {
             self.roll(now);
         }
@@ -35,7 +35,7 @@ impl Rates {
     }
 
     /// The amounts per second, indexed by [`Measure`].
-    pub fn per_second(mut self, now: Millis, opened_at: Millis) -> [u64; 3] {
+    pub(crate) fn per_second(mut self, now: Millis, opened_at: Millis) -> [u64; 3] {
         if now >= self.window_end {
             self.roll(now);
         }

@@ -1,6 +1,6 @@
 //! [`Refusals`]: the clients that this broker has recently turned away. Repeats are counted.
 
-use crate::types::Millis;
+use kq_base::types::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub(super) struct Refusals {
 }
 
 impl Refusals {
-    pub fn record(&mut self, now: Millis, refusal: Refusal) {
+    pub(crate) fn record(&mut self, now: Millis, refusal: Refusal) {
         let refusal = Arc::new(refusal);
         let of_host = self.by_host.entry(refusal.ip).or_default();
         let (count, at) = of_host.entry(Arc::clone(&refusal)).or_insert((0, now));
@@ -51,7 +51,7 @@ impl Refusals {
     }
 
     /// Each refusal of the last hour, with its count and its last time.
-    pub fn recent(&self, now: Millis) -> impl Iterator<Item = (&Refusal, u64, Millis)> {
+    pub(crate) fn recent(&self, now: Millis) -> impl Iterator<Item = (&Refusal, u64, Millis)> {
         let all = self.by_host.values().flatten().map(|(refusal, (count, at))| (&**refusal, *count, *at));
         all.filter(move |(.., at)| now - at < KEPT_MS)
     }

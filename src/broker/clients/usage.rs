@@ -1,9 +1,9 @@
 //! [`UsageReporter`]: when this broker last served each topic, and which of those uses the metadata lacks.
 
 use crate::broker::NodeState;
-use crate::meta::Image;
-use crate::meta::topic_usage::{COVERED_MS, REPORTED_TOPICS_MAX};
-use crate::types::{Millis, TopicId};
+use kq_base::types::{Millis, TopicId};
+use kq_meta::Image;
+use kq_meta::topic_usage::{COVERED_MS, REPORTED_TOPICS_MAX};
 use std::collections::BTreeMap;
 
 /// A connection's uses of a topic are noted at most this often.
@@ -42,12 +42,12 @@ pub(crate) struct UsageReporter {
 }
 
 impl UsageReporter {
-    pub fn start(&mut self, now: Millis) {
+    pub(crate) fn start(&mut self, now: Millis) {
         self.started_at = now;
     }
 
     /// Notes a use. Returns whether it should be reported without waiting for the next regular heartbeat.
-    pub fn note(&mut self, state: &NodeState, topic: TopicId) -> bool {
+    pub(crate) fn note(&mut self, state: &NodeState, topic: TopicId) -> bool {
         let now = state.now;
         let image = &state.image;
         if self.used_at.insert(topic, now).is_none() && self.used_at.len() > 2 * image.topic_count() {
@@ -60,18 +60,18 @@ impl UsageReporter {
     }
 
     /// The topics for the next heartbeat. Each is repeated until the metadata shows it.
-    pub fn report(&mut self, image: &Image) -> Vec<TopicId> {
+    pub(crate) fn report(&mut self, image: &Image) -> Vec<TopicId> {
         self.due.retain(|id, seen| image.topic_usage(*id).is_some_and(|stored| stored.used_at == *seen));
         self.due.keys().copied().take(REPORTED_TOPICS_MAX).collect()
     }
 
-    pub fn has_unrecorded(&self, image: &Image) -> bool {
+    pub(crate) fn has_unrecorded(&self, image: &Image) -> bool {
         let mut uses = self.due.keys().filter_map(|id| self.used_at.get(id).zip(image.topic_usage(*id)));
         uses.any(|(at, stored)| !stored.covers(at.saturating_add(NOTE_INTERVAL_MS)))
     }
 
     /// Combines the metadata with this broker's memory. Every other broker may know a later use.
-    pub fn known(&self, state: &NodeState, topic: TopicId, name: &str) -> KnownUsage {
+    pub(crate) fn known(&self, state: &NodeState, topic: TopicId, name: &str) -> KnownUsage {
         // These are written without a client's connection.
         let is_written = state.image.is_mirrored(name) || state.settings.is_registry_topic(name);
         let own = if is_written { Some(state.now) } else { self.used_at.get(&topic).copied() };

@@ -8,12 +8,11 @@ use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
 use crate::broker::purgatory::{Callback, Token, Waiting};
 use crate::broker::{Caller, DeferredRequest};
-use crate::collections::SmallMap;
-use crate::error::ErrorCode;
-use crate::meta::{Command, Created, Refusal, Reply};
-use crate::pacing::Backoff;
-use crate::step::Channel;
-use crate::types::{ConnId, Millis, NodeId};
+use kq_base::collections::SmallMap;
+use kq_base::limits::Backoff;
+use kq_base::types::{ConnId, ErrorCode, Millis, NodeId};
+use kq_meta::{Command, Created, Refusal, Reply};
+use kq_step::Channel;
 use std::collections::VecDeque;
 
 /// APIs from this key on are always sent in an Envelope. A controller that lacks them then refuses the one request,
@@ -34,7 +33,7 @@ const TOPIC_VISIBLE_WAIT_MS: i64 = 1_000;
 
 /// The body of a request to the controller.
 #[derive(Clone, Debug)]
-pub enum RequestBody {
+pub(crate) enum RequestBody {
     /// A command issued by this broker.
     Command(Command),
     /// A forwarded client request.
@@ -47,7 +46,7 @@ pub enum RequestBody {
 
 /// A queued or in-flight request to the controller.
 #[derive(Debug)]
-pub struct ControllerRequest {
+pub(crate) struct ControllerRequest {
     pub body: RequestBody,
     /// The client of a forwarded request that is sent in an Envelope.
     pub(crate) client: Option<Caller>,
@@ -72,7 +71,7 @@ impl ControllerRequest {
 
 /// The result of matching a response on the control channel to its request.
 #[derive(Debug)]
-pub enum ResponseMatch {
+pub(crate) enum ResponseMatch {
     /// The response answers this request.
     Request(ControllerRequest),
     /// The request has since been redirected to another controller.
@@ -83,7 +82,7 @@ pub enum ResponseMatch {
 
 /// All queued and in-flight requests to the controller.
 #[derive(Debug, Default)]
-pub struct ControllerChannel {
+pub(crate) struct ControllerChannel {
     outbox: VecDeque<ControllerRequest>,
     /// In-flight requests by node, oldest first, which is the order of responses. `None` marks a redirected request.
     in_flight: SmallMap<NodeId, InFlightRequests>,
@@ -124,7 +123,7 @@ impl ControllerChannel {
     }
 
     /// The next time a backoff, a delayed reply or a socket timeout expires.
-    pub fn deadline(&self, timeout_ms: i64) -> Option<Millis> {
+    pub(crate) fn deadline(&self, timeout_ms: i64) -> Option<Millis> {
         let retry = (!self.outbox.is_empty() && self.not_before > 0).then_some(self.not_before);
         let delayed = self.delayed_replies.iter().map(|delayed| delayed.until).min();
         let timed_out = self.in_flight.values().filter(|queue| !queue.sent.is_empty());
@@ -135,7 +134,7 @@ impl ControllerChannel {
 
 impl ControllerChannel {
     /// Queues a command for the active controller. `operation` gets the reply, or `None` on timeout.
-    pub fn send(
+    pub(crate) fn send(
         &mut self,
         cx: &mut Cx<'_, '_>,
         deadline: Millis,
@@ -146,7 +145,7 @@ impl ControllerChannel {
     }
 
     /// As [`ControllerChannel::send`], for any request of this broker.
-    pub fn send_body(
+    pub(crate) fn send_body(
         &mut self,
         cx: &mut Cx<'_, '_>,
         deadline: Millis,
@@ -184,7 +183,7 @@ impl ControllerChannel {
         let client = (needs_envelope || is_recent).then_some(client);
         let on_timeout = Box::new(ControllerCall::Forwarded(frame.conn));
         if self.outbox.len() >= QUEUED_REQUESTS_MAX
-            || self.forwarded_bytes() >= cx.state.memory.limit.of(crate::memory::Pool::ForwardedRequests)
+            || self.forwarded_bytes() >= cx.state.memory.limit.of(kq_base::limits::Pool::ForwardedRequests)
             || cx.status.is_shut_down
         {
             return cx.complete(on_timeout, None);
@@ -203,7 +202,7 @@ impl ControllerChannel {
 
     /// Cancels the forwarded requests of a closed connection. The client may have retried elsewhere, so executing them
     /// later could be wrong.
-    pub fn cancel_forwarded_requests(&mut self, cx: &mut Cx<'_, '_>, conn: ConnId) {
+    pub(crate) fn cancel_forwarded_requests(&mut self, cx: &mut Cx<'_, '_>, conn: ConnId) {
         let sent = self.in_flight.values().flat_map(|queue| queue.sent.iter().flatten());
         for request in self.outbox.iter().chain(sent) {
             if matches!(&request.body, RequestBody::Forwarded(frame) if frame.conn == conn) {
@@ -215,7 +214,7 @@ impl ControllerChannel {
     }
 
     /// Returns the next request to send and its destination, and marks it as in flight.
-    pub fn next_controller_request(
+    pub(crate) fn next_controller_request(
         &mut self,
         cx: &mut Cx<'_, '_>,
         peers: &PeerAddresses,
@@ -247,7 +246,7 @@ impl ControllerChannel {
     }
 
     /// Matches a node's next response to its request.
-    pub fn match_controller_response(&mut self, now: Millis, node: NodeId) -> ResponseMatch {
+    pub(crate) fn match_controller_response(&mut self, now: Millis, node: NodeId) -> ResponseMatch {
         let Some(queue) = self.in_flight.get_mut(&node) else { return ResponseMatch::Unsolicited };
         queue.since = now;
         match queue.sent.pop_front() {
@@ -258,7 +257,12 @@ impl ControllerChannel {
     }
 
     /// Completes a request with the controller's reply.
-    pub fn complete_controller_request(&mut self, cx: &mut Cx<'_, '_>, request: ControllerRequest, reply: Reply) {
+    pub(crate) fn complete_controller_request(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        request: ControllerRequest,
+        reply: Reply,
+    ) {
         self.backoff_ms = 0;
         match reply {
             // The caller looks up the topics next, and the reply may arrive before their metadata records.
@@ -271,13 +275,13 @@ impl ControllerChannel {
     }
 
     /// Completes a forwarded request. Returns false if it has already timed out.
-    pub fn complete_forwarded_request(&mut self, cx: &mut Cx<'_, '_>, request: &ControllerRequest) -> bool {
+    pub(crate) fn complete_forwarded_request(&mut self, cx: &mut Cx<'_, '_>, request: &ControllerRequest) -> bool {
         self.backoff_ms = 0;
         cx.purgatory.take(request.token).is_some()
     }
 
     /// Requeues a request that did not reach the active controller, with backoff.
-    pub fn retry_controller_request(&mut self, now: Millis, request: ControllerRequest) {
+    pub(crate) fn retry_controller_request(&mut self, now: Millis, request: ControllerRequest) {
         if self.not_before <= now {
             self.backoff_ms = RETRY_BACKOFF.next_ms(self.backoff_ms);
             self.not_before = now.saturating_add(self.backoff_ms);
@@ -286,19 +290,19 @@ impl ControllerChannel {
     }
 
     /// Requeues a request that the controller has denied. The others would be denied too, so all of them wait.
-    pub fn retry_denied_request(&mut self, now: Millis, request: ControllerRequest) {
+    pub(crate) fn retry_denied_request(&mut self, now: Millis, request: ControllerRequest) {
         self.not_before = now.saturating_add(DENIED_RETRY_MS);
         self.outbox.push_front(request);
     }
 
     /// Fails a request as if it had timed out.
-    pub fn fail_controller_request(&self, cx: &mut Cx<'_, '_>, request: &ControllerRequest) {
+    pub(crate) fn fail_controller_request(&self, cx: &mut Cx<'_, '_>, request: &ControllerRequest) {
         cx.complete_command(request.token, None);
     }
 
     /// Blames a connection failure on the oldest forwarded request, which an older controller may not support. Other
     /// requests share the connection, so its retries are limited.
-    pub fn count_forwarding_failure(&mut self, cx: &mut Cx<'_, '_>, node: NodeId) {
+    pub(crate) fn count_forwarding_failure(&mut self, cx: &mut Cx<'_, '_>, node: NodeId) {
         let Some(queue) = self.in_flight.get_mut(&node) else { return };
         let mut sent = queue.sent.iter_mut().enumerate().filter_map(|(at, request)| Some((at, request.as_mut()?)));
         let Some((at, first)) = sent.find(|(_, request)| matches!(request.body, RequestBody::Forwarded(_))) else {
@@ -313,7 +317,7 @@ impl ControllerChannel {
     }
 
     /// Requeues all in-flight requests after the control channel fails. They may already have been executed.
-    pub fn on_control_disconnect(&mut self, cx: &mut Cx<'_, '_>, node: NodeId) {
+    pub(crate) fn on_control_disconnect(&mut self, cx: &mut Cx<'_, '_>, node: NodeId) {
         // The controller soon fences a broker whose connection has closed.
         cx.emit(Event::HeartbeatDue);
         let Some(queue) = self.in_flight.remove(&node) else { return };
@@ -323,7 +327,7 @@ impl ControllerChannel {
     }
 
     /// Redirects requests sent to a former controller. Returns a node whose oldest request has timed out.
-    pub fn poll_controller_requests(&mut self, cx: &Cx<'_, '_>) -> Option<NodeId> {
+    pub(crate) fn poll_controller_requests(&mut self, cx: &Cx<'_, '_>) -> Option<NodeId> {
         let controller = cx.status.controller;
         if self.controller != controller {
             self.controller = controller;
@@ -348,7 +352,7 @@ impl ControllerChannel {
     }
 
     /// Fails all pending requests at shutdown.
-    pub fn fail_controller_requests(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn fail_controller_requests(&mut self, cx: &mut Cx<'_, '_>) {
         let in_flight = std::mem::take(&mut self.in_flight);
         let sent = in_flight.into_iter().flat_map(|(_, queue)| queue.sent).flatten();
         let all: Vec<Token> = self.outbox.drain(..).chain(sent).map(|request| request.token).collect();
@@ -359,7 +363,7 @@ impl ControllerChannel {
     }
 
     /// If this node is the controller: takes the next command to execute here. Forwarded requests are dispatched again.
-    pub fn next_local_command(&mut self, cx: &mut Cx<'_, '_>) -> Option<(Command, ControllerRequest)> {
+    pub(crate) fn next_local_command(&mut self, cx: &mut Cx<'_, '_>) -> Option<(Command, ControllerRequest)> {
         while cx.now >= self.not_before && cx.status.is_controller {
             let request = self.outbox.pop_front()?;
             match &request.body {
@@ -377,7 +381,7 @@ impl ControllerChannel {
     }
 
     /// Handles the local controller's reply.
-    pub fn on_local_reply(&mut self, cx: &mut Cx<'_, '_>, request: ControllerRequest, reply: Option<Reply>) {
+    pub(crate) fn on_local_reply(&mut self, cx: &mut Cx<'_, '_>, request: ControllerRequest, reply: Option<Reply>) {
         match reply {
             Some(Reply::Refused(refusal)) if refusal.code == ErrorCode::NotController => {
                 self.retry_controller_request(cx.now, request)
@@ -388,7 +392,7 @@ impl ControllerChannel {
     }
 
     /// Completes the CreateTopics replies whose topics have appeared, or that have waited long enough.
-    pub fn release_delayed_replies(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn release_delayed_replies(&mut self, cx: &mut Cx<'_, '_>) {
         let mut index = 0;
         while let Some(delayed) = self.delayed_replies.get(index) {
             if cx.now < delayed.until && !self.has_created_topics(cx, &delayed.results) {

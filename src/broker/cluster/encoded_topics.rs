@@ -1,12 +1,12 @@
 //! [`EncodedTopics`]: the topics of Metadata responses as they are sent, so that a refresh costs a copy.
 
-use crate::collections::LookupMap;
-use crate::types::TopicId;
+use kq_base::collections::LookupMap;
+use kq_base::types::TopicId;
 use std::sync::Arc;
 
 /// One topic of a response, without authorized operations.
 #[derive(Debug, PartialEq, Eq)]
-pub struct EncodedTopic {
+pub(crate) struct EncodedTopic {
     pub bytes: Vec<u8>,
     /// The error codes of its partitions, each with its number of occurrences.
     pub errors: Vec<(i16, u64)>,
@@ -21,7 +21,7 @@ pub(crate) struct EncodedTopics {
 }
 
 impl EncodedTopics {
-    pub fn get_or_encode(
+    pub(crate) fn get_or_encode(
         &mut self,
         view_version: u64,
         key: (TopicId, i16, usize),

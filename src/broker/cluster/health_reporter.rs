@@ -4,15 +4,15 @@ use crate::broker::fetch::Fetch;
 use crate::broker::repair::Repairs;
 use crate::broker::replica_manager::{commit_sets, log_start};
 use crate::broker::{Cx, NodeState, ReplicaManager, Replicas};
-use crate::collections::CollectMap;
-use crate::flow::Backlog;
-use crate::meta::healing::{DirReport, HealthReport, MovedBytes, REPORTED_REPLICAS_MAX};
-use crate::types::{LogId, Millis, NodeId, Partition, TopicId};
+use kq_base::collections::CollectMap;
+use kq_base::types::{LogId, Millis, NodeId, Partition, TopicId};
+use kq_flow::Backlog;
+use kq_meta::healing::{DirReport, HealthReport, MovedBytes, REPORTED_REPLICAS_MAX};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
-pub struct HealthReporter {
+pub(crate) struct HealthReporter {
     /// The report for the current heartbeat. It has no directories if they are not watched.
     report: HealthReport,
     /// The controller that was last sent the sizes, and the broker epoch at that time.

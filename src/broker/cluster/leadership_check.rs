@@ -6,10 +6,10 @@ use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
 use crate::broker::purgatory::{Callback, Token, Waiting};
 use crate::broker::{Connections, DeferredRequest, MetadataLog, Replicas};
-use crate::meta::isr_intent::{IsrOutcome, UNCHECKED_BROKER_EPOCH};
-use crate::meta::{Command, IsrChange, Reply};
-use crate::step::Effect;
-use crate::types::{ConnId, LogId, Millis};
+use kq_base::types::{ConnId, LogId, Millis};
+use kq_meta::isr_intent::{IsrOutcome, UNCHECKED_BROKER_EPOCH};
+use kq_meta::{Command, IsrChange, Reply};
+use kq_step::Effect;
 use std::collections::VecDeque;
 
 /// Maximum number of requests waiting for a check. Further requests close their connection.
@@ -19,7 +19,7 @@ const LEADER_CHECK_TIMEOUT_MS: Millis = 1_000;
 
 /// Requests waiting for confirmation that this node is still the controller.
 #[derive(Debug, Default)]
-pub struct LeadershipChecks {
+pub(crate) struct LeadershipChecks {
     last_check_id: u64,
     /// Deferred requests, each with the id of the check it waits for.
     requests: VecDeque<(u64, DeferredRequest)>,
@@ -29,12 +29,17 @@ pub struct LeadershipChecks {
 
 impl LeadershipChecks {
     /// Drops the requests of a closed connection.
-    pub fn disconnected(&mut self, conn: ConnId) {
+    pub(crate) fn disconnected(&mut self, conn: ConnId) {
         self.requests.retain(|(_, request)| request.conn != conn);
     }
 
     /// Defers a request until this node's controller leadership is confirmed or lost. It is then dispatched again.
-    pub fn defer_until_confirmed(&mut self, cx: &mut Cx<'_, '_>, metadata: &mut MetadataLog, request: DeferredRequest) {
+    pub(crate) fn defer_until_confirmed(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        metadata: &mut MetadataLog,
+        request: DeferredRequest,
+    ) {
         if self.requests.len() >= WAITING_MAX {
             let reason = "too many requests are waiting for the controller".to_owned();
             return cx.out.push(Effect::close_invalid(request.conn, reason));
@@ -47,7 +52,7 @@ impl LeadershipChecks {
 
     /// Asks the controller whether this node still leads the given partitions. `operation` gets the logs whose
     /// leadership was confirmed at some point after this call.
-    pub fn confirm_partitions(
+    pub(crate) fn confirm_partitions(
         cx: &mut Cx<'_, '_>,
         replicas: &Replicas,
         logs: &[LogId],
@@ -73,7 +78,7 @@ impl LeadershipChecks {
     }
 
     /// Handles the controller's reply to [`LeadershipChecks::confirm_partitions`].
-    pub fn on_partitions_checked(
+    pub(crate) fn on_partitions_checked(
         &mut self,
         cx: &mut Cx<'_, '_>,
         metadata: &mut MetadataLog,
@@ -105,7 +110,7 @@ impl LeadershipChecks {
     }
 
     /// Check `id` is confirmed: releases the requests that wait on it or on an earlier one.
-    pub fn on_confirmed(&mut self, cx: &mut Cx<'_, '_>, connections: &mut Connections, id: u64) {
+    pub(crate) fn on_confirmed(&mut self, cx: &mut Cx<'_, '_>, connections: &mut Connections, id: u64) {
         while let Some((_, token)) = self.operations.pop_front_if(|(check, _)| *check <= id) {
             cx.complete_command(token, Some(Reply::Done));
         }
@@ -116,7 +121,7 @@ impl LeadershipChecks {
     }
 
     /// Controller leadership is lost: dispatches the requests again, so that they are forwarded, and fails the rest.
-    pub fn abort(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn abort(&mut self, cx: &mut Cx<'_, '_>) {
         cx.out.extend(self.requests.drain(..).map(|(_, request)| request.redispatch()));
         self.operations.drain(..).for_each(|(_, token)| cx.complete_command(token, None));
     }

@@ -4,23 +4,21 @@
 //! has replayed its own registration and all logs are open, a heartbeat asks to be unfenced. When that is committed,
 //! the broker accepts clients. It then stays ready: a node that loses the quorum keeps serving the partitions it leads.
 
-use crate::broker::context::StartupState;
-use crate::broker::context::{Cx, Event};
+use crate::broker::context::{Cx, Event, StartupState};
 use crate::broker::continuation::ControllerCall;
 use crate::broker::replica_manager::crash;
 use crate::broker::{MetadataLog, ReplicaManager};
-use crate::config::guard_rails::retention_in_file;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::meta::controller::cordon::log_dir_features;
-use crate::meta::controller::security::security_features;
-use crate::meta::controller::{registered_min_isr, static_min_isr};
-use crate::meta::feature::SUPPORTED;
-use crate::meta::retention_defaults::{registered_retention, retention_features};
-use crate::meta::topic_usage::LOST_USAGE_FEATURE;
-use crate::meta::{BrokerImage, Command, Heartbeat, Registration, Reply, static_config_features};
-use crate::step::Effect;
-use crate::types::{ConnId, Millis, NodeId};
+use kq_base::event::Level;
+use kq_base::types::{ConnId, ErrorCode, Millis, NodeId};
+use kq_config::guard_rails::retention_in_file;
+use kq_meta::controller::cordon::log_dir_features;
+use kq_meta::controller::security::security_features;
+use kq_meta::controller::{registered_min_isr, static_min_isr};
+use kq_meta::feature::SUPPORTED;
+use kq_meta::retention_defaults::{registered_retention, retention_features};
+use kq_meta::topic_usage::LOST_USAGE_FEATURE;
+use kq_meta::{BrokerImage, Command, Heartbeat, Registration, Reply, static_config_features};
+use kq_step::Effect;
 use std::collections::BTreeSet;
 
 /// Maximum duration of a controlled shutdown, in milliseconds. After that the node stops anyway.
@@ -40,7 +38,7 @@ const STARTUP_LOG_INTERVAL_MS: i64 = 10_000;
 
 /// This broker's registration and heartbeat state.
 #[derive(Debug)]
-pub struct BrokerLifecycle {
+pub(crate) struct BrokerLifecycle {
     start: StartupState,
     /// The broker epoch; -1 before registration.
     epoch: i64,
@@ -82,7 +80,7 @@ pub struct BrokerLifecycle {
 
 /// The components that the lifecycle reports on.
 #[derive(Clone, Copy)]
-pub struct NodeView<'a> {
+pub(crate) struct NodeView<'a> {
     pub replicas: &'a ReplicaManager,
     pub metadata: &'a MetadataLog,
 }
@@ -114,7 +112,7 @@ enum ShutdownState {
 
 impl BrokerLifecycle {
     /// The state of an unregistered broker.
-    pub fn new() -> BrokerLifecycle {
+    pub(crate) fn new() -> BrokerLifecycle {
         BrokerLifecycle {
             start: StartupState::Metadata,
             epoch: -1,
@@ -140,17 +138,17 @@ impl BrokerLifecycle {
 }
 
 impl BrokerLifecycle {
-    pub fn startup_state(&self) -> StartupState {
+    pub(crate) fn startup_state(&self) -> StartupState {
         self.start
     }
 
     /// The metadata is loaded, and the partition logs are being opened.
-    pub fn begin_opening_logs(&mut self) {
+    pub(crate) fn begin_opening_logs(&mut self) {
         self.start = StartupState::Logs;
     }
 
     /// This broker's epoch; -1 before registration.
-    pub fn broker_epoch(&self) -> i64 {
+    pub(crate) fn broker_epoch(&self) -> i64 {
         self.epoch
     }
 
@@ -173,12 +171,12 @@ impl BrokerLifecycle {
     }
 
     /// Whether controlled shutdown has completed or timed out.
-    pub fn is_shutdown_complete(&self) -> bool {
+    pub(crate) fn is_shutdown_complete(&self) -> bool {
         self.shutdown == ShutdownState::Done
     }
 
     /// Starts registration, once all logs listed in the metadata are open.
-    pub fn begin_registration(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>) {
+    pub(crate) fn begin_registration(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>) {
         let known = cx.image.broker(cx.node).map_or(-1, |broker| broker.epoch);
         self.previous_epoch = if node.stopped_cleanly() { known } else { -1 };
         self.due = cx.now;
@@ -191,7 +189,7 @@ impl BrokerLifecycle {
     }
 
     /// Starts shutdown. In a cluster, leaderships are moved to other brokers first.
-    pub fn begin_shutdown(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>) {
+    pub(crate) fn begin_shutdown(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>) {
         let cluster = &cx.settings.cluster;
         let waits = cluster.is_cluster() && cluster.controlled_shutdown_enable && self.start == StartupState::Ready;
         if !waits || self.epoch < 0 {
@@ -210,7 +208,7 @@ impl BrokerLifecycle {
 
     /// Records an unreachable voter during shutdown. When the whole cluster stops at once, the last nodes have no
     /// quorum to move their leaderships, so they do not wait.
-    pub fn voter_lost(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>, voter: NodeId) {
+    pub(crate) fn voter_lost(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>, voter: NodeId) {
         if !matches!(self.shutdown, ShutdownState::MovingLeaders { .. } | ShutdownState::TransferringQuorum { .. }) {
             return;
         }
@@ -227,26 +225,26 @@ impl BrokerLifecycle {
     }
 
     /// Expedites the next heartbeat if another broker is in controlled shutdown.
-    pub fn check_stopping_brokers(&mut self, cx: &Cx<'_, '_>) {
+    pub(crate) fn check_stopping_brokers(&mut self, cx: &Cx<'_, '_>) {
         if cx.image.brokers().any(|broker| broker.shutting_down && !broker.fenced && broker.id != cx.node) {
             self.expedite_heartbeat(cx.now);
         }
     }
 
     /// Renews the log ends at the controller after a partition has changed. `is_needed`: an election waits for this one.
-    pub fn report_log_ends(&mut self, now: Millis, is_needed: bool) {
+    pub(crate) fn report_log_ends(&mut self, now: Millis, is_needed: bool) {
         if is_needed || self.has_reported_log_ends {
             self.expedite_heartbeat(now);
         }
     }
 
     /// Makes the next heartbeat due immediately.
-    pub fn expedite_heartbeat(&mut self, now: Millis) {
+    pub(crate) fn expedite_heartbeat(&mut self, now: Millis) {
         self.expedite = true;
         self.due = self.due.min(now);
     }
 
-    pub fn deadline(&self, is_broker: bool) -> Option<Millis> {
+    pub(crate) fn deadline(&self, is_broker: bool) -> Option<Millis> {
         let until = match self.shutdown {
             ShutdownState::Done => return None,
             ShutdownState::TransferringQuorum { until } => return Some(until),
@@ -262,7 +260,7 @@ impl BrokerLifecycle {
     }
 
     /// Runs after every step: advances startup and shutdown, and sends a registration or heartbeat if one is due.
-    pub fn poll_lifecycle(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>) {
+    pub(crate) fn poll_lifecycle(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>) {
         if let ShutdownState::TransferringQuorum { until } = self.shutdown {
             if until <= cx.now || cx.status.controller != Some(cx.node) {
                 self.shutdown = ShutdownState::Done;
@@ -330,7 +328,7 @@ impl BrokerLifecycle {
     }
 
     /// Makes the next request due, so that the controller learns of a reload.
-    pub fn on_reload(&mut self, now: Millis) {
+    pub(crate) fn on_reload(&mut self, now: Millis) {
         self.due = self.due.min(now);
         self.has_just_registered = false;
     }
@@ -398,7 +396,7 @@ impl BrokerLifecycle {
                 .chain(log_dir_features(&cx.state.file_settings))
                 .chain(retention_features(&cx.state.file_settings))
                 .chain(security_features(&cx.state.file_settings))
-                .chain(crate::meta::feature::REGISTERED.map(|name| (name.to_owned(), 1, 1)))
+                .chain(kq_meta::feature::REGISTERED.map(|name| (name.to_owned(), 1, 1)))
                 .chain(self.has_lost_usage.then(|| (LOST_USAGE_FEATURE.to_owned(), 1, 1)))
                 .collect(),
         };
@@ -408,7 +406,7 @@ impl BrokerLifecycle {
         cx.send_to_controller_until(deadline, Command::RegisterBroker(registration), ControllerCall::Registration);
     }
 
-    pub fn on_registration_response(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>, reply: Option<Reply>) {
+    pub(crate) fn on_registration_response(&mut self, cx: &mut Cx<'_, '_>, node: NodeView<'_>, reply: Option<Reply>) {
         let interval_ms = cx.settings.cluster.broker_heartbeat_interval_ms.max(1);
 
         self.request_in_flight = false;
@@ -472,7 +470,7 @@ impl BrokerLifecycle {
         );
     }
 
-    pub fn on_heartbeat_response(
+    pub(crate) fn on_heartbeat_response(
         &mut self,
         cx: &mut Cx<'_, '_>,
         node: NodeView<'_>,

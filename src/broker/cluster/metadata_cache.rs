@@ -3,11 +3,8 @@
 
 use crate::broker::context::NodeState;
 use crate::broker::{Endpoint, MetadataLog, Replicas};
-use crate::error::ErrorCode;
-use crate::meta::Image;
-use crate::meta::{NO_LEADER, PartitionImage, TopicImage, directory};
-use crate::types::LogId;
-use crate::types::{Epoch, Millis, NodeId, Partition, TopicId};
+use kq_base::types::{Epoch, ErrorCode, LogId, Millis, NodeId, Partition, TopicId};
+use kq_meta::{Image, NO_LEADER, PartitionImage, TopicImage, directory};
 use std::collections::BTreeSet;
 
 /// How long a broker counts as just failed. librdkafka asks about a lost leader once a second.
@@ -15,7 +12,7 @@ const RECENT_FAILURE_MS: Millis = 2_000;
 
 /// A read-only view of the cluster for request handlers.
 #[derive(Clone, Copy, Debug)]
-pub struct MetadataCache<'a> {
+pub(crate) struct MetadataCache<'a> {
     pub(in crate::broker) state: &'a NodeState,
     pub(in crate::broker) replicas: &'a Replicas,
     pub(in crate::broker) metadata: &'a MetadataLog,
@@ -23,7 +20,7 @@ pub struct MetadataCache<'a> {
 
 /// A broker as clients of one listener see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LiveBroker {
+pub(crate) struct LiveBroker {
     pub id: NodeId,
     /// The advertised address of that listener.
     pub endpoint: Endpoint,
@@ -35,7 +32,7 @@ pub struct LiveBroker {
 
 /// A partition as clients of one listener see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PartitionMetadata {
+pub(crate) struct PartitionMetadata {
     /// [`ErrorCode::None`], or the reason that no leader is available.
     pub code: ErrorCode,
     /// -1 if no leader is available.
@@ -46,7 +43,7 @@ pub struct PartitionMetadata {
 /// Collects the new leaders that one response refers to, so that each endpoint is listed once (KIP-951). The list of
 /// live brokers is built on the first lookup.
 #[derive(Debug)]
-pub struct LeaderHints<'a> {
+pub(crate) struct LeaderHints<'a> {
     cache: MetadataCache<'a>,
     listener: usize,
     live_brokers: Option<Vec<LiveBroker>>,
@@ -56,7 +53,7 @@ pub struct LeaderHints<'a> {
 impl LeaderHints<'_> {
     /// The leader and leader epoch of a partition, for a client that mistook this broker for the leader. `None` unless
     /// the leader is another live broker.
-    pub fn leader_of(&mut self, topic: TopicId, index: Partition) -> Option<(NodeId, Epoch)> {
+    pub(crate) fn leader_of(&mut self, topic: TopicId, index: Partition) -> Option<(NodeId, Epoch)> {
         let cache = self.cache;
         let partition = cache.state.image.partition(topic, index)?;
         let live = self.live_brokers.get_or_insert_with(|| cache.live_brokers(self.listener));
@@ -69,7 +66,7 @@ impl LeaderHints<'_> {
     }
 
     /// The brokers returned by `leader_of` so far.
-    pub fn referenced(self) -> impl Iterator<Item = LiveBroker> {
+    pub(crate) fn referenced(self) -> impl Iterator<Item = LiveBroker> {
         let referenced = self.referenced;
         self.live_brokers.into_iter().flatten().filter(move |broker| referenced.contains(&broker.id))
     }
@@ -80,7 +77,7 @@ impl<'a> MetadataCache<'a> {
     ///
     /// # Errors
     /// UNKNOWN_TOPIC_OR_PARTITION if the partition does not exist, NOT_LEADER_OR_FOLLOWER if this node has no replica.
-    pub fn log_of(self, topic: TopicId, partition: Partition) -> Result<LogId, ErrorCode> {
+    pub(crate) fn log_of(self, topic: TopicId, partition: Partition) -> Result<LogId, ErrorCode> {
         self.replicas.find(topic, partition).ok_or_else(|| match self.state.image.partition(topic, partition) {
             Some(_) => ErrorCode::NotLeaderOrFollower,
             None => ErrorCode::UnknownTopicOrPartition,
@@ -91,25 +88,25 @@ impl<'a> MetadataCache<'a> {
     ///
     /// # Errors
     /// As [`MetadataCache::log_of`].
-    pub fn log_of_name(self, topic: &str, partition: Partition) -> Result<LogId, ErrorCode> {
+    pub(crate) fn log_of_name(self, topic: &str, partition: Partition) -> Result<LogId, ErrorCode> {
         self.log_of(self.state.image.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?.id, partition)
     }
 
     /// Whether the local replica is in the ISR according to the image.
-    pub fn is_in_sync(self, log: LogId) -> bool {
+    pub(crate) fn is_in_sync(self, log: LogId) -> bool {
         let name = self.replicas.hosted(log).map(|hosted| &hosted.name);
         let known = name.and_then(|name| self.state.image.partition(name.topic_id, name.partition));
         known.is_some_and(|known| known.isr.contains(&self.state.node))
     }
 
     /// The image to validate changes against. On the active controller it includes uncommitted changes.
-    pub fn latest_image(self) -> &'a Image {
+    pub(crate) fn latest_image(self) -> &'a Image {
         self.metadata.controller_image().unwrap_or(&self.state.image)
     }
 
     /// Registered brokers that have this listener, including fenced ones, sorted by id. This node is listed even before
     /// it has registered.
-    pub fn brokers_of(self, listener: usize) -> Vec<LiveBroker> {
+    pub(crate) fn brokers_of(self, listener: usize) -> Vec<LiveBroker> {
         let Some(name) = self.state.settings.listeners.get(listener).map(|listener| listener.name.as_str()) else {
             return Vec::new();
         };
@@ -142,7 +139,7 @@ impl<'a> MetadataCache<'a> {
     }
 
     /// The unfenced brokers that have this listener, sorted by id.
-    pub fn live_brokers(self, listener: usize) -> Vec<LiveBroker> {
+    pub(crate) fn live_brokers(self, listener: usize) -> Vec<LiveBroker> {
         let mut brokers = self.brokers_of(listener);
         brokers.retain(|broker| !broker.fenced);
         brokers
@@ -161,18 +158,18 @@ impl<'a> MetadataCache<'a> {
 
     /// The controller id to report: the active controller if clients can reach it, otherwise this broker, which
     /// forwards controller requests.
-    pub fn advertised_controller(self, live: &[LiveBroker]) -> NodeId {
+    pub(crate) fn advertised_controller(self, live: &[LiveBroker]) -> NodeId {
         let known = self.metadata.controller(self.state.node).filter(|id| live.iter().any(|broker| broker.id == *id));
         known.unwrap_or(self.state.node)
     }
 
     /// Starts collecting leader hints for one response on `listener`.
-    pub fn leader_hints(self, listener: usize) -> LeaderHints<'a> {
+    pub(crate) fn leader_hints(self, listener: usize) -> LeaderHints<'a> {
         LeaderHints { cache: self, listener, live_brokers: None, referenced: BTreeSet::new() }
     }
 
     /// The state of a partition as reported to clients that can reach the brokers in `living`.
-    pub fn partition_metadata(
+    pub(crate) fn partition_metadata(
         self,
         topic: &TopicImage,
         index: Partition,
@@ -207,9 +204,9 @@ impl<'a> MetadataCache<'a> {
 mod tests {
     use super::*;
     use crate::broker::Broker;
-    use crate::config::BrokerSettings;
-    use crate::meta::{MetadataRecord, Registration};
-    use crate::types::Uuid;
+    use kq_base::types::Uuid;
+    use kq_config::BrokerSettings;
+    use kq_meta::{MetadataRecord, Registration};
     use std::sync::Arc;
 
     fn broker() -> Broker {

@@ -9,16 +9,16 @@ mod metadata_cache;
 mod peer_addresses;
 mod restart_probes;
 
-pub use controller_channel::{ControllerChannel, ControllerRequest, RequestBody, ResponseMatch};
+pub(crate) use controller_channel::{ControllerChannel, ControllerRequest, RequestBody, ResponseMatch};
 pub(crate) use encoded_topics::{EncodedTopic, EncodedTopics};
-pub use leadership_check::LeadershipChecks;
-pub use lifecycle::{BrokerLifecycle, NodeView};
-pub use metadata_cache::{LiveBroker, MetadataCache, PartitionMetadata};
-pub use peer_addresses::PeerAddresses;
+pub(crate) use leadership_check::LeadershipChecks;
+pub(crate) use lifecycle::{BrokerLifecycle, NodeView};
+pub(crate) use metadata_cache::{LiveBroker, MetadataCache};
+pub(crate) use peer_addresses::PeerAddresses;
 pub use restart_probes::{AfterRestart, BeforeRestart, PartitionSample};
 
 #[derive(Debug)]
-pub struct Cluster {
+pub(crate) struct Cluster {
     pub lifecycle: BrokerLifecycle,
     pub channel: ControllerChannel,
     pub checks: LeadershipChecks,

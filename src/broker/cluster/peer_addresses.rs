@@ -1,15 +1,15 @@
 //! Tracks the address of every other node for each peer channel.
 
 use crate::broker::context::{Cx, Event};
-use crate::collections::{CollectMap, SmallMap};
+use kq_base::collections::{CollectMap, SmallMap};
 
 use crate::broker::metadata_log::bootstrap_servers;
-use crate::step::{Channel, Effect};
-use crate::types::NodeId;
+use kq_base::types::NodeId;
+use kq_step::{Channel, Effect};
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
-pub struct PeerAddresses {
+pub(crate) struct PeerAddresses {
     /// The addresses last passed to the daemon.
     published: SmallMap<(NodeId, Channel), (String, u16)>,
     /// Broker registrations have changed, so the addresses must be refreshed.
@@ -18,19 +18,23 @@ pub struct PeerAddresses {
 
 impl PeerAddresses {
     /// Schedules an address refresh.
-    pub fn brokers_changed(&mut self) {
+    pub(crate) fn brokers_changed(&mut self) {
         self.brokers_changed = true;
     }
 
     /// Whether the daemon has an address for a node.
-    pub fn has_address(&self, node: NodeId, channel: Channel) -> bool {
+    pub(crate) fn has_address(&self, node: NodeId, channel: Channel) -> bool {
         self.published.contains_key(&(node, channel))
     }
 }
 
 impl PeerAddresses {
     /// Passes the controllers' addresses to the daemon. They are known before any metadata is loaded.
-    pub fn publish_controller_addresses(&mut self, cx: &mut Cx<'_, '_>, controllers: &BTreeMap<NodeId, (String, u16)>) {
+    pub(crate) fn publish_controller_addresses(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        controllers: &BTreeMap<NodeId, (String, u16)>,
+    ) {
         let is_old =
             |(node, channel): &&(NodeId, Channel)| *channel == Channel::Quorum && !controllers.contains_key(node);
         let old: Vec<(NodeId, Channel)> = self.published.keys().filter(is_old).copied().collect();
@@ -51,14 +55,14 @@ impl PeerAddresses {
     }
 
     /// Closes a channel, which may reconnect immediately. The daemon reports no disconnect for it.
-    pub fn reset_channel(&mut self, cx: &mut Cx<'_, '_>, node: NodeId, channel: Channel) {
+    pub(crate) fn reset_channel(&mut self, cx: &mut Cx<'_, '_>, node: NodeId, channel: Channel) {
         let Some(address) = self.published.get(&(node, channel)).cloned() else { return };
         cx.out.push(Effect::Peer { node, channel, address: None });
         cx.out.push(Effect::Peer { node, channel, address: Some(address) });
     }
 
     /// Refreshes the brokers' addresses if their registrations have changed.
-    pub fn poll_peers(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn poll_peers(&mut self, cx: &mut Cx<'_, '_>) {
         if std::mem::take(&mut self.brokers_changed) {
             self.publish_broker_addresses(cx);
         }

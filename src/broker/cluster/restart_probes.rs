@@ -5,13 +5,13 @@
 //! restart, because waiting would not help.
 
 use super::MetadataCache;
-use crate::meta::quorum::Voter;
-use crate::meta::{NO_LEADER, PartitionImage};
-use crate::placement::redundancy::{WAITING_DOES_NOT_HELP, cannot_spare_replica, spare_replica_hint};
-use crate::types::NodeId;
+use kq_base::types::NodeId;
+use kq_meta::quorum::Voter;
+use kq_meta::{NO_LEADER, PartitionImage};
+use kq_placement::redundancy::{WAITING_DOES_NOT_HELP, cannot_spare_replica, spare_replica_hint};
 
 /// Maximum number of partitions listed by name. The rest are only counted.
-pub const SAMPLE_NAMES_MAX: usize = 100;
+pub(crate) const SAMPLE_NAMES_MAX: usize = 100;
 /// Maximum number of topics that get a reason of their own.
 const BLOCKING_TOPICS_MAX: usize = 5;
 
@@ -65,7 +65,7 @@ pub struct AfterRestart {
 
 impl MetadataCache<'_> {
     /// Checks whether this broker can be stopped safely, according to its metadata.
-    pub fn before_restart(&self) -> BeforeRestart {
+    pub(crate) fn before_restart(&self) -> BeforeRestart {
         let mut found = BeforeRestart { broker: self.state.node, ..BeforeRestart::default() };
         let local_node = self.state.node;
         let mut blocking = Vec::new();
@@ -122,7 +122,7 @@ impl MetadataCache<'_> {
     }
 
     /// Checks whether all of this broker's replicas have caught up.
-    pub fn after_restart(&self, is_ready: bool) -> AfterRestart {
+    pub(crate) fn after_restart(&self, is_ready: bool) -> AfterRestart {
         self.catch_up_progress(is_ready, |_| true)
     }
 
@@ -204,12 +204,11 @@ impl MetadataCache<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::broker::Broker;
-    use crate::broker::Endpoint;
-    use crate::config::BrokerSettings;
-    use crate::meta::record::PartitionChangeRecord;
-    use crate::meta::{LEADER_UNCHANGED, MetadataRecord, Registration, ResourceType};
-    use crate::types::Uuid;
+    use crate::broker::{Broker, Endpoint};
+    use kq_base::types::Uuid;
+    use kq_config::BrokerSettings;
+    use kq_meta::record::PartitionChangeRecord;
+    use kq_meta::{LEADER_UNCHANGED, MetadataRecord, Registration, ResourceType};
     use std::sync::Arc;
 
     const TOPIC: Uuid = Uuid([9; 16]);

@@ -6,8 +6,8 @@
 use crate::broker::continuation::to_confirmations;
 use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, fan_out, map};
 use crate::broker::{Cx, EpochEnd, EpochQuery, LeadershipChecks, PeerQueue, Replicas};
-use crate::planted::Flaw;
-use crate::types::{Epoch, LogId, Millis, NodeId};
+use kq_base::simulation::Flaw;
+use kq_base::types::{Epoch, LogId, Millis, NodeId};
 use std::collections::BTreeMap;
 
 /// The controller is asked too once a follower has left a query unanswered for this long.
@@ -15,14 +15,14 @@ const FOLLOWERS_WAIT_MS: Millis = 100;
 
 /// A log that this broker leads, and the leader epoch in which it does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Tenure {
+pub(crate) struct Tenure {
     pub log: LogId,
     pub epoch: Epoch,
 }
 
 /// The confirmations in progress. A tenure has one at a time.
 #[derive(Debug, Default)]
-pub struct Confirmations {
+pub(crate) struct Confirmations {
     rounds: BTreeMap<Tenure, Round>,
     last_round_id: u64,
 }
@@ -56,13 +56,13 @@ enum RoundEvent {
 }
 
 /// What a round needs of the rest of the broker.
-pub struct Witnesses<'a> {
+pub(crate) struct Witnesses<'a> {
     pub replicas: &'a Replicas,
     pub queries: &'a mut PeerQueue<EpochQuery>,
 }
 
 /// Something that has happened in a round, which may be over by now.
-pub struct RoundNews {
+pub(crate) struct RoundNews {
     tenure: Tenure,
     id: u64,
     event: RoundEvent,
@@ -70,7 +70,7 @@ pub struct RoundNews {
 
 impl Confirmations {
     /// `operation` learns whether the tenure has lasted until this call.
-    pub fn confirm(
+    pub(crate) fn confirm(
         &mut self,
         cx: &mut Cx<'_, '_>,
         witnesses: Witnesses<'_>,
@@ -129,7 +129,7 @@ impl Confirmations {
         }
     }
 
-    pub fn on_news(&mut self, cx: &mut Cx<'_, '_>, witnesses: Witnesses<'_>, news: RoundNews) {
+    pub(crate) fn on_news(&mut self, cx: &mut Cx<'_, '_>, witnesses: Witnesses<'_>, news: RoundNews) {
         let RoundNews { tenure, id, event } = news;
         // The slower of the two answers arrives after its round.
         let Some(round) = self.rounds.get_mut(&tenure).filter(|round| round.id == id) else { return };

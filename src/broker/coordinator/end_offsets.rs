@@ -3,15 +3,15 @@
 
 use crate::broker::metrics::EndOffsets;
 use crate::broker::{Callback, Cx, Replicas};
-use crate::group::share::TopicPartition;
-use crate::types::{Millis, NodeId, Offset};
+use kq_base::types::{Millis, NodeId, Offset};
+use kq_group::share::TopicPartition;
 use std::collections::BTreeMap;
 
 /// How long a request waits for other brokers.
 const RESPONSE_TIMEOUT_MS: Millis = 5_000;
 
 /// End offsets by partition. A partition whose leader cannot be asked is missing.
-pub type PartitionEnds = BTreeMap<TopicPartition, Offset>;
+pub(crate) type PartitionEnds = BTreeMap<TopicPartition, Offset>;
 
 #[derive(Debug)]
 struct Waiter {
@@ -31,12 +31,12 @@ impl Waiter {
 }
 
 #[derive(Debug, Default)]
-pub struct EndOffsetWaiters {
+pub(crate) struct EndOffsetWaiters {
     waiters: Vec<Waiter>,
 }
 
 impl EndOffsetWaiters {
-    pub fn request(
+    pub(crate) fn request(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &Replicas,
@@ -64,12 +64,12 @@ impl EndOffsetWaiters {
         self.waiters.push(Waiter { since: cx.now, local, remote, operation });
     }
 
-    pub fn deadline(&self, offsets: &EndOffsets) -> Option<Millis> {
+    pub(crate) fn deadline(&self, offsets: &EndOffsets) -> Option<Millis> {
         self.waiters.iter().map(|waiter| waiter.deadline(offsets)).min()
     }
 
     /// Completes the requests whose leaders have all answered, failed or timed out.
-    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, offsets: &EndOffsets) {
+    pub(crate) fn tick(&mut self, cx: &mut Cx<'_, '_>, offsets: &EndOffsets) {
         let now = cx.now;
         for waiter in self.waiters.extract_if(.., |waiter| waiter.deadline(offsets) <= now) {
             let Waiter { since, local: mut ends, remote, operation } = waiter;

@@ -1,4 +1,4 @@
-//! The group coordinator: runs [`group::Shard`] on the coordinator runtime, over `__consumer_offsets`.
+//! The group coordinator: runs [`kq_group::Shard`] on the coordinator runtime, over `__consumer_offsets`.
 
 use super::load::ShardRead;
 use super::runtime::{CoordinatorRuntime, SEGMENT_BYTES_MIN, Shard, ShardMemory, Write};
@@ -11,21 +11,18 @@ use crate::broker::replica_manager::transactions;
 use crate::broker::{
     Access, Caller, Cx, ReplicaManager, Replicas, TxnProducer, VerificationGuard, create_internal_topic, random_uuid,
 };
-use crate::change_log::Change;
-use crate::config::key::declared;
-use crate::config::{BrokerSettings, group_config};
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::event::QueryResult;
-use crate::group::command::{Commit, CommitTopic, UnstablePartitions};
-use crate::group::{
-    self, CoordinatorResult, GroupCommand, GroupOutcome, GroupOverrides, GroupRecord, GroupReply, Loaded,
-    OFFSETS_TOPIC, TypedCommand, partition_of,
+use kq_base::event::{Level, QueryResult};
+use kq_base::monitoring::change_log::Change;
+use kq_base::record::{Codec, Marker, RecordError};
+use kq_base::types::{ErrorCode, LogId, Millis, Offset, Partition, TopicId};
+use kq_config::{BrokerSettings, declared, group_config};
+use kq_group::command::{Commit, CommitTopic, UnstablePartitions};
+use kq_group::{
+    CoordinatorResult, GroupCommand, GroupOutcome, GroupOverrides, GroupRecord, GroupReply, Loaded, OFFSETS_TOPIC,
+    TypedCommand, partition_of,
 };
-use crate::meta::{Image, NewTopic, ResourceType};
-use crate::record::{Codec, Marker, RecordError};
-use crate::txn::Protocol;
-use crate::types::{LogId, Millis, Offset, Partition, TopicId};
+use kq_meta::{Image, NewTopic, ResourceType};
+use kq_txn::Protocol;
 
 /// A timer that fires this late means that the process was paused.
 const PAUSE_THRESHOLD_MS: Millis = 1_000;
@@ -40,7 +37,7 @@ enum Sender<'a> {
     Producer(TxnProducer),
 }
 
-impl Shard for group::Shard {
+impl Shard for kq_group::Shard {
     const TOPIC: &'static str = OFFSETS_TOPIC;
     type Reply = GroupReply;
 
@@ -57,24 +54,24 @@ impl Shard for group::Shard {
     }
 
     fn replay(&mut self, batches: &[u8]) -> Result<Loaded, RecordError> {
-        group::replay_batches(self, batches)
+        kq_group::replay_batches(self, batches)
     }
 
     fn summary(&self) -> Option<String> {
-        let group::CoordinatorStats { groups, offsets, .. } = self.stats();
+        let kq_group::CoordinatorStats { groups, offsets, .. } = self.stats();
         (groups > 0).then(|| format!("{groups} groups and {offsets} offsets"))
     }
 
     fn memory_bytes(&self) -> usize {
-        group::Shard::memory_bytes(self)
+        kq_group::Shard::memory_bytes(self)
     }
 
     fn deadline(&self) -> Option<Millis> {
-        group::Shard::deadline(self)
+        kq_group::Shard::deadline(self)
     }
 
     fn abandon(&mut self) -> Vec<Token> {
-        group::Shard::abandon(self)
+        kq_group::Shard::abandon(self)
     }
 
     fn complete(cx: &mut Cx<'_, '_>, token: Token, result: CoordinatorResult) {
@@ -83,8 +80,8 @@ impl Shard for group::Shard {
 }
 
 #[derive(Debug)]
-pub struct GroupCoordinator {
-    runtime: CoordinatorRuntime<group::Shard>,
+pub(crate) struct GroupCoordinator {
+    runtime: CoordinatorRuntime<kq_group::Shard>,
     /// The time and partition of the next offset expiration check.
     expire_at: Option<(Millis, Partition)>,
     /// Generates member ids.
@@ -98,27 +95,27 @@ pub struct GroupCoordinator {
 }
 
 impl GroupCoordinator {
-    pub fn new(seed: [u64; 2]) -> Self {
+    pub(crate) fn new(seed: [u64; 2]) -> Self {
         let runtime = CoordinatorRuntime::default();
         let overrides = GroupOverrides::new();
         GroupCoordinator { runtime, expire_at: None, seed, topics_version: 0, overrides, rebalances: 0 }
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         [self.runtime.deadline(), self.expire_at.map(|(at, _)| at)].into_iter().flatten().min()
     }
 
-    pub fn memory(&self) -> ShardMemory {
+    pub(crate) fn memory(&self) -> ShardMemory {
         self.runtime.memory()
     }
 
     /// Statistics summed over all shards.
-    pub fn stats(&self) -> group::CoordinatorStats {
-        self.runtime.shards().fold(group::CoordinatorStats::default(), |all, (_, shard)| all + shard.stats())
+    pub(crate) fn stats(&self) -> kq_group::CoordinatorStats {
+        self.runtime.shards().fold(kq_group::CoordinatorStats::default(), |all, (_, shard)| all + shard.stats())
     }
 
     /// The loaded shards, from the partition `first` on.
-    pub fn loaded_shards(&self, first: Partition) -> impl Iterator<Item = (Partition, &group::Shard)> {
+    pub(crate) fn loaded_shards(&self, first: Partition) -> impl Iterator<Item = (Partition, &kq_group::Shard)> {
         self.runtime.loaded_shards(first)
     }
 
@@ -127,12 +124,12 @@ impl GroupCoordinator {
         self.loaded_shards(0).for_each(|(_, shard)| shard.check_invariants());
     }
 
-    pub fn rebalances(&self) -> u64 {
+    pub(crate) fn rebalances(&self) -> u64 {
         self.rebalances
     }
 
     /// Creates `__consumer_offsets` if it is missing. `operation` continues once it exists or creation has failed.
-    pub fn ensure_topic(cx: &mut Cx<'_, '_>, operation: Callback<()>) {
+    pub(crate) fn ensure_topic(cx: &mut Cx<'_, '_>, operation: Callback<()>) {
         if cx.image.topic(OFFSETS_TOPIC).is_some() {
             return cx.complete(operation, ());
         }
@@ -156,7 +153,12 @@ impl GroupCoordinator {
     }
 
     /// The partition and log of a group, if this broker can take a request for it now.
-    pub fn locate(&self, cx: &Cx<'_, '_>, replicas: &Replicas, group: &str) -> Result<(Partition, LogId), ErrorCode> {
+    pub(crate) fn locate(
+        &self,
+        cx: &Cx<'_, '_>,
+        replicas: &Replicas,
+        group: &str,
+    ) -> Result<(Partition, LogId), ErrorCode> {
         let topic = cx.image.topic(OFFSETS_TOPIC).ok_or(ErrorCode::NotCoordinator)?;
         // An empty group id maps to a partition too.
         let partition = partition_of(group, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
@@ -168,7 +170,7 @@ impl GroupCoordinator {
     }
 
     /// Commits offsets as part of a transaction (KIP-447). They stay pending until its marker arrives.
-    pub fn commit_transactional(
+    pub(crate) fn commit_transactional(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -190,17 +192,17 @@ impl GroupCoordinator {
 
     /// The partitions for which a group has offsets in an open transaction. The result is valid only together with the
     /// reply to a command that is submitted in the same step, because the shard may be loading or ahead of its log.
-    pub fn unstable_partitions(&self, image: &Image, group: &str) -> UnstablePartitions {
+    pub(crate) fn unstable_partitions(&self, image: &Image, group: &str) -> UnstablePartitions {
         self.shard_of(image, group).map(|shard| shard.unstable_partitions(group)).unwrap_or_default()
     }
 
     /// Whether this broker has a share group with this id. The result is valid as for `unstable_partitions`.
-    pub fn is_share_group(&self, image: &Image, group: &str) -> bool {
+    pub(crate) fn is_share_group(&self, image: &Image, group: &str) -> bool {
         self.shard_of(image, group).is_some_and(|shard| shard.is_share_group(group))
     }
 
     /// Appends a transaction marker to a partition of the offsets topic, and returns the offset after it.
-    pub fn write_marker(
+    pub(crate) fn write_marker(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -214,7 +216,7 @@ impl GroupCoordinator {
     }
 
     /// Submits a command to a group. `operation` gets the reply once all records it depends on are committed.
-    pub fn submit<C: TypedCommand>(
+    pub(crate) fn submit<C: TypedCommand>(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -226,7 +228,7 @@ impl GroupCoordinator {
     }
 
     /// As [`GroupCoordinator::submit`]. A command that can resolve the group's regular expressions needs its `caller`.
-    pub fn submit_as(
+    pub(crate) fn submit_as(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -267,7 +269,7 @@ impl GroupCoordinator {
         self.write_as(cx, replicas, partition, producer, |shard, group_cx| {
             let Sender::Client(caller) = sender else { return shard.execute(group_cx, token, group, command) };
             let topics = VisibleTopics { all: group_cx.topics, access: Access::new(state, caller) };
-            shard.execute(&group::Cx { topics: &topics, ..*group_cx }, token, group, command)
+            shard.execute(&kq_group::Cx { topics: &topics, ..*group_cx }, token, group, command)
         });
     }
 
@@ -296,7 +298,7 @@ impl GroupCoordinator {
     }
 
     /// Commits a mirror's offsets. Without any, `operation` still waits until all earlier records are committed.
-    pub fn commit_mirrored(
+    pub(crate) fn commit_mirrored(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -312,7 +314,7 @@ impl GroupCoordinator {
     }
 
     /// Submits commands to several groups. `operation` gets all results, in order.
-    pub fn submit_all(
+    pub(crate) fn submit_all(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -328,7 +330,7 @@ impl GroupCoordinator {
     }
 
     /// Lists the groups of each shard, once their records are committed.
-    pub fn list(
+    pub(crate) fn list(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -349,7 +351,7 @@ impl GroupCoordinator {
         }
     }
 
-    pub fn on_leader_ready(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
+    pub(crate) fn on_leader_ready(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
         if self.runtime.load(cx, replicas.table(), log) {
             let interval = cx.settings.groups.offsets_retention_check_interval_ms.max(1);
             self.expire_at.get_or_insert((cx.now.saturating_add(interval), 0));
@@ -357,12 +359,12 @@ impl GroupCoordinator {
         }
     }
 
-    pub fn on_committed(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
+    pub(crate) fn on_committed(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
         self.runtime.on_committed(cx, replicas, log);
         self.activate_loaded(cx, replicas);
     }
 
-    pub fn on_read(
+    pub(crate) fn on_read(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -373,21 +375,21 @@ impl GroupCoordinator {
         self.activate_loaded(cx, replicas);
     }
 
-    pub fn on_leader_lost(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+    pub(crate) fn on_leader_lost(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         self.runtime.unload(cx, log);
     }
 
     /// Fails waiting joins and syncs at shutdown.
-    pub fn drain(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn drain(&mut self, cx: &mut Cx<'_, '_>) {
         self.runtime.drain(cx);
     }
 
-    pub fn topics_changed(&mut self) {
+    pub(crate) fn topics_changed(&mut self) {
         self.topics_version += 1;
     }
 
     /// Deletes the committed offsets of a deleted topic.
-    pub fn delete_topic_offsets(
+    pub(crate) fn delete_topic_offsets(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -400,7 +402,7 @@ impl GroupCoordinator {
     }
 
     /// Recomputes one group's settings.
-    pub fn configure(&mut self, cx: &Cx<'_, '_>, group: &str) {
+    pub(crate) fn configure(&mut self, cx: &Cx<'_, '_>, group: &str) {
         let overrides = cx.image.overrides(ResourceType::Group, group);
         if overrides.is_empty() {
             self.overrides.remove(group);
@@ -410,14 +412,14 @@ impl GroupCoordinator {
     }
 
     /// Recomputes all groups' settings after the broker's settings change or the metadata is loaded.
-    pub fn configure_all(&mut self, cx: &Cx<'_, '_>) {
+    pub(crate) fn configure_all(&mut self, cx: &Cx<'_, '_>) {
         self.overrides.clear();
         cx.image.configured(ResourceType::Group).for_each(|group| self.configure(cx, group));
     }
 
     /// Starts full session timeouts for the members of newly loaded shards, and drops the offsets of deleted topics.
     /// This waits until the broker is ready: members can then connect, and the image has every topic with an offset.
-    pub fn activate_loaded(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
+    pub(crate) fn activate_loaded(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
         if !cx.status.is_ready() {
             return;
         }
@@ -429,7 +431,7 @@ impl GroupCoordinator {
     }
 
     /// Runs due timers and offset expiration.
-    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
+    pub(crate) fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
         let now = cx.now;
         self.runtime.retry_loads(cx, replicas.table());
         self.activate_loaded(cx, replicas);
@@ -453,7 +455,7 @@ impl GroupCoordinator {
             // A clock that was ahead at startup is corrected slowly, and must not expire offsets early.
             let earlier = cx.state.clocks().0;
             self.write(cx, replicas, partition, |shard, group_cx| {
-                shard.remove_expired(&group::Cx { now: earlier, ..*group_cx })
+                shard.remove_expired(&kq_group::Cx { now: earlier, ..*group_cx })
             });
             let next = self.runtime.shards().map(|(other, _)| other).find(|other| *other > partition);
             let interval = cx.settings.groups.offsets_retention_check_interval_ms.max(1);
@@ -465,12 +467,12 @@ impl GroupCoordinator {
         self.runtime.shards().map(|(partition, _)| partition).collect()
     }
 
-    fn shard_of(&self, image: &Image, group: &str) -> Option<&group::Shard> {
+    fn shard_of(&self, image: &Image, group: &str) -> Option<&kq_group::Shard> {
         let partition = partition_of(group, i32::try_from(image.topic(OFFSETS_TOPIC)?.partitions.len()).ok()?);
         self.runtime.shard(partition)
     }
 
-    /// Restarts the sessions in share groups and streams groups, whose settings are not part of [`group::Cx`].
+    /// Restarts the sessions in share groups and streams groups, whose settings are not part of [`kq_group::Cx`].
     fn begin_sessions(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, partition: Partition) {
         let state = cx.state;
         self.write(cx, replicas, partition, |shard, _| {
@@ -486,7 +488,7 @@ impl GroupCoordinator {
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
         partition: Partition,
-        decide: impl FnOnce(&mut group::Shard, &group::Cx<'_>) -> GroupOutcome,
+        decide: impl FnOnce(&mut kq_group::Shard, &kq_group::Cx<'_>) -> GroupOutcome,
     ) {
         self.write_as(cx, replicas, partition, None, decide);
     }
@@ -497,12 +499,12 @@ impl GroupCoordinator {
         replicas: &mut ReplicaManager,
         partition: Partition,
         producer: Option<TxnProducer>,
-        decide: impl FnOnce(&mut group::Shard, &group::Cx<'_>) -> GroupOutcome,
+        decide: impl FnOnce(&mut kq_group::Shard, &kq_group::Cx<'_>) -> GroupOutcome,
     ) {
         let state = cx.state;
         let fresh = random_uuid(&mut self.seed);
         self.runtime.write_as(cx, replicas, partition, producer, |shard, record_bytes_max| {
-            let group_cx = group::Cx {
+            let group_cx = kq_group::Cx {
                 now: state.now,
                 written_at: state.clocks().1,
                 settings: &state.settings.groups,
@@ -522,8 +524,8 @@ impl GroupCoordinator {
     }
 }
 
-fn log_rebalance(state: &NodeState, rebalance: &group::Rebalance) {
-    let group::Rebalance { group, protocol, generation, members, cause } = rebalance;
+fn log_rebalance(state: &NodeState, rebalance: &kq_group::Rebalance) {
+    let kq_group::Rebalance { group, protocol, generation, members, cause } = rebalance;
     let change = if cause.is_failure {
         Change { level: Level::Warn, ..Change::info("group cannot be stored", group, cause.reason) }
     } else {

@@ -8,9 +8,9 @@
 use super::runtime::{CoordinatorRuntime, Shard, ShardState};
 use crate::broker::context::Event;
 use crate::broker::{Cx, Replicas};
-use crate::event::{Level, QueryResult, Read, StorageQuery};
-use crate::pacing::Backoff;
-use crate::types::{LogId, Millis, Offset, Partition};
+use kq_base::event::{Level, QueryResult, Read, StorageQuery};
+use kq_base::limits::Backoff;
+use kq_base::types::{LogId, Millis, Offset, Partition};
 
 /// The size of the reads of all loading partitions together, because one pass of the event loop may replay them all.
 const LOAD_BYTES_MAX: usize = 256 << 10;
@@ -59,7 +59,7 @@ impl Load {
 
 /// A read in progress.
 #[derive(Debug)]
-pub struct ShardRead {
+pub(crate) struct ShardRead {
     partition: Partition,
     load_id: u64,
     upto: Offset,
@@ -67,7 +67,7 @@ pub struct ShardRead {
 
 impl<S: Shard> CoordinatorRuntime<S> {
     /// Starts loading if this node leads the log, it belongs to the topic, and it has no shard yet. Returns whether so.
-    pub fn load(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId) -> bool {
+    pub(crate) fn load(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId) -> bool {
         let hosted =
             replicas.hosted(log).filter(|hosted| hosted.name.topic == S::TOPIC && !self.by_log.contains_key(&log));
         let Some((partition, Ok(leader))) = hosted.map(|hosted| (hosted.name.partition, hosted.leader())) else {
@@ -82,7 +82,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
     }
 
     /// The partitions whose load has finished since the last call.
-    pub fn take_loaded(&mut self) -> Vec<Partition> {
+    pub(crate) fn take_loaded(&mut self) -> Vec<Partition> {
         std::mem::take(&mut self.loaded)
     }
 
@@ -152,7 +152,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
         self.partitions.iter().filter_map(|(partition, state)| Some((*partition, state.load.as_ref()?)))
     }
 
-    pub fn on_read(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, read: ShardRead, result: QueryResult) {
+    pub(crate) fn on_read(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, read: ShardRead, result: QueryResult) {
         self.replay_read(cx, replicas, read, result);
         let waiting: Vec<Partition> = self.loads().filter(|(_, load)| load.awaits_turn).map(|(at, _)| at).collect();
         for partition in waiting {
@@ -202,7 +202,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
     }
 
     /// Restarts failed loads whose backoff has expired.
-    pub fn retry_loads(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas) {
+    pub(crate) fn retry_loads(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas) {
         if self.retry_at.is_none_or(|at| at > cx.now) {
             return;
         }

@@ -20,8 +20,8 @@ mod load;
 mod runtime;
 mod topics;
 
-pub use confirmation::{Confirmations, RoundNews, Tenure, Witnesses};
-pub use end_offsets::{EndOffsetWaiters, PartitionEnds};
-pub use groups::GroupCoordinator;
-pub use load::ShardRead;
-pub use runtime::{CoordinatorRuntime, NO_TOKEN, SEGMENT_BYTES_MIN, Shard, ShardMemory, Write};
+pub(crate) use confirmation::{Confirmations, RoundNews, Tenure, Witnesses};
+pub(crate) use end_offsets::{EndOffsetWaiters, PartitionEnds};
+pub(crate) use groups::GroupCoordinator;
+pub(crate) use load::ShardRead;
+pub(crate) use runtime::{CoordinatorRuntime, NO_TOKEN, SEGMENT_BYTES_MIN, Shard, ShardMemory, Write};

@@ -12,16 +12,15 @@ use super::load::{Load, ShardRead};
 use crate::broker::continuation::StorageCall;
 use crate::broker::purgatory::{Purgatory, Token};
 use crate::broker::{Cx, HostedReplica, ReplicaManager, Replicas, TxnProducer};
-use crate::config::BrokerSettings;
-use crate::error::ErrorCode;
-use crate::group::Loaded;
-use crate::record::{self, Builder, Codec, Marker, RecordError};
-use crate::txn::Protocol;
-use crate::types::{LogId, Millis, Offset, Partition};
+use kq_base::record::{self, Builder, Codec, Marker, RecordError};
+use kq_base::types::{ErrorCode, LogId, Millis, Offset, Partition};
+use kq_config::BrokerSettings;
+use kq_group::Loaded;
+use kq_txn::Protocol;
 use std::collections::{BTreeMap, VecDeque};
 
 /// The lowest `segment.bytes` of a topic. Kafka accepts lower values in the broker settings for a coordinator's topic.
-pub const SEGMENT_BYTES_MIN: i32 = 1 << 20;
+pub(crate) const SEGMENT_BYTES_MIN: i32 = 1 << 20;
 /// Maximum number of records queued per partition. A longer queue means that the log is stalled, so requests are
 /// rejected.
 const QUEUED_RECORDS_MAX: usize = 100_000;
@@ -29,10 +28,10 @@ const QUEUED_RECORDS_MAX: usize = 100_000;
 const REPLY_PURGE_THRESHOLD_MIN: usize = 4_096;
 
 /// The token of a reply that no request waits for. The purgatory never issues it.
-pub const NO_TOKEN: Token = 0;
+pub(crate) const NO_TOKEN: Token = 0;
 
 /// The state machine of one partition.
-pub trait Shard: Default {
+pub(crate) trait Shard: Default {
     /// The internal topic.
     const TOPIC: &'static str;
     type Reply: std::fmt::Debug;
@@ -58,7 +57,7 @@ pub trait Shard: Default {
 }
 
 /// The result of one operation on a shard.
-pub struct Write<S: Shard> {
+pub(crate) struct Write<S: Shard> {
     /// Keys and values to append atomically. The shard has already applied them.
     pub records: Vec<(Vec<u8>, Option<Vec<u8>>)>,
     /// Replies to send once all records up to this point are committed.
@@ -67,7 +66,7 @@ pub struct Write<S: Shard> {
 
 /// The memory of all shards of a coordinator.
 #[derive(Clone, Copy, Debug)]
-pub struct ShardMemory {
+pub(crate) struct ShardMemory {
     pub topic: &'static str,
     pub bytes: usize,
     /// The number of partitions that do not fit.
@@ -75,7 +74,7 @@ pub struct ShardMemory {
 }
 
 #[derive(Debug, Default)]
-pub struct CoordinatorRuntime<S: Shard> {
+pub(crate) struct CoordinatorRuntime<S: Shard> {
     pub(super) partitions: BTreeMap<Partition, ShardState<S>>,
     pub(super) by_log: BTreeMap<LogId, Partition>,
     pub(super) last_load_id: u64,
@@ -107,7 +106,7 @@ pub(super) struct ShardState<S: Shard> {
 }
 
 impl<S: Shard> ShardState<S> {
-    pub fn new(log: LogId, load: Load) -> Self {
+    pub(crate) fn new(log: LogId, load: Load) -> Self {
         ShardState {
             log,
             shard: S::default(),
@@ -156,37 +155,37 @@ struct QueuedRecord {
 }
 
 impl<S: Shard> CoordinatorRuntime<S> {
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         [self.wake_at, self.retry_at].into_iter().flatten().min()
     }
 
     /// Every shard, loaded or not.
-    pub fn shards(&self) -> impl Iterator<Item = (Partition, &S)> {
+    pub(crate) fn shards(&self) -> impl Iterator<Item = (Partition, &S)> {
         self.partitions.iter().map(|(partition, state)| (*partition, &state.shard))
     }
 
     /// The loaded shards, from the partition `first` on.
-    pub fn loaded_shards(&self, first: Partition) -> impl Iterator<Item = (Partition, &S)> {
+    pub(crate) fn loaded_shards(&self, first: Partition) -> impl Iterator<Item = (Partition, &S)> {
         let loaded = self.partitions.range(first..).filter(|(_, state)| state.load.is_none());
         loaded.map(|(partition, state)| (*partition, &state.shard))
     }
 
     /// The shard of a partition, loaded or not.
-    pub fn shard(&self, partition: Partition) -> Option<&S> {
+    pub(crate) fn shard(&self, partition: Partition) -> Option<&S> {
         self.partitions.get(&partition).map(|state| &state.shard)
     }
 
-    pub fn memory(&self) -> ShardMemory {
+    pub(crate) fn memory(&self) -> ShardMemory {
         let bytes = self.shards().map(|(_, shard)| shard.memory_bytes()).sum();
         let loads = self.partitions.values().filter_map(|state| state.load.as_ref());
         ShardMemory { topic: S::TOPIC, bytes, unloaded: loads.filter(|load| load.lacks_memory).count() }
     }
 
-    pub fn is_loaded(&self, partition: Partition) -> bool {
+    pub(crate) fn is_loaded(&self, partition: Partition) -> bool {
         self.partitions.get(&partition).is_some_and(|state| state.load.is_none())
     }
 
-    pub fn is_loading(&self) -> bool {
+    pub(crate) fn is_loading(&self) -> bool {
         self.partitions.values().any(|state| state.load.is_some())
     }
 
@@ -194,7 +193,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
     ///
     /// # Errors
     /// NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, or COORDINATOR_NOT_AVAILABLE if the log is stalled.
-    pub fn check(&self, cx: &Cx<'_, '_>, replicas: &Replicas, partition: Partition) -> Result<(), ErrorCode> {
+    pub(crate) fn check(&self, cx: &Cx<'_, '_>, replicas: &Replicas, partition: Partition) -> Result<(), ErrorCode> {
         let log = cx.image.topic(S::TOPIC).and_then(|topic| replicas.find(topic.id, partition));
         let log = log.filter(|log| replicas.check_not_suspended(*log).is_ok());
         match log.and_then(|log| replicas.hosted(log)).map(HostedReplica::leader) {
@@ -211,7 +210,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
 
     /// Runs an operation on a loaded shard, then queues its records and replies. The operation is given the size limit
     /// of one record.
-    pub fn write(
+    pub(crate) fn write(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -223,7 +222,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
 
     /// Like [`write`](Self::write). With a `producer`, the records are part of its transaction, which the caller must
     /// have checked.
-    pub fn write_as(
+    pub(crate) fn write_as(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -256,7 +255,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
 
     /// Appends a transaction marker behind all records produced so far, and lets `apply` change the shard accordingly.
     /// Returns the offset after the marker.
-    pub fn write_marker(
+    pub(crate) fn write_marker(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -275,7 +274,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
     }
 
     /// The high watermark of a log has advanced: continues a load, or releases the replies of a committed batch.
-    pub fn on_committed(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
+    pub(crate) fn on_committed(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
         let Some(&partition) = self.by_log.get(&log) else { return };
         self.continue_load(cx, replicas.table(), partition);
         let Some(state) = self.partitions.get_mut(&partition) else { return };
@@ -293,7 +292,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
     }
 
     /// Discards the shard of a log that is no longer led here, and fails its waiting requests. Returns its partition.
-    pub fn unload(&mut self, cx: &mut Cx<'_, '_>, log: LogId) -> Option<Partition> {
+    pub(crate) fn unload(&mut self, cx: &mut Cx<'_, '_>, log: LogId) -> Option<Partition> {
         let partition = self.by_log.remove(&log)?;
         let mut state = self.partitions.remove(&partition)?;
         for token in state.replies.iter().map(|(_, token, _)| *token).chain(state.shard.abandon()) {
@@ -303,7 +302,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
     }
 
     /// Fails the requests that wait inside the shards, at shutdown. Those that wait for the log are left to finish.
-    pub fn drain(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn drain(&mut self, cx: &mut Cx<'_, '_>) {
         for token in self.partitions.values_mut().flat_map(|state| state.shard.abandon()) {
             S::complete(cx, token, Err(ErrorCode::CoordinatorNotAvailable));
         }
@@ -311,7 +310,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
 
     /// If any timer is due: the partitions that have one, and by how much the earliest is overdue. The caller must
     /// [`write`](Self::write) to each.
-    pub fn take_due(&mut self, now: Millis) -> Option<(Vec<Partition>, Millis)> {
+    pub(crate) fn take_due(&mut self, now: Millis) -> Option<(Vec<Partition>, Millis)> {
         let earliest = self.wake_at.take_if(|at| *at <= now)?;
         let mut due = Vec::new();
         for (partition, state) in self.partitions.iter().filter(|(_, state)| state.load.is_none()) {

@@ -1,11 +1,11 @@
 //! The topics as groups see them.
 
 use crate::broker::Access;
-use crate::group::Topics;
-use crate::meta::Image;
-use crate::meta::mirror::State;
-use crate::security::acl::{Operation, ResourceKind};
-use crate::types::{Offset, Partition, TopicId};
+use kq_base::types::{Offset, Partition, TopicId};
+use kq_group::Topics;
+use kq_meta::Image;
+use kq_meta::mirror::State;
+use kq_security::acl::{Operation, ResourceKind};
 use std::collections::BTreeMap;
 
 /// The metadata image as seen by groups, with its topics version.

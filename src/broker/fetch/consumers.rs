@@ -3,10 +3,9 @@
 
 use super::partition_set::{Baseline, LogChange, PartitionSet, ReadOptions};
 use crate::broker::reader_turns::{ReaderTask, ReaderTurns};
-use crate::collections::LookupMap;
-use crate::error::ErrorCode;
-use crate::security::principal::Principal;
-use crate::types::{ConnId, LogId, Millis};
+use kq_base::collections::LookupMap;
+use kq_base::types::{ConnId, ErrorCode, LogId, Millis};
+use kq_security::principal::Principal;
 use std::collections::BTreeSet;
 
 /// A session used within this time is not evicted for a new one, in milliseconds (as in Kafka).
@@ -93,7 +92,7 @@ pub(crate) struct ConsumerFetches {
 }
 
 /// The epoch after `epoch`: it wraps to 1, since 0 opens a session.
-pub fn next_epoch(epoch: i32) -> i32 {
+pub(crate) fn next_epoch(epoch: i32) -> i32 {
     if epoch == i32::MAX { 1 } else { epoch + 1 }
 }
 
@@ -114,7 +113,7 @@ impl Entry {
 
 impl ConsumerFetches {
     /// `seed` makes session ids hard for other clients to guess.
-    pub fn new(sessions_max: usize, seed: u64) -> Self {
+    pub(crate) fn new(sessions_max: usize, seed: u64) -> Self {
         ConsumerFetches {
             entries: Vec::new(),
             free: Vec::new(),
@@ -133,15 +132,15 @@ impl ConsumerFetches {
     }
 
     /// Changes the limit on sessions. Existing ones are kept.
-    pub fn set_slots(&mut self, sessions_max: usize) {
+    pub(crate) fn set_slots(&mut self, sessions_max: usize) {
         self.sessions_max = sessions_max;
     }
 
-    pub fn set_bytes_max(&mut self, bytes: usize) {
+    pub(crate) fn set_bytes_max(&mut self, bytes: usize) {
         self.session_bytes_max = bytes;
     }
 
-    pub fn session_bytes(&self) -> usize {
+    pub(crate) fn session_bytes(&self) -> usize {
         self.session_bytes
     }
 
@@ -149,16 +148,16 @@ impl ConsumerFetches {
         self.entries[slot].as_mut().expect("the slot is in use")
     }
 
-    pub fn is_held(&self, held: SetRef) -> bool {
+    pub(crate) fn is_held(&self, held: SetRef) -> bool {
         self.entries[held.slot].as_ref().is_some_and(|entry| entry.claim == Some(held.claim))
     }
 
     /// The set of a fetch that [holds](Self::is_held) it.
-    pub fn set(&self, held: SetRef) -> &PartitionSet {
+    pub(crate) fn set(&self, held: SetRef) -> &PartitionSet {
         &self.entries[held.slot].as_ref().expect("the set is held").set
     }
 
-    pub fn set_mut(&mut self, held: SetRef) -> &mut PartitionSet {
+    pub(crate) fn set_mut(&mut self, held: SetRef) -> &mut PartitionSet {
         &mut self.entry_mut(held.slot).set
     }
 
@@ -170,7 +169,7 @@ impl ConsumerFetches {
     }
 
     /// Begins a full fetch.
-    pub fn begin(&mut self, set: PartitionSet) -> SetRef {
+    pub(crate) fn begin(&mut self, set: PartitionSet) -> SetRef {
         let slot = self.free.pop().unwrap_or(self.entries.len());
         if slot == self.entries.len() {
             self.entries.push(None);
@@ -189,7 +188,7 @@ impl ConsumerFetches {
     }
 
     /// Begins an incremental fetch.
-    pub fn resume(
+    pub(crate) fn resume(
         &mut self,
         now: Millis,
         request: SessionRequest<'_>,
@@ -221,7 +220,7 @@ impl ConsumerFetches {
     }
 
     /// Keeps the set of a full fetch as a session. `None` if the cache is full of active ones.
-    pub fn open_session(
+    pub(crate) fn open_session(
         &mut self,
         now: Millis,
         held: SetRef,
@@ -262,7 +261,7 @@ impl ConsumerFetches {
         true
     }
 
-    pub fn close_session(&mut self, id: i32, principal: Option<&Principal>, turns: &mut ReaderTurns) {
+    pub(crate) fn close_session(&mut self, id: i32, principal: Option<&Principal>, turns: &mut ReaderTurns) {
         if let Some(slot) = self.find_session(id, principal) {
             self.entry_mut(slot).revoke(turns);
             self.remove(slot);
@@ -270,7 +269,7 @@ impl ConsumerFetches {
     }
 
     /// Ends a fetch. Its set stays only if it is a session's, and has not outgrown the cache. The consumer then starts again.
-    pub fn finish(&mut self, now: Millis, held: SetRef) {
+    pub(crate) fn finish(&mut self, now: Millis, held: SetRef) {
         let entry = self.entry_mut(held.slot);
         entry.claim = None;
         let Some(session) = &mut entry.session else { return self.remove(held.slot) };
@@ -296,7 +295,7 @@ impl ConsumerFetches {
     }
 
     /// Ends the fetches of a closed connection. Its sessions may continue on another one, unless their slots are needed.
-    pub fn disconnected(&mut self, conn: ConnId, turns: &mut ReaderTurns) {
+    pub(crate) fn disconnected(&mut self, conn: ConnId, turns: &mut ReaderTurns) {
         while let Some(&(_, slot)) = self.by_conn.range((conn, 0)..=(conn, usize::MAX)).next() {
             self.by_conn.remove(&(conn, slot));
             let entry = self.entry_mut(slot);
@@ -312,7 +311,7 @@ impl ConsumerFetches {
     }
 
     /// See [`PartitionSet::begin_attempt`]. The attempt includes the changes that wait for their turn.
-    pub fn begin_attempt(&mut self, now: Millis, held: SetRef, view_version: u64) -> (Vec<usize>, bool) {
+    pub(crate) fn begin_attempt(&mut self, now: Millis, held: SetRef, view_version: u64) -> (Vec<usize>, bool) {
         let set = &mut self.entries[held.slot].as_mut().expect("the set is held").set;
         if self.pending_count > 0 {
             set.mark_logs_due(|log| self.watchers[log.0 as usize].pending.is_some());
@@ -321,7 +320,7 @@ impl ConsumerFetches {
     }
 
     /// Makes a partition that has just been checked due again when `log` changes.
-    pub fn watch(&mut self, held: SetRef, index: usize, log: LogId, baseline: Baseline) {
+    pub(crate) fn watch(&mut self, held: SetRef, index: usize, log: LogId, baseline: Baseline) {
         self.last_number += 1;
         let number = self.last_number;
         if !self.set_mut(held).set_checked(index, log, baseline, number) {
@@ -340,12 +339,12 @@ impl ConsumerFetches {
     }
 
     #[inline]
-    pub fn is_watched(&self, log: LogId) -> bool {
+    pub(crate) fn is_watched(&self, log: LogId) -> bool {
         self.watchers.get(log.0 as usize).is_some_and(|watchers| !watchers.list.is_empty())
     }
 
     /// Marks a log's partition as due in every set, now or in a turn of its own.
-    pub fn on_change(&mut self, log: LogId, change: LogChange, turns: &mut ReaderTurns) {
+    pub(crate) fn on_change(&mut self, log: LogId, change: LogChange, turns: &mut ReaderTurns) {
         let Some(watchers) = self.watchers.get_mut(log.0 as usize) else { return };
         match watchers.pending {
             Some(LogChange::Other) => {}
@@ -360,7 +359,7 @@ impl ConsumerFetches {
     }
 
     /// Notifies the watchers of a log whose turn has come.
-    pub fn notify_pending(&mut self, log: LogId, turns: &mut ReaderTurns) {
+    pub(crate) fn notify_pending(&mut self, log: LogId, turns: &mut ReaderTurns) {
         let change = self.watchers[log.0 as usize].pending.take().expect("a log in the queue has a change");
         self.pending_count -= 1;
         self.notify_watchers(log, change, turns);

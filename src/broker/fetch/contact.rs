@@ -2,16 +2,16 @@
 //!
 //! Silence is counted in periodic checks instead of time, so a pause of this process counts only once.
 
-use crate::config::BrokerSettings;
-use crate::step::Channel;
-use crate::types::{Millis, NodeId};
+use kq_base::types::{Millis, NodeId};
+use kq_config::BrokerSettings;
+use kq_step::Channel;
 use std::collections::BTreeMap;
 
 /// The number of checks per [`contact_timeout_ms`].
-pub const CONTACT_CHECKS: u32 = 6;
+pub(crate) const CONTACT_CHECKS: u32 = 6;
 
 /// The silence after which a node counts as lost: the session timeout, unless a healthy node may be silent that long.
-pub fn contact_timeout_ms(settings: &BrokerSettings) -> Millis {
+pub(crate) fn contact_timeout_ms(settings: &BrokerSettings) -> Millis {
     let cluster = &settings.cluster;
     let idle_ms = cluster.broker_heartbeat_interval_ms.max(cluster.replica.fetch_wait_max_ms.into());
     cluster.broker_session_timeout_ms.max(idle_ms.saturating_mul(2))
@@ -50,25 +50,25 @@ pub(super) struct LeaderContact {
 }
 
 impl LeaderContact {
-    pub fn is_reachable(&self) -> bool {
+    pub(crate) fn is_reachable(&self) -> bool {
         (self.has_response || self.reachable_checks > 0) && !self.are_calls_failing()
     }
 
-    pub fn is_unreachable(&self) -> bool {
+    pub(crate) fn is_unreachable(&self) -> bool {
         (!self.has_response && self.silent_checks >= CONTACT_CHECKS) || self.are_calls_failing()
     }
 
-    pub fn has_failed_calls(&self) -> bool {
+    pub(crate) fn has_failed_calls(&self) -> bool {
         !self.failed_calls.is_empty()
     }
 
-    pub fn on_call_failure(&mut self, channel: Channel) {
+    pub(crate) fn on_call_failure(&mut self, channel: Channel) {
         let failed = self.failed_calls.entry(channel).or_default();
         failed.latest = failed.checks;
         self.is_in_doubt = true;
     }
 
-    pub fn on_call_response(&mut self, channel: Channel) {
+    pub(crate) fn on_call_response(&mut self, channel: Channel) {
         self.failed_calls.remove(&channel);
     }
 
@@ -77,13 +77,13 @@ impl LeaderContact {
     }
 
     /// Whether to send fetches even without partitions, which show when the leader's port works again.
-    pub fn needs_probe(&self) -> bool {
+    pub(crate) fn needs_probe(&self) -> bool {
         (self.is_suspect || self.is_in_doubt) && self.epoch.is_some()
     }
 
     /// Returns whether a new connection is needed. TCP retransmits a probe ever more rarely, and a node that keeps refusing
     /// may be another broker, which has taken over the leader's address.
-    pub fn check(&mut self, epoch: Option<i64>, is_followed: bool) -> bool {
+    pub(crate) fn check(&mut self, epoch: Option<i64>, is_followed: bool) -> bool {
         let has_response = std::mem::take(&mut self.has_response);
         let is_running = std::mem::replace(&mut self.epoch, epoch) == epoch && epoch.is_some();
         let is_silent = !has_response && is_running && (is_followed || self.needs_probe());
@@ -110,13 +110,13 @@ impl LeaderContact {
 
 /// The followers that have fetched recently.
 #[derive(Debug, Default)]
-pub struct FollowerContact {
+pub(crate) struct FollowerContact {
     /// The session id and session epoch of each, and the number of checks since they changed.
     by_node: BTreeMap<NodeId, ((i32, i32), u32)>,
 }
 
 impl FollowerContact {
-    pub fn is_fetching(&self, node: NodeId) -> bool {
+    pub(crate) fn is_fetching(&self, node: NodeId) -> bool {
         self.by_node.get(&node).is_some_and(|(_, silent_checks)| *silent_checks < CONTACT_CHECKS)
     }
 

@@ -10,11 +10,11 @@ use super::contact::FollowerContact;
 use crate::broker::continuation::StorageCall;
 use crate::broker::purgatory::{Callback, Token, Waiting, WakeReason};
 use crate::broker::{Cx, ReplicaManager, ReplyTo};
-use crate::collections::{CollectMap, LookupMap};
-use crate::event::StorageQuery;
-use crate::planted::Flaw;
-use crate::replica::Leader;
-use crate::types::{ConnId, Epoch, LogId, Millis, NodeId, Offset, Partition, TopicId};
+use kq_base::collections::{CollectMap, LookupMap};
+use kq_base::event::StorageQuery;
+use kq_base::simulation::Flaw;
+use kq_base::types::{ConnId, Epoch, LogId, Millis, NodeId, Offset, Partition, TopicId};
+use kq_replica::Leader;
 use std::collections::{BTreeMap, VecDeque};
 
 /// Maximum number of queued requests per node. A well-behaved follower stays below it.
@@ -22,7 +22,7 @@ const QUEUED_MAX: usize = 8;
 
 /// A follower's position in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FetchPosition {
+pub(crate) struct FetchPosition {
     pub topic: TopicId,
     pub partition: Partition,
     /// The fetch offset: the follower has all records below it.
@@ -41,7 +41,7 @@ pub struct FetchPosition {
 
 /// A follower's Fetch request.
 #[derive(Debug)]
-pub struct FollowerFetchRequest {
+pub(crate) struct FollowerFetchRequest {
     pub to: ReplyTo,
     pub node: NodeId,
     pub broker_epoch: i64,
@@ -60,7 +60,7 @@ pub struct FollowerFetchRequest {
 
 /// A partition fetch that has not been completed yet.
 #[derive(Clone, Copy, Debug)]
-pub struct PendingFetch {
+pub(crate) struct PendingFetch {
     pub position: FetchPosition,
     /// The offset that every member has synced, as last sent to the follower.
     pub(crate) known_synced_by_all: Option<Offset>,
@@ -105,7 +105,7 @@ impl FollowerSession {
 
 /// The fetch sessions of all follower nodes.
 #[derive(Debug, Default)]
-pub struct FollowerFetchSessions {
+pub(crate) struct FollowerFetchSessions {
     by_node: BTreeMap<NodeId, FollowerSession>,
     last_session_id: i32,
     contact: FollowerContact,
@@ -113,7 +113,7 @@ pub struct FollowerFetchSessions {
 
 impl FollowerFetchSessions {
     /// Starts a session, replacing the node's previous one.
-    pub fn begin(&mut self, request: &FollowerFetchRequest) -> i32 {
+    pub(crate) fn begin(&mut self, request: &FollowerFetchRequest) -> i32 {
         self.last_session_id = (self.last_session_id & (i32::MAX >> 1)) + 1;
         let follower = FollowerSession {
             session: self.last_session_id,
@@ -134,7 +134,7 @@ impl FollowerFetchSessions {
     }
 
     /// Whether this is the session's next request. If so, advances the session epoch.
-    pub fn advance(&mut self, request: &FollowerFetchRequest) -> bool {
+    pub(crate) fn advance(&mut self, request: &FollowerFetchRequest) -> bool {
         let follower = self.by_node.get_mut(&request.node);
         let Some(follower) = follower.filter(|follower| (follower.session, follower.next_epoch) == request.session)
         else {
@@ -146,7 +146,7 @@ impl FollowerFetchSessions {
     }
 
     /// The id of a node's session, if it has one.
-    pub fn session(&self, node: NodeId) -> Option<i32> {
+    pub(crate) fn session(&self, node: NodeId) -> Option<i32> {
         self.by_node.get(&node).map(|follower| follower.session)
     }
 
@@ -176,7 +176,7 @@ impl FollowerFetchSessions {
     }
 
     /// Records a follower's position.
-    pub fn set_position(&mut self, node: NodeId, log: LogId, position: FetchPosition, synced: Offset) {
+    pub(crate) fn set_position(&mut self, node: NodeId, log: LogId, position: FetchPosition, synced: Offset) {
         self.forget(node, &position);
         self.complete(node, log);
         let Some(follower) = self.by_node.get_mut(&node) else { return };
@@ -189,7 +189,7 @@ impl FollowerFetchSessions {
         follower.mark_due(log);
     }
 
-    pub fn set_synced(&mut self, node: NodeId, log: LogId, synced: SyncedPart) {
+    pub(crate) fn set_synced(&mut self, node: NodeId, log: LogId, synced: SyncedPart) {
         let pending = self.by_node.get_mut(&node).and_then(|follower| follower.pending.get_mut(&log));
         if let Some(pending) = pending.filter(|pending| pending.position.epoch == synced.epoch) {
             pending.synced = pending.synced.max(synced.offset);
@@ -197,7 +197,7 @@ impl FollowerFetchSessions {
     }
 
     /// Takes the pending fetches that may have something to return, oldest first.
-    pub fn take_due(&mut self, node: NodeId) -> Vec<(LogId, PendingFetch)> {
+    pub(crate) fn take_due(&mut self, node: NodeId) -> Vec<(LogId, PendingFetch)> {
         let Some(follower) = self.by_node.get_mut(&node) else { return Vec::new() };
         follower.waiting = None;
         let mut due = Vec::with_capacity(follower.due.len());
@@ -212,14 +212,14 @@ impl FollowerFetchSessions {
     }
 
     /// Marks a pending fetch as still having something to return.
-    pub fn mark_due(&mut self, node: NodeId, log: LogId) {
+    pub(crate) fn mark_due(&mut self, node: NodeId, log: LogId) {
         if let Some(follower) = self.by_node.get_mut(&node) {
             follower.mark_due(log);
         }
     }
 
     /// Records the high watermark and log start offset sent to the follower.
-    pub fn set_known_offsets(&mut self, node: NodeId, log: LogId, offsets: (Offset, Offset)) {
+    pub(crate) fn set_known_offsets(&mut self, node: NodeId, log: LogId, offsets: (Offset, Offset)) {
         if let Some(pending) = self.by_node.get_mut(&node).and_then(|follower| follower.pending.get_mut(&log)) {
             pending.position.known_offsets = offsets;
         }
@@ -233,7 +233,7 @@ impl FollowerFetchSessions {
     }
 
     /// Completes a pending fetch.
-    pub fn complete(&mut self, node: NodeId, log: LogId) {
+    pub(crate) fn complete(&mut self, node: NodeId, log: LogId) {
         if let Some(follower) = self.by_node.get_mut(&node)
             && let Some(PendingFetch { position, .. }) = follower.pending.remove(&log)
         {
@@ -251,24 +251,24 @@ impl FollowerFetchSessions {
     }
 
     /// The pending fetches for a log, each with its node and broker epoch.
-    pub fn positions_for(&self, log: LogId) -> Vec<(NodeId, i64, PendingFetch)> {
+    pub(crate) fn positions_for(&self, log: LogId) -> Vec<(NodeId, i64, PendingFetch)> {
         let pending = |(node, follower): (&NodeId, &FollowerSession)| {
             Some((*node, follower.broker_epoch, *follower.pending.get(&log)?))
         };
         self.by_node.iter().filter_map(pending).collect()
     }
 
-    pub fn uses(&self, conn: ConnId) -> bool {
+    pub(crate) fn uses(&self, conn: ConnId) -> bool {
         self.by_node.values().any(|follower| follower.conn == conn)
     }
 
     /// Drops the sessions of a closed connection.
-    pub fn disconnected(&mut self, conn: ConnId) {
+    pub(crate) fn disconnected(&mut self, conn: ConnId) {
         self.by_node.retain(|_, follower| follower.conn != conn);
     }
 
     /// Returns the request if it can be served immediately. Otherwise queues it and returns `None`.
-    pub fn admit(&mut self, request: FollowerFetchRequest) -> Option<FollowerFetchRequest> {
+    pub(crate) fn admit(&mut self, request: FollowerFetchRequest) -> Option<FollowerFetchRequest> {
         match self.by_node.get_mut(&request.node).filter(|follower| follower.busy && follower.conn == request.to.conn) {
             Some(follower) if follower.queue.len() < QUEUED_MAX => {
                 follower.queue.push_back(request);
@@ -292,28 +292,28 @@ impl FollowerFetchSessions {
 
 impl FollowerFetchSessions {
     /// Ends the wait of a node's delayed request, which is then answered with the available data.
-    pub fn expire_waiting(&mut self, cx: &mut Cx<'_, '_>, node: NodeId) {
+    pub(crate) fn expire_waiting(&mut self, cx: &mut Cx<'_, '_>, node: NodeId) {
         if let Some(token) = self.by_node.get_mut(&node).and_then(|follower| follower.waiting.take()) {
             cx.complete_fetch(token, WakeReason::Late);
         }
     }
 
     /// Marks a session as busy while its request waits for storage.
-    pub fn mark_follower_fetch_busy(&mut self, node: NodeId) {
+    pub(crate) fn mark_follower_fetch_busy(&mut self, node: NodeId) {
         if let Some(follower) = self.by_node.get_mut(&node) {
             follower.busy = true;
         }
     }
 
     /// Returns the next queued request, once the current one is answered or delayed.
-    pub fn next_follower_fetch(&mut self, node: NodeId) -> Option<FollowerFetchRequest> {
+    pub(crate) fn next_follower_fetch(&mut self, node: NodeId) -> Option<FollowerFetchRequest> {
         let follower = self.by_node.get_mut(&node)?;
         follower.busy = false;
         follower.queue.pop_front()
     }
 
     /// Delays a request until there is new data.
-    pub fn delay_follower_fetch(
+    pub(crate) fn delay_follower_fetch(
         &mut self,
         cx: &mut Cx<'_, '_>,
         node: NodeId,
@@ -327,14 +327,14 @@ impl FollowerFetchSessions {
     }
 
     /// Marks a log's high watermark or start offset as changed, without waking any follower.
-    pub fn mark_follower_fetches_due(&mut self, log: LogId) {
+    pub(crate) fn mark_follower_fetches_due(&mut self, log: LogId) {
         for follower in self.by_node.values_mut() {
             follower.mark_due(log);
         }
     }
 
     /// The log has grown to `end`: answers followers waiting below that offset, after all writes of this pass.
-    pub fn schedule_follower_wakeups(&mut self, cx: &mut Cx<'_, '_>, log: LogId, end: Offset) {
+    pub(crate) fn schedule_follower_wakeups(&mut self, cx: &mut Cx<'_, '_>, log: LogId, end: Offset) {
         for (node, follower) in &mut self.by_node {
             if follower.mark_due(log).is_some_and(|position| position.offset < end)
                 && follower.waiting.is_some()
@@ -347,7 +347,7 @@ impl FollowerFetchSessions {
         }
     }
 
-    pub fn wake_follower_fetch(&mut self, cx: &mut Cx<'_, '_>, node: NodeId) {
+    pub(crate) fn wake_follower_fetch(&mut self, cx: &mut Cx<'_, '_>, node: NodeId) {
         let Some(follower) = self.by_node.get_mut(&node) else { return };
         follower.wakeup_scheduled = false;
         if let Some(token) = follower.waiting.take() {
@@ -356,7 +356,7 @@ impl FollowerFetchSessions {
     }
 
     /// Answers the waiting followers of a log immediately, even without records.
-    pub fn complete_follower_fetches(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+    pub(crate) fn complete_follower_fetches(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         let followers = self.by_node.values_mut().filter(|follower| follower.pending.contains_key(&log));
         followers
             .filter_map(|follower| follower.waiting.take())
@@ -365,7 +365,7 @@ impl FollowerFetchSessions {
 
     /// Reapplies the pending fetch positions after the leader has lost its follower state. Followers have no reason to
     /// resend them.
-    pub fn reapply_follower_positions(&self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
+    pub(crate) fn reapply_follower_positions(&self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
         for (node, broker_epoch, PendingFetch { position, synced, .. }) in self.positions_for(log) {
             let leader = replicas.table().leader_at(log, position.epoch);
             if leader.is_ok_and(|leader| is_prefix_of_leader(leader, &position)) {
@@ -378,7 +378,7 @@ impl FollowerFetchSessions {
 }
 
 /// The epoch and offset at which a follower's log diverges, or may diverge, from the leader's.
-pub fn diverging_epoch(leader: &Leader, position: &FetchPosition) -> Option<(Epoch, Offset)> {
+pub(crate) fn diverging_epoch(leader: &Leader, position: &FetchPosition) -> Option<(Epoch, Offset)> {
     if position.last_epoch < 0 {
         return None;
     }
@@ -395,7 +395,7 @@ pub fn diverging_epoch(leader: &Leader, position: &FetchPosition) -> Option<(Epo
 }
 
 /// Whether a follower's log is a prefix of the leader's.
-pub fn is_prefix_of_leader(leader: &Leader, position: &FetchPosition) -> bool {
+pub(crate) fn is_prefix_of_leader(leader: &Leader, position: &FetchPosition) -> bool {
     (diverging_epoch(leader, position).is_none() || Flaw::EarlierFetchCounted.is_planted())
         && position.offset >= leader.start()
         && position.offset <= leader.appended()

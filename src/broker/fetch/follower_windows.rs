@@ -4,9 +4,9 @@
 //! The limit is for the replicas that no directory's window covers: those outside the ISR, and those whose commits are overdue.
 
 use crate::broker::context::NodeState;
-use crate::collections::SmallMap;
-use crate::flow::CongestionWindow;
-use crate::types::{LogId, Millis, NodeId, Offset};
+use kq_base::collections::SmallMap;
+use kq_base::types::{LogId, Millis, NodeId, Offset};
+use kq_flow::CongestionWindow;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
@@ -40,12 +40,12 @@ impl Follower {
 
 impl FollowerWindows {
     /// Forgets a follower that starts a new session.
-    pub fn reset(&mut self, node: NodeId) {
+    pub(crate) fn reset(&mut self, node: NodeId) {
         self.by_node.remove(&node);
     }
 
     /// The bytes of backlog that a response may have. That leaves a part of `max_bytes` to the other partitions.
-    pub fn budget(&mut self, state: &NodeState, node: NodeId, max_bytes: u32) -> u64 {
+    pub(crate) fn budget(&mut self, state: &NodeState, node: NodeId, max_bytes: u32) -> u64 {
         let follower = self.by_node.get_or_insert_default(node);
         // The follower may have left the partition.
         let expired_at = state.now - state.tuning.period_ms;
@@ -58,14 +58,21 @@ impl FollowerWindows {
         follower.window.free_bytes(&state.tuning).min(u64::from(max_bytes) * 4 / 5 + 1)
     }
 
-    pub fn on_sent(&mut self, state: &NodeState, node: NodeId, log: LogId, bytes: u64, awaits_sync: bool) {
+    pub(crate) fn on_sent(&mut self, state: &NodeState, node: NodeId, log: LogId, bytes: u64, awaits_sync: bool) {
         let follower = self.by_node.get_or_insert_default(node);
         follower.sent.entry(log).or_default().push(Sent { bytes, at: state.now, end: None, awaits_sync });
         follower.window.add(state.now, bytes, &state.tuning);
     }
 
     /// Takes a follower's synced offset, and its fetch offset if it has sent one.
-    pub fn on_progress(&mut self, state: &NodeState, node: NodeId, log: LogId, offset: Option<Offset>, synced: Offset) {
+    pub(crate) fn on_progress(
+        &mut self,
+        state: &NodeState,
+        node: NodeId,
+        log: LogId,
+        offset: Option<Offset>,
+        synced: Offset,
+    ) {
         let Some(follower) = self.by_node.get_mut(&node) else { return };
         let Some(sent) = follower.sent.get_mut(&log) else { return };
         let is_stored = |it: &mut Sent| {

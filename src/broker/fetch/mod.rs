@@ -9,18 +9,16 @@ mod old_reads;
 mod partition_set;
 mod replica_fetcher;
 
-pub use consumers::next_epoch;
-pub(crate) use consumers::{ConsumerFetches, SessionRequest, SetRef};
-pub use contact::{CONTACT_CHECKS, contact_timeout_ms};
-pub use follower_sessions::{
+pub(crate) use consumers::{ConsumerFetches, SessionRequest, SetRef, next_epoch};
+pub(crate) use contact::{CONTACT_CHECKS, contact_timeout_ms};
+pub(crate) use follower_sessions::{
     FetchPosition, FollowerFetchRequest, FollowerFetchSessions, PendingFetch, diverging_epoch, is_prefix_of_leader,
 };
-pub use partition_set::SessionPart;
-pub(crate) use partition_set::{Baseline, LogChange, Offsets, PartitionKey, PartitionSet, ReadOptions};
-pub use replica_fetcher::{FetchPart, ReplicaFetcher, ResponseFreshness, SentFetch, SyncedPart};
+pub(crate) use partition_set::{Baseline, LogChange, Offsets, PartitionKey, PartitionSet, ReadOptions, SessionPart};
+pub(crate) use replica_fetcher::{FetchPart, ReplicaFetcher, ResponseFreshness, SentFetch, SyncedPart};
 
 #[derive(Debug)]
-pub struct Fetch {
+pub(crate) struct Fetch {
     pub(crate) consumers: ConsumerFetches,
     pub followers: FollowerFetchSessions,
     pub fetcher: ReplicaFetcher,

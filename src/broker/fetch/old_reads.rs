@@ -9,7 +9,7 @@
 
 use crate::broker::context::{Cx, NodeState};
 use crate::broker::purgatory::{Callback, Token, Waiting, WakeReason};
-use crate::types::{ConnId, Millis};
+use kq_base::types::{ConnId, Millis};
 use std::collections::{BTreeMap, VecDeque};
 
 #[derive(Debug, Default)]
@@ -22,14 +22,14 @@ pub(crate) struct OldReads {
 }
 
 impl OldReads {
-    pub fn delay_until_turn(&mut self, cx: &mut Cx<'_, '_>, conn: ConnId, operation: Callback<WakeReason>) {
+    pub(crate) fn delay_until_turn(&mut self, cx: &mut Cx<'_, '_>, conn: ConnId, operation: Callback<WakeReason>) {
         let deadline = cx.now + 2 * cx.state.tuning.consumers_per_turn as Millis * cx.state.tuning.turn_ms;
         let token = cx.purgatory.put(Waiting::Fetch { operation }, Some(deadline));
         self.waiting.push_back((conn, token));
     }
 
     /// The limit for a consumer's next response. After a pause, it begins at `first_limit` again.
-    pub fn grow_limit(&mut self, state: &NodeState, conn: ConnId, first_limit: u32) -> u32 {
+    pub(crate) fn grow_limit(&mut self, state: &NodeState, conn: ConnId, first_limit: u32) -> u32 {
         let limit = match self.limits.get(&conn) {
             Some((limit, at)) if state.now - at < state.tuning.lasting_ms => limit.saturating_mul(2).max(first_limit),
             _ => first_limit,
@@ -38,27 +38,27 @@ impl OldReads {
         limit
     }
 
-    pub fn disconnected(&mut self, conn: ConnId) {
+    pub(crate) fn disconnected(&mut self, conn: ConnId) {
         self.limits.remove(&conn);
     }
 
-    pub fn has_turn(&self, conn: ConnId) -> bool {
+    pub(crate) fn has_turn(&self, conn: ConnId) -> bool {
         self.turns.iter().any(|(other, _)| *other == conn)
     }
 
     /// The consumer's last response has been sent.
     #[inline]
-    pub fn end_turn(&mut self, conn: ConnId) {
+    pub(crate) fn end_turn(&mut self, conn: ConnId) {
         if !self.turns.is_empty() {
             self.turns.retain(|(other, _)| *other != conn);
         }
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.turns.front().map(|(_, end)| *end)
     }
 
-    pub fn tick(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn tick(&mut self, cx: &mut Cx<'_, '_>) {
         while self.turns.pop_front_if(|(_, end)| *end <= cx.now).is_some() {}
 
         let turns_max = (self.turns.len() + self.waiting.len()).div_ceil(cx.state.tuning.consumers_per_turn);

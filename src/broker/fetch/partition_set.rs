@@ -5,7 +5,7 @@
 //! else can change an answer, such as a leader or an ACL, changes the broker's view version, which makes all of them due.
 
 use crate::broker::purgatory::Token;
-use crate::types::{ConnId, Epoch, LogId, Millis, Offset, Partition, TopicId};
+use kq_base::types::{ConnId, Epoch, LogId, Millis, Offset, Partition, TopicId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ pub(crate) struct PartitionKey {
 
 /// The cached state of a partition in a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SessionPart {
+pub(crate) struct SessionPart {
     pub fetch_offset: Offset,
     pub max_bytes: i32,
     /// The consumer's current leader epoch; -1 if unknown.
@@ -119,7 +119,7 @@ pub(crate) struct PartitionSet {
 
 impl PartitionSet {
     /// A set without a session. No partition may be repeated.
-    pub fn new(options: ReadOptions, partitions: Vec<(PartitionKey, SessionPart)>) -> Self {
+    pub(crate) fn new(options: ReadOptions, partitions: Vec<(PartitionKey, SessionPart)>) -> Self {
         let mut set = PartitionSet {
             members: Vec::with_capacity(partitions.len()),
             free: Vec::new(),
@@ -140,15 +140,15 @@ impl PartitionSet {
         set
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.members.len() - self.free.len()
     }
 
-    pub fn options(&self) -> &ReadOptions {
+    pub(crate) fn options(&self) -> &ReadOptions {
         &self.options
     }
 
-    pub fn member(&self, index: usize) -> &Member {
+    pub(crate) fn member(&self, index: usize) -> &Member {
         self.members[index].as_ref().expect("no partition leaves a set during a fetch")
     }
 
@@ -156,12 +156,12 @@ impl PartitionSet {
         self.members[index].as_mut().expect("no partition leaves a set during a fetch")
     }
 
-    pub fn members(&self) -> impl Iterator<Item = (usize, &Member)> {
+    pub(crate) fn members(&self) -> impl Iterator<Item = (usize, &Member)> {
         self.members.iter().enumerate().filter_map(|(index, member)| Some((index, member.as_ref()?)))
     }
 
     /// The partitions that an attempt skips.
-    pub fn quiet_members(&self) -> impl Iterator<Item = (usize, &Member)> {
+    pub(crate) fn quiet_members(&self) -> impl Iterator<Item = (usize, &Member)> {
         self.members().filter(|(_, member)| member.due == Due::No)
     }
 
@@ -205,7 +205,7 @@ impl PartitionSet {
     }
 
     /// Adds a partition to a session, or changes its position.
-    pub fn update(&mut self, key: PartitionKey, wanted: SessionPart) {
+    pub(crate) fn update(&mut self, key: PartitionKey, wanted: SessionPart) {
         let by_key = self.by_key.as_ref().expect("only a session changes");
         let Some(&index) = by_key.get(&key) else {
             let index = self.add(key.clone(), wanted);
@@ -219,7 +219,7 @@ impl PartitionSet {
         self.mark_due(index);
     }
 
-    pub fn forget(&mut self, key: &PartitionKey) {
+    pub(crate) fn forget(&mut self, key: &PartitionKey) {
         if let Some(index) = self.by_key.as_mut().expect("only a session changes").remove(key) {
             self.members[index] = None;
             self.free.push(index);
@@ -233,7 +233,7 @@ impl PartitionSet {
     }
 
     /// Begins an attempt. Returns the partitions to check, in the order in which they are read, and whether those are all.
-    pub fn begin_attempt(&mut self, now: Millis, view_version: u64) -> (Vec<usize>, bool) {
+    pub(crate) fn begin_attempt(&mut self, now: Millis, view_version: u64) -> (Vec<usize>, bool) {
         self.arrived_bytes = 0;
         self.wait = None;
         let is_scan = self.scanned.is_none_or(|(version, at)| version != view_version || now - at >= SCAN_INTERVAL_MS);
@@ -300,7 +300,7 @@ impl PartitionSet {
     }
 
     /// Records that a response has these offsets, or an error. Returns whether the consumer knew other ones.
-    pub fn record_sent(&mut self, index: usize, offsets: Option<Offsets>, has_records: bool) -> bool {
+    pub(crate) fn record_sent(&mut self, index: usize, offsets: Option<Offsets>, has_records: bool) -> bool {
         self.last_turn += 1;
         let turn = self.last_turn;
         let known = &mut self.member_mut(index).wanted;
@@ -319,7 +319,7 @@ impl PartitionSet {
     }
 
     /// Ends an attempt. It has found nothing but these offsets in the `quiet` partitions.
-    pub fn end_attempt(&mut self, quiet: impl Iterator<Item = (usize, Offsets)>) {
+    pub(crate) fn end_attempt(&mut self, quiet: impl Iterator<Item = (usize, Offsets)>) {
         let is_session = self.by_key.is_some();
         for (index, offsets) in quiet {
             let member = self.member_mut(index);
@@ -334,15 +334,15 @@ impl PartitionSet {
     }
 
     /// How many more bytes may exceed the limit of one partition or of the response, if the fullest has `largest_bytes`.
-    pub fn bytes_until_full(&self, largest_bytes: u64, response_max_bytes: u32) -> u64 {
+    pub(crate) fn bytes_until_full(&self, largest_bytes: u64, response_max_bytes: u32) -> u64 {
         self.smallest_max_bytes.min(response_max_bytes.into()).saturating_sub(largest_bytes) + 1
     }
 
-    pub fn arrived_bytes(&self) -> u64 {
+    pub(crate) fn arrived_bytes(&self) -> u64 {
         self.arrived_bytes
     }
 
-    pub fn wait_for(&mut self, token: Token, missing_bytes: u64) {
+    pub(crate) fn wait_for(&mut self, token: Token, missing_bytes: u64) {
         self.wait = Some((token, missing_bytes));
     }
 
@@ -355,7 +355,7 @@ impl PartitionSet {
 pub(super) mod tests {
     use super::*;
 
-    pub fn set_of(conn: u64, count: i32) -> PartitionSet {
+    pub(crate) fn set_of(conn: u64, count: i32) -> PartitionSet {
         let options = ReadOptions { conn: ConnId(conn), version: 11, is_committed_only: false, rack: String::new() };
         let wanted = SessionPart {
             fetch_offset: 0,
@@ -370,7 +370,7 @@ pub(super) mod tests {
         PartitionSet::new(options, (0..count).map(|partition| (key(partition), wanted)).collect())
     }
 
-    pub fn commit(appended_bytes: u64) -> LogChange {
+    pub(crate) fn commit(appended_bytes: u64) -> LogChange {
         LogChange::Commit { appended_bytes, last_stable: 0 }
     }
 

@@ -1,8 +1,8 @@
 //! Estimates the time of a record that is only in the bucket, from the manifest that the leader has in memory.
 
-use crate::log::FoundRecord;
-use crate::remote::Manifest;
-use crate::types::{Millis, Offset};
+use kq_base::types::{Millis, Offset};
+use kq_log::FoundRecord;
+use kq_remote::Manifest;
 
 /// The end offset, the largest timestamp and the size of a segment or a page of segments.
 type Span = (Offset, Millis, u64);

@@ -10,8 +10,7 @@ mod times;
 pub(crate) use searches::{LagSearches, POSITIONS_MAX};
 pub(crate) use times::LagTimes;
 
-use crate::error::ErrorCode;
-use crate::types::{Millis, Offset, Partition, TopicId};
+use kq_base::types::{ErrorCode, Millis, Offset, Partition, TopicId};
 use std::sync::Arc;
 
 /// How far a group has come in a partition.
@@ -37,7 +36,7 @@ pub(crate) struct LagTime {
 }
 
 impl LagTime {
-    pub const NONE: LagTime = LagTime { age_ms: Some(0), retention_ratio: 0.0, is_estimate: false };
+    pub(crate) const NONE: LagTime = LagTime { age_ms: Some(0), retention_ratio: 0.0, is_estimate: false };
 }
 
 pub(crate) type LagResult = Result<LagTime, ErrorCode>;

@@ -5,13 +5,12 @@ use crate::broker::continuation::SearchTimeout;
 use crate::broker::purgatory::{Token, Waiting};
 use crate::broker::share::SharePartitionManager;
 use crate::broker::{Callback, Cx, Replicas};
-use crate::collections::SharedSort;
-use crate::error::ErrorCode;
-use crate::event::StorageError;
-use crate::log::{FoundRecord, RecordSearch};
-use crate::share::SharePartitionKey;
-use crate::step::Effect;
-use crate::types::{Millis, Offset};
+use kq_base::collections::SharedSort;
+use kq_base::event::StorageError;
+use kq_base::types::{ErrorCode, Millis, Offset};
+use kq_log::{FoundRecord, RecordSearch};
+use kq_share::SharePartitionKey;
+use kq_step::Effect;
 use std::collections::{BTreeMap, VecDeque};
 
 /// The most positions in one request.
@@ -104,7 +103,7 @@ pub(crate) struct LagSearches {
 
 impl LagSearches {
     /// `operation` gets a result for each position, in order.
-    pub fn submit(
+    pub(crate) fn submit(
         &mut self,
         cx: &mut Cx<'_, '_>,
         sources: Sources<'_>,
@@ -132,7 +131,7 @@ impl LagSearches {
         self.advance(cx, sources);
     }
 
-    pub fn on_found(
+    pub(crate) fn on_found(
         &mut self,
         cx: &mut Cx<'_, '_>,
         sources: Sources<'_>,
@@ -156,7 +155,7 @@ impl LagSearches {
     }
 
     /// Answers a request with the results that it has.
-    pub fn finish(&mut self, cx: &mut Cx<'_, '_>, id: u64) {
+    pub(crate) fn finish(&mut self, cx: &mut Cx<'_, '_>, id: u64) {
         if let Some(request) = self.requests.remove(&id) {
             cx.purgatory.take(request.timer);
             cx.complete(request.operation, request.results);

@@ -5,8 +5,8 @@ use super::{LagResult, LagTime, POSITIONS_MAX, Position};
 use crate::broker::continuation::LagTimesDue;
 use crate::broker::in_flight::{CorrelationIds, InFlightRequests};
 use crate::broker::purgatory::{Purgatory, Waiting};
-use crate::collections::SmallMap;
-use crate::types::{Millis, NodeId, Partition, TopicId};
+use kq_base::collections::SmallMap;
+use kq_base::types::{Millis, NodeId, Partition, TopicId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -41,36 +41,36 @@ pub(crate) struct LagTimes {
 
 impl LagTimes {
     /// Drops old answers, and what an earlier scrape has left in the queue.
-    pub fn begin_scrape(&mut self, now: Millis) {
+    pub(crate) fn begin_scrape(&mut self, now: Millis) {
         self.received.retain(|_, (_, at)| now.saturating_sub(*at) < AGE_MS_MAX);
         self.queued.clear();
         self.progressed_at = now;
     }
 
-    pub fn request(&mut self, leader: NodeId, position: Position) {
+    pub(crate) fn request(&mut self, leader: NodeId, position: Position) {
         let key = key_of(&position);
         let answered_at = self.received.get(&key).map_or(NEVER, |(_, at)| *at);
         self.queued.get_or_insert_default(leader).insert((answered_at, key), position);
     }
 
     /// Stores the answer for a position at the end of its log, which a later scrape can fall back on.
-    pub fn record_no_lag(&mut self, now: Millis, position: &Position) {
+    pub(crate) fn record_no_lag(&mut self, now: Millis, position: &Position) {
         let key = key_of(position);
         if self.received.len() < ANSWERS_MAX || self.received.contains_key(&key) {
             self.received.insert(key, (LagTime::NONE, now));
         }
     }
 
-    pub fn get(&self, position: &Position) -> Option<LagTime> {
+    pub(crate) fn get(&self, position: &Position) -> Option<LagTime> {
         self.received.get(&key_of(position)).map(|(lag_time, _)| *lag_time)
     }
 
-    pub fn is_waiting(&self) -> bool {
+    pub(crate) fn is_waiting(&self) -> bool {
         !self.queued.is_empty() || !self.in_flight.is_empty()
     }
 
     /// Whether the leaders are responding, and a position without an earlier answer is still pending.
-    pub fn expects_first_answers(&self, now: Millis) -> bool {
+    pub(crate) fn expects_first_answers(&self, now: Millis) -> bool {
         let mut next = self.queued.values().filter_map(|queue| queue.keys().next());
         let mut sent = self.in_flight.iter().flatten();
         now.saturating_sub(self.progressed_at) < PROGRESS_TIMEOUT_MS
@@ -78,21 +78,21 @@ impl LagTimes {
     }
 
     /// Makes a step follow that sends the queued requests. A scrape has no effects of its own.
-    pub fn schedule(&mut self, now: Millis, purgatory: &mut Purgatory) {
+    pub(crate) fn schedule(&mut self, now: Millis, purgatory: &mut Purgatory) {
         if !self.queued.is_empty() && !std::mem::replace(&mut self.is_scheduled, true) {
             purgatory.put(Waiting::Fetch { operation: Box::new(LagTimesDue) }, Some(now));
         }
     }
 
     /// Begins that step. Returns the other brokers whose response is overdue.
-    pub fn on_due(&mut self, now: Millis, own_id: NodeId) -> Vec<NodeId> {
+    pub(crate) fn on_due(&mut self, now: Millis, own_id: NodeId) -> Vec<NodeId> {
         self.is_scheduled = false;
         self.in_flight.nodes().filter(|node| *node != own_id && self.in_flight.is_overdue(now, *node)).collect()
     }
 
     /// Takes the next request for a broker that `is_chosen`: its destination, correlation id and positions.
     #[inline]
-    pub fn next_request(
+    pub(crate) fn next_request(
         &mut self,
         now: Millis,
         ids: &mut CorrelationIds,
@@ -113,11 +113,11 @@ impl LagTimes {
     }
 
     /// The correlation id of the response that is expected from a broker.
-    pub fn expected(&self, node: NodeId) -> Option<i32> {
+    pub(crate) fn expected(&self, node: NodeId) -> Option<i32> {
         self.in_flight.expected(node)
     }
 
-    pub fn on_response(&mut self, now: Millis, node: NodeId, results: Vec<LagResult>) {
+    pub(crate) fn on_response(&mut self, now: Millis, node: NodeId, results: Vec<LagResult>) {
         self.progressed_at = now;
         let keys = self.in_flight.pop(node).unwrap_or_default();
         self.received
@@ -125,7 +125,7 @@ impl LagTimes {
     }
 
     /// Gives up on a broker until the next scrape.
-    pub fn on_disconnect(&mut self, node: NodeId) {
+    pub(crate) fn on_disconnect(&mut self, node: NodeId) {
         self.queued.remove(&node);
         self.in_flight.remove_all(node);
     }

@@ -2,7 +2,7 @@
 //!
 //! A client is an address and a user, because short-lived ones often have a new client ID each time.
 
-use crate::log_message::shorten;
+use kq_base::monitoring::log_message::shorten;
 use std::net::IpAddr;
 
 /// A client that creates more than one in this many is sure to be in the table.
@@ -43,7 +43,7 @@ impl Creator {
 }
 
 impl Creators {
-    pub fn count(&mut self, ip: IpAddr, user: &str, client_id: &str) {
+    pub(crate) fn count(&mut self, ip: IpAddr, user: &str, client_id: &str) {
         self.total += 1;
         if let Some(known) = self.table.iter_mut().find(|known| known.ip == ip && *known.user == *user) {
             known.count += 1;
@@ -68,7 +68,7 @@ impl Creators {
     }
 
     /// Describes the largest of those that have created at least a tenth. Their order does not change with their counts.
-    pub fn describe(&self) -> Vec<String> {
+    pub(crate) fn describe(&self) -> Vec<String> {
         let own = |creator: &Creator| creator.count - creator.inherited;
         let larger = |creator: &Creator| self.table.iter().filter(|other| own(other) > own(creator)).count();
         let named = self.table.iter().filter(|it| own(it) * 10 >= self.total && larger(it) < NAMED_MAX);

@@ -9,8 +9,8 @@ mod report;
 
 pub(crate) use creators::Creators;
 
-use crate::memory::{MemoryLimit, Pool};
-use crate::types::Millis;
+use kq_base::limits::{MemoryLimit, Pool};
+use kq_base::types::Millis;
 use std::cell::Cell;
 
 /// A count visits every replica, so the time between two grows with their number.
@@ -25,7 +25,7 @@ pub(crate) enum StateKind {
 }
 
 impl StateKind {
-    pub const ALL: [StateKind; 3] = [StateKind::Producers, StateKind::Groups, StateKind::TransactionalIds];
+    pub(crate) const ALL: [StateKind; 3] = [StateKind::Producers, StateKind::Groups, StateKind::TransactionalIds];
 }
 
 #[derive(Debug, Default)]
@@ -44,19 +44,19 @@ pub(crate) struct MemoryAccount {
 
 impl MemoryAccount {
     /// Takes the driver's measurement, and returns whether the state is to be counted again.
-    pub fn set_measured(&mut self, now: Millis, bytes: u64) -> bool {
+    pub(crate) fn set_measured(&mut self, now: Millis, bytes: u64) -> bool {
         self.measured_bytes = bytes;
         now >= self.next_count_at
     }
 
     /// Takes a count of the state, which has visited this many replicas.
-    pub fn set_counted(&mut self, now: Millis, state_bytes: [usize; 3], replicas: usize, has_peers: bool) {
+    pub(crate) fn set_counted(&mut self, now: Millis, state_bytes: [usize; 3], replicas: usize, has_peers: bool) {
         self.state_bytes = state_bytes;
         self.has_peers = has_peers;
         self.next_count_at = now + (replicas / REPLICAS_COUNTED_PER_MS) as Millis;
     }
 
-    pub fn bytes(&self, kind: StateKind) -> usize {
+    pub(crate) fn bytes(&self, kind: StateKind) -> usize {
         self.state_bytes[kind as usize]
     }
 
@@ -74,7 +74,7 @@ impl MemoryAccount {
     }
 
     /// The state beyond its bound, which a failover or a start has brought. Buffers have to do without that much.
-    pub fn excess_bytes(&self) -> usize {
+    pub(crate) fn excess_bytes(&self) -> usize {
         self.state_bytes.iter().sum::<usize>().saturating_sub(self.bound())
     }
 
@@ -101,47 +101,47 @@ impl MemoryAccount {
         self.has_reached(kind, 60)
     }
 
-    pub fn expires_producers_early(&self) -> bool {
+    pub(crate) fn expires_producers_early(&self) -> bool {
         self.has_reached(StateKind::Producers, 80)
     }
 
     /// Whether a new producer, group or transactional ID has to wait.
-    pub fn refuses(&self, kind: StateKind) -> bool {
+    pub(crate) fn refuses(&self, kind: StateKind) -> bool {
         self.has_reached(kind, 100)
     }
 
     /// Whether a producer's first batch in a partition has to wait. Until then, those that have their IDs can use more partitions.
     #[inline]
-    pub fn refuses_first_batches(&self) -> bool {
+    pub(crate) fn refuses_first_batches(&self) -> bool {
         self.exceeds_by(StateKind::Producers, self.bound() / 4)
     }
 
     /// Whether even existing groups and transactional IDs may not add offsets or partitions. The next step would be a kill.
-    pub fn refuses_growth(&self, kind: StateKind) -> bool {
+    pub(crate) fn refuses_growth(&self, kind: StateKind) -> bool {
         self.exceeds_by(kind, self.bound() / 2)
     }
 
     /// What the process can still take, for work that may be cut short.
-    pub fn free_bytes(&self) -> u64 {
+    pub(crate) fn free_bytes(&self) -> u64 {
         self.limit.0.saturating_sub(self.measured_bytes + self.limit.margin())
     }
 
     /// Whether coordinators load one partition at a time, so that some are complete when the memory ends.
-    pub fn is_scarce(&self) -> bool {
+    pub(crate) fn is_scarce(&self) -> bool {
         self.measured_bytes >= self.limit.0 / 2
     }
 
     /// Whether the load of a coordinator's partition may go on. Small ones always fit into the margin.
-    pub fn may_continue_load(&self, loaded_bytes: usize) -> bool {
+    pub(crate) fn may_continue_load(&self, loaded_bytes: usize) -> bool {
         !self.is_exhausted_with(loaded_bytes.saturating_mul(16))
     }
 
-    pub fn note_created(&self, kind: StateKind) {
+    pub(crate) fn note_created(&self, kind: StateKind) {
         self.created.set(Some(kind));
     }
 
     #[inline]
-    pub fn take_created(&self) -> Option<StateKind> {
+    pub(crate) fn take_created(&self) -> Option<StateKind> {
         self.created.take()
     }
 }

@@ -3,10 +3,10 @@
 use super::StateKind;
 use crate::broker::coordinator::ShardMemory;
 use crate::broker::health::HealthView;
-use crate::health::Problem;
-use crate::log_message::list;
-use crate::memory::Pool;
-use crate::metrics::{self, Sink};
+use kq_base::limits::Pool;
+use kq_base::monitoring::health::Problem;
+use kq_base::monitoring::log_message::list;
+use kq_base::monitoring::metrics::{self, Sink};
 
 impl StateKind {
     fn label(self) -> &'static str {

@@ -1,7 +1,7 @@
 //! [`AppendFailures`]: what failed appends to the Raft log say about the age of this node's image.
 
-use crate::meta::quorum::Index;
-use crate::types::{Millis, Offset};
+use kq_base::types::{Millis, Offset};
+use kq_meta::quorum::Index;
 
 #[derive(Debug, Default)]
 pub(super) struct AppendFailures {
@@ -14,12 +14,12 @@ pub(super) struct AppendFailures {
 }
 
 impl AppendFailures {
-    pub fn on_needed_write(&mut self, end: Offset) {
+    pub(crate) fn on_needed_write(&mut self, end: Offset) {
         self.needed_end = Some(end);
     }
 
     /// Records a failure, which loses the batches with these end offsets.
-    pub fn on_failure(&mut self, now: Millis, applied: Index, mut lost_ends: impl Iterator<Item = Offset>) {
+    pub(crate) fn on_failure(&mut self, now: Millis, applied: Index, mut lost_ends: impl Iterator<Item = Offset>) {
         if self.applied.replace(applied) != Some(applied) {
             self.missed_at = None;
         }
@@ -28,11 +28,11 @@ impl AppendFailures {
         }
     }
 
-    pub fn is_stuck(&self, applied: Index) -> bool {
+    pub(crate) fn is_stuck(&self, applied: Index) -> bool {
         self.applied == Some(applied)
     }
 
-    pub fn has_missed_since(&self, applied: Index, since: Millis) -> bool {
+    pub(crate) fn has_missed_since(&self, applied: Index, since: Millis) -> bool {
         self.is_stuck(applied) && self.missed_at.is_some_and(|at| at >= since)
     }
 }

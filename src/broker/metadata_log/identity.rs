@@ -6,9 +6,9 @@
 
 use super::MetadataLog;
 use crate::broker::context::Cx;
-use crate::event::Level;
-use crate::step::Effect;
-use crate::types::Uuid;
+use kq_base::event::Level;
+use kq_base::types::Uuid;
+use kq_step::Effect;
 
 /// What a node's log directories say about its cluster.
 #[derive(Debug, Default)]
@@ -20,20 +20,20 @@ pub(super) struct ClusterIdentity {
 }
 
 impl MetadataLog {
-    pub fn mark_cluster_id_as_placeholder(&mut self) {
+    pub(crate) fn mark_cluster_id_as_placeholder(&mut self) {
         self.identity.is_placeholder = true;
     }
 
-    pub fn set_initial_features(&mut self, features: crate::meta::InitialFeatures) {
+    pub(crate) fn set_initial_features(&mut self, features: kq_meta::InitialFeatures) {
         self.controller.bootstrap_mut().set_features(features);
     }
 
-    pub fn mark_joined(&mut self) {
+    pub(crate) fn mark_joined(&mut self) {
         self.identity.has_joined = true;
     }
 
     /// Whether the node's cluster id is a placeholder that is yet to be replaced.
-    pub fn awaits_cluster_id(&self) -> bool {
+    pub(crate) fn awaits_cluster_id(&self) -> bool {
         self.identity.is_placeholder && self.quorum().is_none_or(|quorum| quorum.awaits_cluster_id())
     }
 
@@ -56,7 +56,7 @@ impl MetadataLog {
     }
 
     /// Compares the recorded cluster id with this node's. Returns it if it replaces the placeholder.
-    pub fn check_cluster_id(&mut self, cx: &mut Cx<'_, '_>) -> Option<Uuid> {
+    pub(crate) fn check_cluster_id(&mut self, cx: &mut Cx<'_, '_>) -> Option<Uuid> {
         let recorded = cx.image.cluster_id()?;
         let own = cluster_id(cx);
         if std::mem::take(&mut self.identity.is_placeholder) {

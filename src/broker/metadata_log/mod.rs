@@ -10,36 +10,30 @@ mod voters;
 mod zookeeper;
 mod zookeeper_copy;
 
-pub use voters::{SESSION_TIMEOUT_DIVISOR, VoterChange, bootstrap_servers};
+pub(crate) use voters::{SESSION_TIMEOUT_DIVISOR, VoterChange, bootstrap_servers};
 
 use crate::broker::DeferredRequest;
-use crate::broker::context::StartupState;
-use crate::broker::context::{Cx, Event};
+use crate::broker::context::{Cx, Event, StartupState};
 use crate::broker::purgatory::{Callback, Token, Waiting};
-use crate::collections::SmallMap;
-use crate::config::BrokerSettings;
-use crate::error::ErrorCode;
-use crate::event::{DisconnectReason, StorageError};
-use crate::flow::Tuning;
-use crate::meta::controller::VoterSupport;
-use crate::meta::controller::heal::Healer;
-use crate::meta::healing::HealthReport;
-use crate::meta::quorum::{
-    BadMessage, Entry, Index, Quorum, QuorumStatus, Ready, Restored, SnapshotData, Term, epoch_of,
-};
-use crate::meta::{self, Command, Image, MetaLog, MetadataRecord, Refusal, Reply, SecurityChange, record::BadRecord};
-use crate::meta::{Controller, ControllerContext};
-use crate::removal::Trim;
-use crate::step::Effect;
-use crate::types::ConnId;
-use crate::types::{Millis, NodeId, Offset};
-use std::collections::BTreeMap;
-use std::collections::{BTreeSet, VecDeque};
+use kq_base::collections::SmallMap;
+use kq_base::event::{DisconnectReason, StorageError};
+use kq_base::types::{ConnId, ErrorCode, Millis, NodeId, Offset};
+use kq_config::BrokerSettings;
+use kq_flow::Tuning;
+use kq_log::removal::Trim;
+use kq_meta::controller::VoterSupport;
+use kq_meta::controller::heal::Healer;
+use kq_meta::healing::HealthReport;
+use kq_meta::quorum::{BadMessage, Entry, Index, Quorum, QuorumStatus, Ready, Restored, SnapshotData, Term, epoch_of};
+use kq_meta::record::BadRecord;
+use kq_meta::{Command, Controller, ControllerContext, Image, MetaLog, MetadataRecord, Refusal, Reply, SecurityChange};
+use kq_step::Effect;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// The metadata log and this node's progress in it.
 #[derive(Debug)]
-pub struct MetadataLog {
+pub(crate) struct MetadataLog {
     controller: Controller,
     identity: identity::ClusterIdentity,
     observers: observers::ObserverTransport,
@@ -99,7 +93,7 @@ pub struct MetadataLog {
 }
 
 /// A committed change that the broker has to apply to its image.
-pub enum Committed {
+pub(crate) enum Committed {
     /// `replies` answer the local commands that produced the records.
     Records {
         records: Vec<MetadataRecord>,
@@ -109,7 +103,7 @@ pub enum Committed {
 }
 
 impl MetadataLog {
-    pub fn new(settings: Arc<BrokerSettings>, seed: [u64; 2]) -> Self {
+    pub(crate) fn new(settings: Arc<BrokerSettings>, seed: [u64; 2]) -> Self {
         MetadataLog {
             controller: Controller::new(settings.node_id, settings, seed),
             identity: identity::ClusterIdentity::default(),
@@ -148,34 +142,34 @@ impl MetadataLog {
     }
 
     /// Whether the local controller is active: this node leads the quorum and has applied all earlier entries.
-    pub fn is_controller_active(&self) -> bool {
+    pub(crate) fn is_controller_active(&self) -> bool {
         self.active.is_some()
     }
 
     /// The known quorum leader, which may not be active as the controller yet. `node` is this node.
-    pub fn controller(&self, node: NodeId) -> Option<NodeId> {
+    pub(crate) fn controller(&self, node: NodeId) -> Option<NodeId> {
         let log = self.log.as_ref()?;
         if log.is_alone() { Some(node) } else { log.leader() }
     }
 
     /// The active controller's image, which includes uncommitted changes.
-    pub fn controller_image(&self) -> Option<&Image> {
+    pub(crate) fn controller_image(&self) -> Option<&Image> {
         self.active.map(|_| self.controller.state())
     }
 
     /// The embedded quorum, if there is one and its log is open.
-    pub fn quorum(&self) -> Option<&Quorum> {
+    pub(crate) fn quorum(&self) -> Option<&Quorum> {
         match &self.log {
             Some(MetaLog::Quorum(quorum)) => Some(quorum),
             _ => None,
         }
     }
 
-    pub fn set_settings(&mut self, settings: Arc<BrokerSettings>) {
+    pub(crate) fn set_settings(&mut self, settings: Arc<BrokerSettings>) {
         self.controller.set_settings(settings);
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         let log = self.log.as_ref().and_then(MetaLog::deadline);
         let tokens = self.controller.token_deadline();
         let copy = self.copy.deadline();
@@ -183,21 +177,21 @@ impl MetadataLog {
     }
 
     /// Starts a leadership check. Returns false if the log is not open.
-    pub fn confirm_leadership(&mut self, id: u64) -> bool {
+    pub(crate) fn confirm_leadership(&mut self, id: u64) -> bool {
         self.log.as_mut().map(|log| log.confirm(id)).is_some()
     }
 
     /// Sets the client request whose command is about to be submitted.
-    pub fn set_current_request(&mut self, request: Option<DeferredRequest>) {
+    pub(crate) fn set_current_request(&mut self, request: Option<DeferredRequest>) {
         self.current_request = request;
     }
 
     /// The client request being handled, as it would be sent to the next controller.
-    pub fn current_request_mut(&mut self) -> Option<&mut DeferredRequest> {
+    pub(crate) fn current_request_mut(&mut self) -> Option<&mut DeferredRequest> {
         self.current_request.as_mut()
     }
 
-    pub fn disconnected(&mut self, conn: ConnId) {
+    pub(crate) fn disconnected(&mut self, conn: ConnId) {
         self.observers.disconnected(conn);
         // Submitted commands still complete, but are not retried on a new controller.
         self.submitted_requests.retain(|_, request| request.conn != conn);
@@ -212,7 +206,7 @@ enum CommittedItem {
 
 impl MetadataLog {
     /// Number of unclean leader elections by the local controller since startup.
-    pub fn unclean_elections(&self) -> u64 {
+    pub(crate) fn unclean_elections(&self) -> u64 {
         self.controller.unclean_elections()
     }
 
@@ -222,12 +216,12 @@ impl MetadataLog {
     }
 
     /// The state of the quorum's members, with the term as clients see it; `None` while the metadata log is not open.
-    pub fn quorum_status(&self) -> Option<QuorumStatus> {
+    pub(crate) fn quorum_status(&self) -> Option<QuorumStatus> {
         self.log.as_ref().map(MetaLog::status).map(|status| QuorumStatus { term: epoch_of(status.term), ..status })
     }
 
     /// The index of the next metadata entry to apply.
-    pub fn metadata_end(&self) -> Offset {
+    pub(crate) fn metadata_end(&self) -> Offset {
         self.applied as Offset + 1
     }
 
@@ -235,7 +229,11 @@ impl MetadataLog {
     ///
     /// # Errors
     /// The message is not valid for this quorum.
-    pub fn on_quorum_message(&mut self, cx: &mut Cx<'_, '_>, bytes: &[u8]) -> Result<Option<NodeId>, BadMessage> {
+    pub(crate) fn on_quorum_message(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        bytes: &[u8],
+    ) -> Result<Option<NodeId>, BadMessage> {
         let mut from = None;
         if let Some(quorum) = self.quorum_mut() {
             from = quorum.receive(cx.now, bytes)?;
@@ -246,7 +244,7 @@ impl MetadataLog {
     }
 
     /// Handles a lost or failed connection to another quorum node.
-    pub fn on_quorum_disconnect(&mut self, cx: &mut Cx<'_, '_>, node: NodeId, loss: DisconnectReason) {
+    pub(crate) fn on_quorum_disconnect(&mut self, cx: &mut Cx<'_, '_>, node: NodeId, loss: DisconnectReason) {
         match loss {
             DisconnectReason::Refused => self.refused.insert(node),
             DisconnectReason::Broken | DisconnectReason::Unreached => self.refused.remove(&node),
@@ -258,7 +256,7 @@ impl MetadataLog {
     }
 
     /// Transfers quorum leadership to another node before shutdown.
-    pub fn transfer_quorum_leadership(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn transfer_quorum_leadership(&mut self, cx: &mut Cx<'_, '_>) {
         if let Some(log) = &mut self.log {
             log.hand_over();
             cx.emit(Event::DriveQuorum);
@@ -266,11 +264,11 @@ impl MetadataLog {
     }
 
     /// Takes the pending messages to other quorum nodes.
-    pub fn take_quorum_messages(&mut self) -> Vec<(NodeId, Vec<u8>)> {
+    pub(crate) fn take_quorum_messages(&mut self) -> Vec<(NodeId, Vec<u8>)> {
         std::mem::take(&mut self.outbox)
     }
 
-    pub fn tick_quorum(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn tick_quorum(&mut self, cx: &mut Cx<'_, '_>) {
         if self.controller.deadline().is_some_and(|at| at <= cx.now) {
             self.tick_controller(cx);
             cx.emit(Event::DriveQuorum);
@@ -312,7 +310,7 @@ impl MetadataLog {
     }
 
     /// Whether the local controller can process a command. A single-voter quorum elects itself on demand.
-    pub fn ensure_controller_active(&mut self, cx: &mut Cx<'_, '_>) -> bool {
+    pub(crate) fn ensure_controller_active(&mut self, cx: &mut Cx<'_, '_>) -> bool {
         if self.active.is_none()
             && let Some(quorum) = self.log.as_mut().and_then(MetaLog::quorum).filter(|quorum| quorum.is_alone())
         {
@@ -324,12 +322,12 @@ impl MetadataLog {
 
     /// Submits a command to the local controller. `operation` gets the reply once its records are committed and any new
     /// logs are open.
-    pub fn submit(&mut self, cx: &mut Cx<'_, '_>, command: Command, operation: Callback<Option<Reply>>) {
+    pub(crate) fn submit(&mut self, cx: &mut Cx<'_, '_>, command: Command, operation: Callback<Option<Reply>>) {
         self.submit_with(cx, operation, |controller, now, token| controller.submit(now, token, command));
     }
 
     /// As [`MetadataLog::submit`], for changes to ACLs, quotas and SCRAM credentials.
-    pub fn submit_security(
+    pub(crate) fn submit_security(
         &mut self,
         cx: &mut Cx<'_, '_>,
         changes: Vec<SecurityChange>,
@@ -402,17 +400,17 @@ impl MetadataLog {
         }
     }
 
-    pub(crate) fn healing_status(&self) -> meta::controller::heal::HealingStatus {
+    pub(crate) fn healing_status(&self) -> kq_meta::controller::heal::HealingStatus {
         self.controller.healing_status()
     }
 
     /// Sets the random bytes from which the controller derives the salts of the initial SCRAM users.
-    pub fn set_entropy(&mut self, entropy: [u8; 32]) {
+    pub(crate) fn set_entropy(&mut self, entropy: [u8; 32]) {
         self.controller.bootstrap_mut().set_entropy(entropy);
     }
 
     /// Sets the SCRAM users that the log directories were formatted with.
-    pub fn set_initial_credentials(&mut self, credentials: Vec<meta::InitialCredential>) {
+    pub(crate) fn set_initial_credentials(&mut self, credentials: Vec<kq_meta::InitialCredential>) {
         self.controller.bootstrap_mut().set_credentials(credentials);
     }
 
@@ -441,7 +439,7 @@ impl MetadataLog {
     }
 
     /// Runs one round of the quorum. Returns the latest confirmed leadership check, or `None` if there was no work.
-    pub fn poll(&mut self, cx: &mut Cx<'_, '_>) -> Option<u64> {
+    pub(crate) fn poll(&mut self, cx: &mut Cx<'_, '_>) -> Option<u64> {
         self.update_controller_state(cx);
         self.propose_controller_batch(cx);
         let Ready { journal: write, messages, asks, answers, snapshot, committed, confirmed } =
@@ -458,7 +456,7 @@ impl MetadataLog {
     }
 
     /// The work that follows the last round.
-    pub fn finish_polling(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn finish_polling(&mut self, cx: &mut Cx<'_, '_>) {
         self.snapshot_if_due(cx);
         self.poll_voters(cx);
         self.write_copy(cx);
@@ -554,7 +552,7 @@ impl MetadataLog {
                 self.complete_commands(cx, replies);
                 continue;
             }
-            let data = meta::encode_records(cx.now, records);
+            let data = kq_meta::encode_records(cx.now, records);
             self.controller.begin_commit_wait(cx.now);
             let proposed = self.log.as_mut().and_then(|log| log.propose(data).ok());
             match proposed {
@@ -580,7 +578,7 @@ impl MetadataLog {
         let Some(log) = self.log.as_mut().filter(|log| log.applied() >= index) else { return };
         let written = log.compact(cx.now, index, || match image.snapshot() {
             records if records.is_empty() => Vec::new(),
-            records => meta::encode_records(cx.now, &records),
+            records => kq_meta::encode_records(cx.now, &records),
         });
         if let Some(write) = written {
             self.write_raft_log(cx, write);
@@ -588,7 +586,7 @@ impl MetadataLog {
     }
 
     /// The next change to apply. There is none while startup is counting the logs that it waits for.
-    pub fn next_committed(&mut self, cx: &mut Cx<'_, '_>) -> Option<Committed> {
+    pub(crate) fn next_committed(&mut self, cx: &mut Cx<'_, '_>) -> Option<Committed> {
         self.is_applying = false;
         let decoded = match self.backlog.pop_front_if(|_| cx.status.logs_loaded())? {
             CommittedItem::Entry(entry) if self.in_flight == Some((entry.index, entry.term)) => {
@@ -598,7 +596,7 @@ impl MetadataLog {
                 let (records, replies) = committed.expect("the batch in flight belongs to the controller");
                 Ok((entry.index, Committed::Records { records, replies }))
             }
-            CommittedItem::Entry(entry) => meta::decode_records(&entry.data)
+            CommittedItem::Entry(entry) => kq_meta::decode_records(&entry.data)
                 .map(|records| (entry.index, Committed::Records { records, replies: Vec::new() })),
             CommittedItem::Snapshot(snapshot) => {
                 let mut image = Box::default();
@@ -618,7 +616,7 @@ impl MetadataLog {
         }
     }
 
-    pub fn complete_commands(&mut self, cx: &mut Cx<'_, '_>, replies: Vec<(Token, Reply)>) {
+    pub(crate) fn complete_commands(&mut self, cx: &mut Cx<'_, '_>, replies: Vec<(Token, Reply)>) {
         for (token, reply) in replies {
             self.submitted_requests.remove(&token);
             cx.complete_command(token, Some(reply));
@@ -633,5 +631,5 @@ fn not_controller() -> Reply {
 }
 
 fn replay(image: &mut Image, data: &[u8]) -> Result<(), BadRecord> {
-    meta::decode_records(data).map(|records| records.iter().for_each(|record| image.apply(record)))
+    kq_meta::decode_records(data).map(|records| records.iter().for_each(|record| image.apply(record)))
 }

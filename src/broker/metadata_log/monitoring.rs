@@ -2,12 +2,12 @@
 
 use super::MetadataLog;
 use crate::broker::context::Cx;
-use crate::event::Level;
-use crate::health::Problem;
-use crate::log_message::LogMessage;
-use crate::meta::MetaLog;
-use crate::metrics::{self, Sink};
-use crate::types::NodeId;
+use kq_base::event::Level;
+use kq_base::monitoring::health::Problem;
+use kq_base::monitoring::log_message::LogMessage;
+use kq_base::monitoring::metrics::{self, Sink};
+use kq_base::types::NodeId;
+use kq_meta::MetaLog;
 use std::collections::BTreeMap;
 
 impl MetadataLog {

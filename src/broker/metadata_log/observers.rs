@@ -5,12 +5,12 @@
 use super::MetadataLog;
 use crate::broker::ReplyTo;
 use crate::broker::cluster::PeerAddresses;
-use crate::collections::SmallMap;
-use crate::event::DisconnectReason;
-use crate::meta::MetaLog;
-use crate::meta::quorum::Peer;
-use crate::step::Channel;
-use crate::types::{ConnId, NodeId};
+use kq_base::collections::SmallMap;
+use kq_base::event::DisconnectReason;
+use kq_base::types::{ConnId, NodeId};
+use kq_meta::MetaLog;
+use kq_meta::quorum::Peer;
+use kq_step::Channel;
 use std::collections::{BTreeMap, VecDeque};
 
 /// Number of requests that an observer keeps outstanding with the leader, and the most that a node holds per observer.
@@ -67,7 +67,7 @@ impl ObserverTransport {
 
 impl MetadataLog {
     /// Holds an observer's request until there is a message for it.
-    pub fn hold_observer_request(&mut self, observer: Peer, to: ReplyTo) {
+    pub(crate) fn hold_observer_request(&mut self, observer: Peer, to: ReplyTo) {
         let sessions = &mut self.observers.sessions;
         let is_same_conn = |open: &ReplyTo| open.conn == to.conn;
         if !sessions.get(&observer).is_some_and(|session| session.requests.iter().any(is_same_conn)) {
@@ -80,7 +80,7 @@ impl MetadataLog {
     }
 
     /// The next response to an observer. It is empty if it only releases a surplus request.
-    pub fn next_observer_response(&mut self) -> Option<(ReplyTo, Vec<Vec<u8>>)> {
+    pub(crate) fn next_observer_response(&mut self) -> Option<(ReplyTo, Vec<Vec<u8>>)> {
         let due = |session: &&mut ObserverSession| {
             session.requests.len() > OUTSTANDING_MAX || (!session.requests.is_empty() && !session.messages.is_empty())
         };
@@ -100,7 +100,7 @@ impl MetadataLog {
     }
 
     /// The next request that this node sends as an observer: destination, own peer id and messages.
-    pub fn next_observer_request(&mut self, peers: &PeerAddresses) -> Option<(NodeId, Peer, Vec<Vec<u8>>)> {
+    pub(crate) fn next_observer_request(&mut self, peers: &PeerAddresses) -> Option<(NodeId, Peer, Vec<Vec<u8>>)> {
         let Some(MetaLog::Quorum(quorum)) = &self.log else { return None };
         let peer = quorum.peer();
         let votes = quorum.votes();
@@ -121,13 +121,13 @@ impl MetadataLog {
     }
 
     /// Counts a response. Returns false if no request was outstanding.
-    pub fn count_observer_response(&mut self, node: NodeId) -> bool {
+    pub(crate) fn count_observer_response(&mut self, node: NodeId) -> bool {
         let open = self.observers.outstanding.get_mut(&node).filter(|open| **open > 0);
         open.map(|open| *open -= 1).is_some()
     }
 
     /// Handles the loss of this node's observer connection to `node`.
-    pub fn on_observer_disconnect(&mut self, node: NodeId, loss: DisconnectReason) {
+    pub(crate) fn on_observer_disconnect(&mut self, node: NodeId, loss: DisconnectReason) {
         self.observers.outstanding.remove(&node);
         if let Some(quorum) = self.quorum_mut() {
             quorum.on_request_connection_lost(node, loss);

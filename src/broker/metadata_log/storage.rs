@@ -1,18 +1,16 @@
 //! Storage of the metadata log: loading it at startup, write completions and failure handling.
 
 use super::{MetadataLog, bootstrap_servers};
-use crate::broker::context::StartupState;
-use crate::broker::context::{Cx, Event};
-use crate::event::{Appended, Level, Opened, StorageError, Tombstones};
-use crate::meta::quorum::{self, Quorum, QuorumConfig, Restored, Write};
-use crate::meta::record::BadRecord;
-use crate::meta::zookeeper::LocalCopy;
-use crate::meta::{MetaLog, local_log};
-use crate::pacing::Backoff;
-use crate::removal::{Cleanup, Trim};
-use crate::step::Effect;
-use crate::types::META_LOG;
-use crate::types::{Millis, Offset, Uuid};
+use crate::broker::context::{Cx, Event, StartupState};
+use kq_base::event::{Appended, Level, Opened, StorageError, Tombstones};
+use kq_base::limits::Backoff;
+use kq_base::types::{META_LOG, Millis, Offset, Uuid};
+use kq_log::removal::{Cleanup, Trim};
+use kq_meta::quorum::{self, Quorum, QuorumConfig, Restored, Write};
+use kq_meta::record::BadRecord;
+use kq_meta::zookeeper::LocalCopy;
+use kq_meta::{MetaLog, local_log};
+use kq_step::Effect;
 use std::borrow::Cow;
 use std::sync::Arc;
 
@@ -40,11 +38,11 @@ impl MetadataLog {
     }
 
     /// Accepts the remains of a damaged metadata log. Call before startup.
-    pub fn accept_damaged_metadata(&mut self) {
+    pub(crate) fn accept_damaged_metadata(&mut self) {
         self.accept_damaged = true;
     }
 
-    pub fn open_metadata(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn open_metadata(&mut self, cx: &mut Cx<'_, '_>) {
         cx.out.push(Effect::Open {
             log: META_LOG,
             generation: self.generation,
@@ -56,7 +54,12 @@ impl MetadataLog {
         });
     }
 
-    pub fn opened_metadata(&mut self, cx: &mut Cx<'_, '_>, directory: Uuid, result: Result<Opened, StorageError>) {
+    pub(crate) fn opened_metadata(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        directory: Uuid,
+        result: Result<Opened, StorageError>,
+    ) {
         let unreadable = |e: BadRecord| StorageError::new(e.to_string());
         if self.fault.is_some() {
             return;
@@ -115,7 +118,7 @@ impl MetadataLog {
         Ok((quorum, restored))
     }
 
-    pub fn stopped_cleanly(&self) -> bool {
+    pub(crate) fn stopped_cleanly(&self) -> bool {
         self.stopped_cleanly
     }
 
@@ -197,7 +200,12 @@ impl MetadataLog {
         self.log = Some(MetaLog::Quorum(Box::new(quorum)));
     }
 
-    pub fn appended_metadata(&mut self, cx: &mut Cx<'_, '_>, generation: u32, result: Result<Appended, StorageError>) {
+    pub(crate) fn appended_metadata(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        generation: u32,
+        result: Result<Appended, StorageError>,
+    ) {
         if generation != self.generation || self.fault.is_some() {
             return;
         }
@@ -207,7 +215,12 @@ impl MetadataLog {
         }
     }
 
-    pub fn synced_metadata(&mut self, cx: &mut Cx<'_, '_>, generation: u32, result: Result<Offset, StorageError>) {
+    pub(crate) fn synced_metadata(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        generation: u32,
+        result: Result<Offset, StorageError>,
+    ) {
         if generation != self.generation || self.fault.is_some() {
             return;
         }
@@ -233,7 +246,12 @@ impl MetadataLog {
     }
 
     /// The log start offset has moved to a flushed snapshot: deletes the segments before it.
-    pub fn trimmed_metadata(&mut self, cx: &mut Cx<'_, '_>, generation: u32, result: Result<Offset, StorageError>) {
+    pub(crate) fn trimmed_metadata(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        generation: u32,
+        result: Result<Offset, StorageError>,
+    ) {
         match (result, self.last_trim) {
             (Ok(start), Some(trim)) if generation == self.generation => {
                 cx.out.push(Effect::Retain {
@@ -293,7 +311,7 @@ impl MetadataLog {
 
     /// Handles the loss of the metadata log. A standalone broker keeps serving its data and rejects all changes. A
     /// cluster node exits, because it would miss leader changes.
-    pub fn metadata_failed(&mut self, cx: &mut Cx<'_, '_>, fault: StorageError) {
+    pub(crate) fn metadata_failed(&mut self, cx: &mut Cx<'_, '_>, fault: StorageError) {
         if cx.settings.cluster.is_cluster() {
             let reason = format!("the metadata log is offline: {}", fault.message);
             return cx.out.push(Effect::Fatal { reason });

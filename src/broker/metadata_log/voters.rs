@@ -4,20 +4,19 @@
 use super::MetadataLog;
 use crate::broker::context::{Cx, Event};
 use crate::broker::purgatory::{Callback, Token, Waiting};
-use crate::collections::CollectMap;
-use crate::config::BrokerSettings;
-use crate::error::ErrorCode;
-use crate::meta::quorum::{NodeProgress, QuorumStatus, Voter, VoterChangeError};
-use crate::meta::{MetaLog, Refusal, Reply};
-use crate::step::Channel;
-use crate::types::{Millis, NodeId, Uuid};
+use kq_base::collections::CollectMap;
+use kq_base::types::{ErrorCode, Millis, NodeId, Uuid};
+use kq_config::BrokerSettings;
+use kq_meta::quorum::{NodeProgress, QuorumStatus, Voter, VoterChangeError};
+use kq_meta::{MetaLog, Refusal, Reply};
+use kq_step::Channel;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Maximum number of pending changes.
 const CHANGES_MAX: usize = 100;
 /// A change may take at most the broker session timeout divided by this, because heartbeats may be queued behind it.
-pub const SESSION_TIMEOUT_DIVISOR: i64 = 4;
+pub(crate) const SESSION_TIMEOUT_DIVISOR: i64 = 4;
 /// Retry interval for pending changes, in milliseconds.
 const RETRY_MS: i64 = 20;
 
@@ -26,7 +25,7 @@ const SWITCH_MS: Millis = 3_000;
 
 /// A requested change to the quorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum VoterChange {
+pub(crate) enum VoterChange {
     /// Promotes an observer to a voter.
     Add {
         id: NodeId,
@@ -76,7 +75,7 @@ impl VoterChanges {
 
 impl MetadataLog {
     /// Changes the voter set or its leader. `operation` gets [`Reply::Done`], an error, or `None` on timeout.
-    pub fn change_voters(
+    pub(crate) fn change_voters(
         &mut self,
         cx: &mut Cx<'_, '_>,
         change: VoterChange,
@@ -95,7 +94,7 @@ impl MetadataLog {
 
     /// The addresses of all known controllers. An advertised address overrides the configured one, unless
     /// the quorum is moving to a listener with another protocol, which this node may not be using yet.
-    pub fn controllers(&self, settings: &BrokerSettings) -> BTreeMap<NodeId, (String, u16)> {
+    pub(crate) fn controllers(&self, settings: &BrokerSettings) -> BTreeMap<NodeId, (String, u16)> {
         let mut all = configured_controllers(settings);
         let unreachable = &self.voter_changes.unreachable;
         all.extend(
@@ -115,7 +114,7 @@ impl MetadataLog {
 
     /// Alternates between an unreachable voter's advertised and configured addresses. All voters may have moved at
     /// once, with no leader to record the new addresses.
-    pub fn switch_voter_address(&mut self, cx: &Cx<'_, '_>, node: NodeId, channel: Channel) {
+    pub(crate) fn switch_voter_address(&mut self, cx: &Cx<'_, '_>, node: NodeId, channel: Channel) {
         let votes = self.quorum_mut().is_some_and(|quorum| quorum.votes());
         let has_other_leader = cx.status.controller.is_some_and(|leader| leader != node);
         let changes = &mut self.voter_changes;
@@ -170,7 +169,7 @@ impl MetadataLog {
     }
 
     /// Publishes the voter addresses and advances pending changes.
-    pub fn poll_voters(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn poll_voters(&mut self, cx: &mut Cx<'_, '_>) {
         self.refresh_voter_addresses(cx);
         self.voter_changes.retry_at = cx.now.saturating_add(RETRY_MS);
         for mut pending in std::mem::take(&mut self.voter_changes.waiting) {
@@ -242,7 +241,7 @@ fn refusal(change: &VoterChange, error: VoterChangeError, started: bool, voters:
 }
 
 /// The entries of `controller.quorum.bootstrap.servers`, under negative ids that no node has.
-pub fn bootstrap_servers(settings: &BrokerSettings) -> BTreeMap<NodeId, (String, u16)> {
+pub(crate) fn bootstrap_servers(settings: &BrokerSettings) -> BTreeMap<NodeId, (String, u16)> {
     let cluster = &settings.cluster;
     let others = cluster.bootstrap_servers.iter().filter(|server| cluster.controller_address.as_ref() != Some(*server));
     (1..).map(|number: NodeId| -1 - number).zip(others.cloned()).collect_map()

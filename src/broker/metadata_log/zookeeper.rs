@@ -2,16 +2,15 @@
 
 use super::{CommittedItem, MetadataLog, replay};
 use crate::broker::Endpoint;
-use crate::broker::context::StartupState;
-use crate::broker::context::{Cx, Event};
-use crate::event::{StorageError, ZkEvent};
-use crate::meta::zookeeper::{self, ZkMetadataLog, ZkMetadataLogConfig};
-use crate::meta::{Image, MetaLog};
-use crate::step::Effect;
+use crate::broker::context::{Cx, Event, StartupState};
+use kq_base::event::{StorageError, ZkEvent};
+use kq_meta::zookeeper::{self, ZkMetadataLog, ZkMetadataLogConfig};
+use kq_meta::{Image, MetaLog};
+use kq_step::Effect;
 
 impl MetadataLog {
     /// Handles an event from ZooKeeper.
-    pub fn on_zookeeper_event(&mut self, cx: &mut Cx<'_, '_>, event: ZkEvent) {
+    pub(crate) fn on_zookeeper_event(&mut self, cx: &mut Cx<'_, '_>, event: ZkEvent) {
         if let Some(backend) = self.log.as_mut().and_then(MetaLog::ensemble) {
             backend.handle_event(cx.now, event);
             cx.emit(Event::DriveQuorum);
@@ -20,7 +19,7 @@ impl MetadataLog {
 
     /// Creates the ZooKeeper-backed metadata log.
     pub(super) fn open_zookeeper_log(&self, cx: &Cx<'_, '_>) -> ZkMetadataLog {
-        let listener = |(listener, at): (&crate::config::Listener, &Endpoint)| zookeeper::Endpoint {
+        let listener = |(listener, at): (&kq_config::Listener, &Endpoint)| zookeeper::Endpoint {
             name: listener.name.clone(),
             protocol: listener.protocol.name().to_owned(),
             host: at.host.clone(),
@@ -93,14 +92,14 @@ impl MetadataLog {
     }
 
     /// Enters the controller election in ZooKeeper, once all logs are open.
-    pub fn enter_controller_election(&mut self) {
+    pub(crate) fn enter_controller_election(&mut self) {
         if let Some(backend) = self.log.as_mut().and_then(MetaLog::ensemble) {
             backend.become_candidate();
         }
     }
 
     /// Whether ZooKeeper has been unresponsive for a whole broker session timeout.
-    pub fn is_zookeeper_unresponsive(&self, cx: &Cx<'_, '_>) -> bool {
+    pub(crate) fn is_zookeeper_unresponsive(&self, cx: &Cx<'_, '_>) -> bool {
         let session_ms = cx.settings.cluster.broker_session_timeout_ms;
         matches!(&self.log, Some(MetaLog::Ensemble(backend)) if backend.silent_ms(cx.now) >= session_ms)
     }

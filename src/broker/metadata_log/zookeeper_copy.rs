@@ -4,12 +4,12 @@
 
 use super::MetadataLog;
 use crate::broker::context::{Cx, Event, StartupState};
-use crate::event::{Level, Opened, StorageError};
-use crate::health::Problem;
-use crate::meta::quorum::{Entry, Index, Write};
-use crate::meta::zookeeper::CopyRecord;
-use crate::meta::{MetaLog, encode_records};
-use crate::types::Millis;
+use kq_base::event::{Level, Opened, StorageError};
+use kq_base::monitoring::health::Problem;
+use kq_base::types::Millis;
+use kq_meta::quorum::{Entry, Index, Write};
+use kq_meta::zookeeper::CopyRecord;
+use kq_meta::{MetaLog, encode_records};
 
 /// Progress of writing the copy.
 #[derive(Debug, Default)]

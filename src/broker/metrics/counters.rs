@@ -1,12 +1,11 @@
 //! The counters that no single component owns: metadata changes, errors in responses, and throttling.
 
 use super::Slice;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::log_message::LogMessage;
-use crate::metrics;
-use crate::step::Effect;
-use crate::types::Millis;
+use kq_base::event::Level;
+use kq_base::monitoring::log_message::LogMessage;
+use kq_base::monitoring::metrics;
+use kq_base::types::{ErrorCode, Millis};
+use kq_step::Effect;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
@@ -30,7 +29,7 @@ impl Counters {
     /// Counts each [`Effect::RequestFailed`] in `out[earlier..]`, and removes it or turns it into a debug message.
     /// `on_failure` sees each of those, and each [`Effect::Close`].
     #[inline]
-    pub fn count_errors(
+    pub(crate) fn count_errors(
         &mut self,
         log_level: Level,
         earlier: usize,
@@ -53,7 +52,7 @@ impl Counters {
         out.extract_if(earlier.., is_removed).for_each(drop);
     }
 
-    pub fn count_throttled(&mut self, api: &'static str, delay_ms: Millis) {
+    pub(crate) fn count_throttled(&mut self, api: &'static str, delay_ms: Millis) {
         let (requests, total_ms) = self.throttled.entry(api).or_default();
         *requests += 1;
         *total_ms = total_ms.saturating_add(delay_ms);

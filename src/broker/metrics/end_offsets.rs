@@ -2,8 +2,8 @@
 //! scrape or for DescribeShareGroupOffsets, with one request in flight to each broker.
 
 use crate::broker::in_flight::{CorrelationIds, InFlightRequests};
-use crate::collections::SmallMap;
-use crate::types::{Millis, NodeId, Offset, Partition, TopicId};
+use kq_base::collections::SmallMap;
+use kq_base::types::{Millis, NodeId, Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of partitions in one request, which bounds the time to encode and answer it.
@@ -25,7 +25,7 @@ pub(crate) struct EndOffsets {
 
 impl EndOffsets {
     /// Queues a partition, unless its end offset has arrived after `since`.
-    pub fn request(&mut self, leader: NodeId, partition: TopicPartition, since: Millis) {
+    pub(crate) fn request(&mut self, leader: NodeId, partition: TopicPartition, since: Millis) {
         if self.received.get(&partition).is_none_or(|(_, at)| *at <= since) {
             self.queued.get_or_insert_default(leader).insert(partition);
         }
@@ -35,7 +35,7 @@ impl EndOffsets {
         self.received.get(&partition).map(|(end, _)| *end)
     }
 
-    pub fn expire(&mut self, now: Millis) {
+    pub(crate) fn expire(&mut self, now: Millis) {
         self.received.retain(|_, (_, at)| now.saturating_sub(*at) < AGE_MS_MAX);
     }
 
@@ -44,21 +44,26 @@ impl EndOffsets {
     }
 
     /// An end offset that has arrived at `since` or later.
-    pub fn get_since(&self, partition: TopicPartition, since: Millis) -> Option<Offset> {
+    pub(crate) fn get_since(&self, partition: TopicPartition, since: Millis) -> Option<Offset> {
         self.received.get(&partition).filter(|(_, at)| *at >= since).map(|(end, _)| *end)
     }
 
-    pub fn is_waiting_for(&self, node: NodeId) -> bool {
+    pub(crate) fn is_waiting_for(&self, node: NodeId) -> bool {
         self.queued.contains_key(&node) || self.in_flight.count(node) > 0
     }
 
     /// A broker that a request can be sent to now.
-    pub fn next_destination(&self) -> Option<NodeId> {
+    pub(crate) fn next_destination(&self) -> Option<NodeId> {
         self.queued.keys().copied().find(|node| self.in_flight.count(*node) == 0)
     }
 
     /// Takes the next request to a broker: its correlation id, and its partitions, sorted by topic.
-    pub fn take_request(&mut self, now: Millis, ids: &mut CorrelationIds, node: NodeId) -> (i32, Vec<TopicPartition>) {
+    pub(crate) fn take_request(
+        &mut self,
+        now: Millis,
+        ids: &mut CorrelationIds,
+        node: NodeId,
+    ) -> (i32, Vec<TopicPartition>) {
         let mut queued = self.queued.remove(&node).unwrap_or_default();
         let partitions = std::iter::from_fn(|| queued.pop_first()).take(REQUEST_PARTITIONS_MAX).collect();
         if !queued.is_empty() {
@@ -69,28 +74,28 @@ impl EndOffsets {
     }
 
     /// The correlation id of the response that is expected from a broker.
-    pub fn expected(&self, node: NodeId) -> Option<i32> {
+    pub(crate) fn expected(&self, node: NodeId) -> Option<i32> {
         self.in_flight.expected(node)
     }
 
-    pub fn on_response(&mut self, now: Millis, node: NodeId, ends: Vec<(TopicPartition, Offset)>) {
+    pub(crate) fn on_response(&mut self, now: Millis, node: NodeId, ends: Vec<(TopicPartition, Offset)>) {
         if self.in_flight.pop(node).is_some() {
             self.received.extend(ends.into_iter().map(|(partition, end)| (partition, (end, now))));
         }
     }
 
     /// Gives up on a broker until the next scrape.
-    pub fn on_disconnect(&mut self, node: NodeId) {
+    pub(crate) fn on_disconnect(&mut self, node: NodeId) {
         self.queued.remove(&node);
         self.in_flight.remove_all(node);
     }
 
     /// A broker whose response is overdue.
-    pub fn timed_out(&self, now: Millis) -> Option<NodeId> {
+    pub(crate) fn timed_out(&self, now: Millis) -> Option<NodeId> {
         self.in_flight.nodes().find(|node| self.in_flight.is_overdue(now, *node))
     }
 
-    pub fn deadline(&self, now: Millis) -> Option<Millis> {
+    pub(crate) fn deadline(&self, now: Millis) -> Option<Millis> {
         if self.next_destination().is_some() { Some(now) } else { self.in_flight.deadline() }
     }
 }

@@ -10,12 +10,12 @@ use super::lag_times::LagTimeScan;
 use super::{SERIES_MAX, Slice, Sources};
 use crate::broker::lag::Position;
 use crate::broker::{HostedReplica, State};
-use crate::collections::CollectMap;
-use crate::group::offsets::Stored;
-use crate::group::{GroupId, Shard};
-use crate::meta::{PartitionImage, TopicImage};
-use crate::metrics;
-use crate::types::{Millis, NodeId, Offset, Partition, TopicId};
+use kq_base::collections::CollectMap;
+use kq_base::monitoring::metrics;
+use kq_base::types::{Millis, NodeId, Offset, Partition, TopicId};
+use kq_group::offsets::Stored;
+use kq_group::{GroupId, Shard};
+use kq_meta::{PartitionImage, TopicImage};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Groups with a longer id get no series of their own. An id may have 32,767 bytes.
@@ -70,7 +70,7 @@ struct RemoteOffset {
 }
 
 impl GroupScan {
-    pub fn new(started_at: Millis, free_bytes: u64) -> Self {
+    pub(crate) fn new(started_at: Millis, free_bytes: u64) -> Self {
         GroupScan {
             groups_max: (free_bytes / GROUP_SERIES_BYTES).min(SERIES_MAX as u64) as usize,
             started_at,
@@ -80,7 +80,7 @@ impl GroupScan {
     }
 
     /// Returns whether the scan is complete.
-    pub fn scan(&mut self, sources: &mut Sources<'_>, times: &mut LagTimeScan, slice: &mut Slice<'_>) -> bool {
+    pub(crate) fn scan(&mut self, sources: &mut Sources<'_>, times: &mut LagTimeScan, slice: &mut Slice<'_>) -> bool {
         let (first, first_id) = std::mem::take(&mut self.next);
         let mut resumed = self.next_partition.take();
         let groups = sources.groups;
@@ -217,7 +217,7 @@ impl GroupScan {
     }
 
     /// Adds the lag on other brokers' partitions, and reports the sums. Returns whether all are reported.
-    pub fn report_lag(&mut self, sources: &Sources<'_>, slice: &mut Slice<'_>) -> bool {
+    pub(crate) fn report_lag(&mut self, sources: &Sources<'_>, slice: &mut Slice<'_>) -> bool {
         while !slice.is_full() {
             if let Some(RemoteOffset { lag, partition, committed }) = self.remote.pop() {
                 let lag = &mut self.lags[lag];

@@ -3,9 +3,9 @@
 use super::groups::GROUP_ID_BYTES_MAX;
 use super::{SERIES_MAX, Slice, Sources};
 use crate::broker::lag::{LagTime, Position};
-use crate::metrics;
-use crate::share::SharePartitionKey;
-use crate::types::{Partition, TopicId};
+use kq_base::monitoring::metrics;
+use kq_base::types::{Partition, TopicId};
+use kq_share::SharePartitionKey;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ pub(super) struct LagTimeScan {
 
 impl LagTimeScan {
     /// Asks a partition's leader, unless the group `is_at_end`.
-    pub fn add(&mut self, sources: &mut Sources<'_>, position: Position, is_at_end: bool) {
+    pub(crate) fn add(&mut self, sources: &mut Sources<'_>, position: Position, is_at_end: bool) {
         let key = (Arc::clone(&position.group), position.topic);
         if !self.series.contains_key(&key) && (self.series.len() >= SERIES_MAX || key.0.len() > GROUP_ID_BYTES_MAX) {
             self.omitted += u64::from(position.partition == 0);
@@ -46,7 +46,7 @@ impl LagTimeScan {
 
     /// Adds the stored share-partitions, so that a share group has a series without consumers too. Returns whether
     /// all are added.
-    pub fn scan_share_states(&mut self, sources: &mut Sources<'_>, slice: &mut Slice<'_>) -> bool {
+    pub(crate) fn scan_share_states(&mut self, sources: &mut Sources<'_>, slice: &mut Slice<'_>) -> bool {
         let (first, mut first_key) = std::mem::take(&mut self.next_share);
         let coordinator = sources.share_coordinator;
         for (partition, shard) in coordinator.loaded_shards(first) {
@@ -67,7 +67,7 @@ impl LagTimeScan {
     }
 
     /// Adds the leaders' answers, and reports the series. Returns whether all are reported.
-    pub fn report(&mut self, sources: &Sources<'_>, slice: &mut Slice<'_>) -> bool {
+    pub(crate) fn report(&mut self, sources: &Sources<'_>, slice: &mut Slice<'_>) -> bool {
         while !slice.is_full() {
             slice.work += 1;
             if let Some(position) = self.requested.pop() {

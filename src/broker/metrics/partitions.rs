@@ -2,9 +2,9 @@
 
 use super::{SERIES_MAX, Slice, Sources};
 use crate::broker::{HostedReplica, State};
-use crate::meta::{NO_LEADER, PartitionImage, TopicImage};
-use crate::metrics;
-use crate::types::{NodeId, Offset, Partition};
+use kq_base::monitoring::metrics;
+use kq_base::types::{NodeId, Offset, Partition};
+use kq_meta::{NO_LEADER, PartitionImage, TopicImage};
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
@@ -33,12 +33,12 @@ pub(super) struct PartitionScan {
 }
 
 impl PartitionScan {
-    pub fn new(is_controller: bool) -> Self {
+    pub(crate) fn new(is_controller: bool) -> Self {
         PartitionScan { is_controller, ..PartitionScan::default() }
     }
 
     /// Returns whether the scan is complete.
-    pub fn scan(&mut self, sources: &Sources<'_>, slice: &mut Slice<'_>) -> bool {
+    pub(crate) fn scan(&mut self, sources: &Sources<'_>, slice: &mut Slice<'_>) -> bool {
         let (first, first_index) = std::mem::take(&mut self.next);
         for topic in sources.state.image.topics_from(&first) {
             let visited = if topic.name == first { first_index } else { 0 };

@@ -3,9 +3,9 @@
 use super::groups::GROUP_ID_BYTES_MAX;
 use super::{SERIES_MAX, Slice, Sources};
 use crate::broker::share::ShareWaits;
-use crate::metrics;
-use crate::share::SharePartitionKey;
-use crate::types::Offset;
+use kq_base::monitoring::metrics;
+use kq_base::types::Offset;
+use kq_share::SharePartitionKey;
 
 #[derive(Debug, Default)]
 pub(super) struct ShareScan {
@@ -41,7 +41,7 @@ impl WaitTotals {
 
 impl ShareScan {
     /// Returns whether the scan is complete.
-    pub fn scan(&mut self, sources: &Sources<'_>, slice: &mut Slice<'_>) -> bool {
+    pub(crate) fn scan(&mut self, sources: &Sources<'_>, slice: &mut Slice<'_>) -> bool {
         let first = self.next.take();
         for (key, log, start_offset, complete_count) in sources.share_partitions.progress_from(first.as_ref()) {
             if slice.is_full() {

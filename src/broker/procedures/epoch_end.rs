@@ -1,8 +1,7 @@
 //! Finds where a leader epoch ends in a partition that this broker leads.
 
 use crate::broker::Broker;
-use crate::error::ErrorCode;
-use crate::types::{Offset, Partition};
+use kq_base::types::{ErrorCode, Offset, Partition};
 
 /// The latest leader epoch up to `epoch`, and its end offset. `None` if `epoch` is negative or has not begun.
 pub(crate) fn epoch_end(

@@ -2,14 +2,13 @@
 
 use super::share_groups::{Alteration, StateResults, call_share_coordinator, first_error};
 use crate::broker::{Broker, Callback, Cx, ShareCoordinator, map, then};
-use crate::collections::CollectMap;
-use crate::error::ErrorCode;
-use crate::group::share::{Command, MirrorWrite, TopicPartition};
-use crate::group::{GroupId, Refusal};
-use crate::share::state::clip;
-use crate::share::{ShareError, ShareState, StateBatch, StateCommand};
-use crate::step::Effect;
-use crate::types::Offset;
+use kq_base::collections::CollectMap;
+use kq_base::types::{ErrorCode, Offset};
+use kq_group::share::{Command, MirrorWrite, TopicPartition};
+use kq_group::{GroupId, Refusal};
+use kq_share::state::clip;
+use kq_share::{ShareError, ShareState, StateBatch, StateCommand};
+use kq_step::Effect;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -148,7 +147,7 @@ mod tests {
 
     #[test]
     fn a_clamp_drops_only_the_states_beyond_the_end() {
-        let batches = crate::share::state::from_text("1,9,2,1;").unwrap();
+        let batches = kq_share::state::from_text("1,9,2,1;").unwrap();
         let stored = ShareState { batches, ..ShareState::default() };
         let next =
             |wanted| Position { wanted, mirrored: Some(0), ..Position::default() }.next(MirrorWrite::Clamp, &stored);

@@ -2,15 +2,14 @@
 //! and each step waits until the previous one is committed.
 
 use crate::broker::{Broker, Callback, ShareCoordinator, cx, fan_out, map, then};
-use crate::change_log::Change;
-use crate::collections::CollectMap;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::group::share::{Command, CommandResult, Initialization, Reply, TopicPartition};
-use crate::group::{CoordinatorResult, GroupCommand, GroupId, Refusal};
-use crate::share::{ShareError, SharePartitionKey, ShareState, StateBatch, StateCommand, StateResult};
-use crate::step::Effect;
-use crate::types::{Offset, TopicId};
+use kq_base::collections::CollectMap;
+use kq_base::event::Level;
+use kq_base::monitoring::change_log::Change;
+use kq_base::types::{ErrorCode, Offset, TopicId};
+use kq_group::share::{Command, CommandResult, Initialization, Reply, TopicPartition};
+use kq_group::{CoordinatorResult, GroupCommand, GroupId, Refusal};
+use kq_share::{ShareError, SharePartitionKey, ShareState, StateBatch, StateCommand, StateResult};
+use kq_step::Effect;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

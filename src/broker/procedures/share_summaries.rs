@@ -6,13 +6,12 @@
 use super::epoch_end::epoch_end;
 use super::share_groups::StateResults;
 use crate::broker::{Broker, Callback, EpochEnd, EpochQuery, fan_out, map};
-use crate::error::ErrorCode;
-use crate::group::share::TopicPartition;
-use crate::meta::Image;
-use crate::planted::Flaw;
-use crate::share::{ShareError, ShareState, StateResult};
-use crate::step::Effect;
-use crate::types::NodeId;
+use kq_base::simulation::Flaw;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_group::share::TopicPartition;
+use kq_meta::Image;
+use kq_share::{ShareError, ShareState, StateResult};
+use kq_step::Effect;
 
 /// `operation` gets the summaries as the partitions' leaders will leave them.
 pub(crate) fn check_against_logs(

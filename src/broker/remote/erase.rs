@@ -4,12 +4,12 @@ use super::leader::LeaderState;
 use super::{RemoteLogManager, interval_ms};
 use crate::broker::context::Cx;
 use crate::broker::replica_manager::HostedReplica;
-use crate::config::remote::RemoteSettings;
-use crate::meta::backup::RestoredTopic;
-use crate::meta::mirror::State;
-use crate::remote::{GRACE_STEPS, GraceRules, Mode};
-use crate::removal::Retention;
-use crate::types::{LogId, Millis};
+use kq_base::types::{LogId, Millis};
+use kq_config::remote::RemoteSettings;
+use kq_log::removal::Retention;
+use kq_meta::backup::RestoredTopic;
+use kq_meta::mirror::State;
+use kq_remote::{GRACE_STEPS, GraceRules, Mode};
 
 pub(super) fn grace_rules(
     cx: &Cx<'_, '_>,
@@ -34,7 +34,7 @@ pub(super) fn grace_rules(
 
 impl RemoteLogManager {
     /// Has a leader delete those copies. Returns whether any may be left. The caller repeats that, since leaders change.
-    pub fn erase(&mut self, now: Millis, hosted: &HostedReplica, log: LogId, begins: bool) -> bool {
+    pub(crate) fn erase(&mut self, now: Millis, hosted: &HostedReplica, log: LogId, begins: bool) -> bool {
         let (Some(tracked), Ok(leader)) = (self.partitions.get_mut(&log), hosted.leader()) else { return false };
         let state = &mut tracked.leader;
         let is_erased = state.manifest.as_ref().is_some_and(|manifest| {

@@ -6,17 +6,17 @@ use super::{IS_HOSTED, IS_TRACKED, RemoteLogManager, closed_log};
 use crate::broker::context::Cx;
 use crate::broker::continuation::remote_call;
 use crate::broker::replica_manager::{HostedReplica, ReplicaManager, Replicas, State, tiered};
-use crate::config::RemoteSettings;
-use crate::log::LogSeed;
-use crate::remote::{FollowerTask, Store, StoreResult};
-use crate::removal::Trim;
-use crate::replica::Follower;
-use crate::step::{Pool, Snapshot};
-use crate::types::{LogId, Offset};
+use kq_base::types::{LogId, Offset};
+use kq_config::RemoteSettings;
+use kq_log::LogSeed;
+use kq_log::removal::Trim;
+use kq_remote::{FollowerTask, Store, StoreResult};
+use kq_replica::Follower;
+use kq_step::{Pool, Snapshot};
 
 impl RemoteLogManager {
     /// The leader has answered OFFSET_MOVED_TO_TIERED_STORAGE, with its local log start offset.
-    pub fn on_offset_moved(&mut self, cx: &Cx<'_, '_>, log: LogId, leader_local_start: Offset) {
+    pub(crate) fn on_offset_moved(&mut self, cx: &Cx<'_, '_>, log: LogId, leader_local_start: Offset) {
         if let Some(tracked) = self.partitions.get_mut(&log).filter(|tracked| !tracked.role.is_leader) {
             tracked.leader_local_start = leader_local_start;
             self.expedite(cx.now, log);

@@ -4,12 +4,12 @@ use super::RemoteLogManager;
 use crate::broker::backup::has_metadata;
 use crate::broker::context::Cx;
 use crate::broker::continuation::remote_call;
-use crate::change_log::Change;
-use crate::config::RemoteSettings;
-use crate::event::{Level, LogName};
-use crate::remote::{Store, StoreError, StoreErrorKind};
-use crate::step::Pool;
-use crate::types::{LogId, Millis};
+use kq_base::event::{Level, LogName};
+use kq_base::monitoring::change_log::Change;
+use kq_base::types::{LogId, Millis};
+use kq_config::RemoteSettings;
+use kq_remote::{Store, StoreError, StoreErrorKind};
+use kq_step::Pool;
 use std::collections::BTreeMap;
 
 /// The object that the probe asks for. It does not exist.
@@ -57,44 +57,44 @@ impl Default for Probe {
 }
 
 impl Health {
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         match self.probe {
             Probe::DueAt(at) | Probe::SlowAt(at) => Some(at),
             Probe::Overdue => None,
         }
     }
 
-    pub fn is_reachable(&self) -> bool {
+    pub(crate) fn is_reachable(&self) -> bool {
         self.store_error.is_none()
     }
 
-    pub fn store_error(&self) -> Option<&str> {
+    pub(crate) fn store_error(&self) -> Option<&str> {
         self.store_error.as_deref()
     }
 
-    pub fn failing_partitions(&self) -> usize {
+    pub(crate) fn failing_partitions(&self) -> usize {
         self.failing.len()
     }
 
-    pub fn error_of(&self, log: LogId) -> Option<&str> {
+    pub(crate) fn error_of(&self, log: LogId) -> Option<&str> {
         self.failing.get(&log).map(String::as_str)
     }
 
     /// Records that a partition's tasks fail. Only a new failure is logged.
-    pub fn report(&mut self, cx: &Cx<'_, '_>, log: LogId, name: &LogName, error: &StoreError) {
+    pub(crate) fn report(&mut self, cx: &Cx<'_, '_>, log: LogId, name: &LogName, error: &StoreError) {
         if self.failing.insert(log, format!("{}: {error}", name.dir_name())).is_none() {
             log_failure(cx, "remote storage task failed", name, error);
         }
     }
 
-    pub fn report_read(&mut self, cx: &Cx<'_, '_>, name: &LogName, error: &StoreError, is_damage: bool) {
+    pub(crate) fn report_read(&mut self, cx: &Cx<'_, '_>, name: &LogName, error: &StoreError, is_damage: bool) {
         if is_damage {
             self.damage = Some((cx.now.saturating_add(DAMAGE_REPORTED_MS), format!("{}: {error}", name.dir_name())));
         }
         log_failure(cx, "remote read failed", name, error);
     }
 
-    pub fn forget(&mut self, log: LogId) {
+    pub(crate) fn forget(&mut self, log: LogId) {
         self.failing.remove(&log);
     }
 
@@ -110,14 +110,14 @@ impl Health {
 
 impl RemoteLogManager {
     /// What is wrong with the remote store or with a partition's objects, if anything.
-    pub fn error(&self) -> Option<&str> {
+    pub(crate) fn error(&self) -> Option<&str> {
         let Health { store_error, failing, damage, .. } = &self.health;
         let damage = damage.as_ref().map(|(_, message)| message);
         store_error.as_ref().or(damage).or_else(|| failing.values().next()).map(String::as_str)
     }
 
     /// Whether anything may be written to the store, or concluded from a missing object.
-    pub fn is_store_known(&self) -> bool {
+    pub(crate) fn is_store_known(&self) -> bool {
         self.health.identity != Identity::Unconfirmed
     }
 

@@ -2,9 +2,9 @@
 
 use crate::broker::context::{Cx, Event};
 use crate::broker::purgatory::{Callback, Completion};
-use crate::remote::Store;
-use crate::step::{Effect, Pool, RemoteJob, RemoteResult, Snapshot};
-use crate::types::LogId;
+use kq_base::types::LogId;
+use kq_remote::Store;
+use kq_step::{Effect, Pool, RemoteJob, RemoteResult, Snapshot};
 use std::any::Any;
 use std::collections::VecDeque;
 
@@ -47,12 +47,12 @@ impl Cx<'_, '_> {
 }
 
 impl JobQueue {
-    pub fn push(&mut self, job: RemoteJob) {
+    pub(crate) fn push(&mut self, job: RemoteJob) {
         self.pools[job.pool as usize].0.push_back(job);
     }
 
     /// Starts the jobs that each pool's limit allows.
-    pub fn start(&mut self, limits: [usize; 4], out: &mut Vec<Effect<'_>>) {
+    pub(crate) fn start(&mut self, limits: [usize; 4], out: &mut Vec<Effect<'_>>) {
         for ((waiting, running), limit) in self.pools.iter_mut().zip(limits) {
             while let Some(job) = waiting.pop_front_if(|_| *running < limit) {
                 *running += 1;
@@ -61,7 +61,7 @@ impl JobQueue {
         }
     }
 
-    pub fn finish(&mut self, result: RemoteResult) -> Completion {
+    pub(crate) fn finish(&mut self, result: RemoteResult) -> Completion {
         self.pools[result.pool as usize].1 -= 1;
         *result.completion.downcast().expect("every job ends with a completion")
     }

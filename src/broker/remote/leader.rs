@@ -7,16 +7,17 @@ use super::{HAS_STORE, IS_HOSTED, IS_TRACKED, Phase, RemoteLogManager, Role, clo
 use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::{ControllerCall, remote_call};
 use crate::broker::replica_manager::{HostedReplica, ReplicaManager, Replicas, State, tiered};
-use crate::config::RemoteSettings;
-use crate::meta::{Command, IsrChange, ResourceType, splitmix};
-use crate::record::Marker;
-use crate::remote::{
+use kq_base::record::Marker;
+use kq_base::simulation::splitmix;
+use kq_base::types::{LogId, Millis, Offset};
+use kq_config::RemoteSettings;
+use kq_meta::{Command, IsrChange, ResourceType};
+use kq_remote::{
     Backlog, Claim, ClaimRequest, Claimed, Gap, LeaderTask, Manifest, Mode, OpenTransaction, Progress, Safeguards,
     Store, StoreError, StoreErrorKind, StoreResult, TopicInfo,
 };
-use crate::replica::{Leader, ReplicaView};
-use crate::step::{Pool, Snapshot};
-use crate::types::{LogId, Millis, Offset};
+use kq_replica::{Leader, ReplicaView};
+use kq_step::{Pool, Snapshot};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -64,7 +65,7 @@ pub(super) struct LeaderState {
 }
 
 impl LeaderState {
-    pub fn new(cx: &Cx<'_, '_>, hosted: &HostedReplica, settings: &RemoteSettings) -> Self {
+    pub(crate) fn new(cx: &Cx<'_, '_>, hosted: &HostedReplica, settings: &RemoteSettings) -> Self {
         LeaderState {
             claim: None,
             truncation: None,
@@ -86,17 +87,17 @@ impl LeaderState {
         }
     }
 
-    pub fn has_claim(&self) -> bool {
+    pub(crate) fn has_claim(&self) -> bool {
         self.claim.is_some()
     }
 
     /// Whether the bucket has all of the leader's stable records.
-    pub fn is_complete(&self, leader: &Leader) -> bool {
+    pub(crate) fn is_complete(&self, leader: &Leader) -> bool {
         let uploaded = self.manifest.as_ref().filter(|manifest| manifest.diverged_at == 0).map(|manifest| manifest.end);
         uploaded.unwrap_or(0).max(leader.start()) >= leader.last_stable_offset()
     }
 
-    pub fn check_invariants(&self, role: Role) {
+    pub(crate) fn check_invariants(&self, role: Role) {
         if let Some(claim) = &self.claim {
             let is_last = self.manifest.as_ref().is_some_and(|known| Arc::ptr_eq(known, &claim.manifest));
             assert!(is_last, "a claim is on the last manifest");
@@ -109,7 +110,7 @@ impl LeaderState {
         assert!(self.suspect.is_none() || self.loss.is_some(), "a gap is reported until an audit succeeds");
     }
 
-    pub fn accept(&mut self, claim: Claim) {
+    pub(crate) fn accept(&mut self, claim: Claim) {
         let manifest = Arc::clone(&claim.manifest);
         self.remote_size = (manifest.segment_count(), manifest.bytes());
         if self.manifest.as_ref().is_none_or(|known| known.complete_at != manifest.complete_at) {
@@ -123,7 +124,7 @@ impl LeaderState {
 
 impl RemoteLogManager {
     /// Advances a tiered partition's log start offset. The replicas follow once the manifest has it.
-    pub fn delete_records(&mut self, now: Millis, log: LogId, start: Offset) {
+    pub(crate) fn delete_records(&mut self, now: Millis, log: LogId, start: Offset) {
         // A topic can be tiered although this broker has no store. The request then times out.
         let Some(tracked) = self.partitions.get_mut(&log) else { return };
         tracked.leader.wanted_start = tracked.leader.wanted_start.max(start);
@@ -131,7 +132,7 @@ impl RemoteLogManager {
     }
 
     /// Has a partition's objects listed now, because one was found missing.
-    pub fn audit_soon(&mut self, now: Millis, log: LogId) {
+    pub(crate) fn audit_soon(&mut self, now: Millis, log: LogId) {
         if let Some(tracked) = self.partitions.get_mut(&log).filter(|tracked| tracked.leader.loss.is_none()) {
             tracked.leader.audit_at = now;
             self.expedite(now, log);
@@ -139,7 +140,7 @@ impl RemoteLogManager {
     }
 
     /// A check of the bucket has found a gap. The partition fails until an audit repairs it or finds it whole.
-    pub fn report_gap(&mut self, cx: &Cx<'_, '_>, hosted: &HostedReplica, log: LogId, gap: &Gap) {
+    pub(crate) fn report_gap(&mut self, cx: &Cx<'_, '_>, hosted: &HostedReplica, log: LogId, gap: &Gap) {
         // A client can verify a partition that this replica does not upload.
         let (Some(settings), Some(tracked)) = (&self.settings, self.partitions.get_mut(&log)) else { return };
         if tracked.role.is_leader {
@@ -151,13 +152,19 @@ impl RemoteLogManager {
     }
 
     /// The offsets of a leader's last manifest.
-    pub fn uploaded(&self, log: LogId) -> Range<Offset> {
+    pub(crate) fn uploaded(&self, log: LogId) -> Range<Offset> {
         let manifest = self.partitions.get(&log).and_then(|tracked| tracked.leader.manifest.as_ref());
         manifest.map_or(0..0, |manifest| manifest.start..manifest.end)
     }
 
     /// Uploads a leader's records below `end` at once, if it backs them up. Returns what they still wait for.
-    pub fn flush(&mut self, cx: &Cx<'_, '_>, hosted: &HostedReplica, log: LogId, end: Offset) -> Option<&'static str> {
+    pub(crate) fn flush(
+        &mut self,
+        cx: &Cx<'_, '_>,
+        hosted: &HostedReplica,
+        log: LogId,
+        end: Offset,
+    ) -> Option<&'static str> {
         let tracked = self.partitions.get_mut(&log)?;
         let leader = hosted.leader().ok()?;
         let remote = hosted.remote.settings;

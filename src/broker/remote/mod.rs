@@ -17,15 +17,15 @@ pub(crate) use read::{ReadFailure, ReadResult};
 
 use super::context::{Cx, Event};
 use super::replica_manager::{HostedReplica, Replicas, State};
-use crate::config::{BrokerSettings, RemoteSettings};
-use crate::event::Level;
-use crate::meta::splitmix;
-use crate::pacing::{Backoff, RateLimiter};
-use crate::remote::{Cache, Mode, StoreError, StoreErrorKind};
-use crate::step::{Effect, RemoteJob, RemoteResult};
-use crate::types::{Epoch, LogId, Millis, Offset};
 use health::Health;
 use jobs::JobQueue;
+use kq_base::event::Level;
+use kq_base::limits::{Backoff, RateLimiter};
+use kq_base::simulation::splitmix;
+use kq_base::types::{Epoch, LogId, Millis, Offset};
+use kq_config::{BrokerSettings, RemoteSettings};
+use kq_remote::{Cache, Mode, StoreError, StoreErrorKind};
+use kq_step::{Effect, RemoteJob, RemoteResult};
 use leader::LeaderState;
 use status::Counters;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -44,7 +44,7 @@ const IS_TRACKED: &str = "a partition with a task is tracked";
 const IS_HOSTED: &str = "the removal of a replica ends its term before the next tick";
 
 #[derive(Debug)]
-pub struct RemoteLogManager {
+pub(crate) struct RemoteLogManager {
     /// `None` without a store.
     settings: Option<Arc<RemoteSettings>>,
     /// The broker settings from which they were read.
@@ -116,7 +116,7 @@ impl Role {
 }
 
 impl RemoteLogManager {
-    pub fn new(source: Arc<BrokerSettings>, seed: u64) -> Self {
+    pub(crate) fn new(source: Arc<BrokerSettings>, seed: u64) -> Self {
         RemoteLogManager {
             settings: source.remote.clone().map(Arc::new),
             source,
@@ -140,12 +140,12 @@ impl RemoteLogManager {
     }
 
     /// The current settings, or `None` without a store.
-    pub fn settings(&self) -> Option<&RemoteSettings> {
+    pub(crate) fn settings(&self) -> Option<&RemoteSettings> {
         self.settings.as_deref()
     }
 
     #[inline]
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         let settings = self.settings.as_ref().filter(|_| self.is_started)?;
         if self.is_paused {
             return self.health.deadline();
@@ -156,7 +156,7 @@ impl RemoteLogManager {
     }
 
     #[inline]
-    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut Replicas) {
+    pub(crate) fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut Replicas) {
         if self.settings.is_some() {
             self.run_due(cx, replicas);
         }
@@ -237,7 +237,7 @@ impl RemoteLogManager {
     }
 
     /// A replica's role or settings have changed, or it is gone.
-    pub fn on_role_changed(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId) {
+    pub(crate) fn on_role_changed(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId) {
         let hosted = replicas.hosted(log);
         let is_tiered = hosted.is_some_and(|hosted| hosted.remote.settings.is_tiered);
         let Some(settings) = self.settings.clone() else {
@@ -273,7 +273,7 @@ impl RemoteLogManager {
         self.set_phase(log, Phase::Due(cx.now.saturating_add(delay)));
     }
 
-    pub fn submit(&mut self, job: RemoteJob) {
+    pub(crate) fn submit(&mut self, job: RemoteJob) {
         self.jobs.push(job);
     }
 
@@ -286,7 +286,7 @@ impl RemoteLogManager {
     }
 
     /// Continues the operation that waits for a job.
-    pub fn on_result(&mut self, cx: &mut Cx<'_, '_>, result: RemoteResult) {
+    pub(crate) fn on_result(&mut self, cx: &mut Cx<'_, '_>, result: RemoteResult) {
         cx.emit(Event::Completed(self.jobs.finish(result)));
     }
 

@@ -6,12 +6,11 @@ use crate::broker::context::Cx;
 use crate::broker::continuation::remote_call;
 use crate::broker::purgatory::{Callback, Waiting, WakeReason, map};
 use crate::broker::replica_manager::Replicas;
-use crate::error::ErrorCode;
-use crate::event::{QueryResult, Read, StorageError, StorageQuery};
-use crate::remote::{Cache, Manifest, RemoteLog, RemoteRead, Store, StoreErrorKind, StoreResult};
-use crate::replica::Leader;
-use crate::step::Pool;
-use crate::types::{LogId, Millis, Offset};
+use kq_base::event::{QueryResult, Read, StorageError, StorageQuery};
+use kq_base::types::{ErrorCode, LogId, Millis, Offset};
+use kq_remote::{Cache, Manifest, RemoteLog, RemoteRead, Store, StoreErrorKind, StoreResult};
+use kq_replica::Leader;
+use kq_step::Pool;
 use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -27,7 +26,7 @@ pub(crate) enum ReadFailure {
 pub(crate) type ReadResult = Result<RemoteRead, ReadFailure>;
 
 impl ReadFailure {
-    pub fn storage_error(self) -> StorageError {
+    pub(crate) fn storage_error(self) -> StorageError {
         let code = match self {
             ReadFailure::RetryAt(_) => ErrorCode::RequestTimedOut,
             ReadFailure::Failed(code) => code,

@@ -3,11 +3,10 @@
 use super::RemoteLogManager;
 use crate::broker::repair::ReplicaResult;
 use crate::broker::{Callback, Cx};
-use crate::error::ErrorCode;
-use crate::event::LogName;
-use crate::remote::{Manifest, RemoteLog, Store, StoreError, load_manifest};
-use crate::step::Pool;
-use crate::types::Offset;
+use kq_base::event::LogName;
+use kq_base::types::{ErrorCode, Offset};
+use kq_remote::{Manifest, RemoteLog, Store, StoreError, load_manifest};
+use kq_step::Pool;
 use std::ops::Range;
 use std::sync::Arc;
 

@@ -3,12 +3,12 @@
 use super::{RemoteLogManager, Tracked};
 use crate::broker::context::NodeState;
 use crate::broker::replica_manager::{HostedReplica, Replicas};
-use crate::metrics::{self, Sink};
-use crate::remote::Mode;
-use crate::types::{LogId, Millis, Offset};
+use kq_base::monitoring::metrics::{self, Sink};
+use kq_base::types::{LogId, Millis, Offset};
+use kq_remote::Mode;
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Operation {
+pub(crate) enum Operation {
     Copy,
     Fetch,
     Delete,
@@ -38,7 +38,7 @@ pub(crate) struct PartitionSummary<'a> {
 }
 
 impl Counters {
-    pub fn count(&mut self, operation: Operation, requests: u64, bytes: u64, has_failed: bool) {
+    pub(crate) fn count(&mut self, operation: Operation, requests: u64, bytes: u64, has_failed: bool) {
         let counts = &mut self.0[operation as usize];
         *counts = (counts.0 + requests, counts.1 + bytes, counts.2 + u64::from(has_failed));
     }

@@ -9,10 +9,10 @@ use super::{IS_HOSTED, IS_TRACKED, RemoteLogManager, Role};
 use crate::broker::context::Cx;
 use crate::broker::continuation::remote_call;
 use crate::broker::replica_manager::{ReplicaManager, Replicas};
-use crate::log::LogSeed;
-use crate::remote::{Claim, Store, StoreResult, TruncationTask};
-use crate::step::Pool;
-use crate::types::{LogId, Offset};
+use kq_base::types::{LogId, Offset};
+use kq_log::LogSeed;
+use kq_remote::{Claim, Store, StoreResult, TruncationTask};
+use kq_step::Pool;
 use std::sync::Arc;
 
 /// How far a term has come in truncating the bucket to an offset.

@@ -13,10 +13,10 @@ pub use status::RangeState;
 use super::continuation::repair_call;
 use super::{Cx, META_LOG, MetadataLog, PeerQueue, RemoteLogManager, ReplicaManager, Replicas};
 use crate::broker::replica_manager::damage;
-use crate::event::Level;
-use crate::health::DamagedRange;
-use crate::step::{Effect, RepairError, ScrubCommand, ScrubEvent, ScrubProgress};
-use crate::types::{LogId, Millis, NodeId};
+use kq_base::event::Level;
+use kq_base::monitoring::health::DamagedRange;
+use kq_base::types::{LogId, Millis, NodeId};
+use kq_step::{Effect, RepairError, ScrubCommand, ScrubEvent, ScrubProgress};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Maximum number of logs with an operation in flight.
@@ -92,25 +92,25 @@ enum Operation {
 }
 
 impl Repairs {
-    pub fn peers(&self) -> &PeerQueue<ReplicaCall> {
+    pub(crate) fn peers(&self) -> &PeerQueue<ReplicaCall> {
         &self.peers
     }
 
-    pub fn peers_mut(&mut self) -> &mut PeerQueue<ReplicaCall> {
+    pub(crate) fn peers_mut(&mut self) -> &mut PeerQueue<ReplicaCall> {
         &mut self.peers
     }
 
-    pub fn progress(&self) -> ScrubProgress {
+    pub(crate) fn progress(&self) -> ScrubProgress {
         self.progress
     }
 
     #[inline]
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.due.first().filter(|_| self.running.len() < RUNNING_MAX).map(|(at, _)| *at)
     }
 
     #[inline]
-    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, remote: &RemoteLogManager) {
+    pub(crate) fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, remote: &RemoteLogManager) {
         while self.deadline().is_some_and(|at| at <= cx.now)
             && let Some((_, log)) = self.due.pop_first()
         {
@@ -118,7 +118,7 @@ impl Repairs {
         }
     }
 
-    pub fn on_event(
+    pub(crate) fn on_event(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -153,7 +153,7 @@ impl Repairs {
     }
 
     /// Starts a pass over these logs or over all, and tries their known damage again.
-    pub fn start_pass(&mut self, cx: &mut Cx<'_, '_>, logs: Option<Vec<LogId>>) {
+    pub(crate) fn start_pass(&mut self, cx: &mut Cx<'_, '_>, logs: Option<Vec<LogId>>) {
         let is_chosen = |log: &LogId| logs.as_ref().is_none_or(|logs| logs.contains(log));
         self.resolved.retain(|(log, ..)| !is_chosen(log));
         let mut retried = Vec::new();
@@ -169,7 +169,7 @@ impl Repairs {
     }
 
     /// Accepts the loss of exactly this range, provided that every source was tried.
-    pub fn give_up(&mut self, now: Millis, log: LogId, range: &DamagedRange) {
+    pub(crate) fn give_up(&mut self, now: Millis, log: LogId, range: &DamagedRange) {
         if let Some(entry) = self.entry(log, range).filter(|entry| entry.state.can_be_given_up()) {
             entry.is_loss_accepted = true;
             entry.state = RangeState::Repairing;
@@ -177,7 +177,7 @@ impl Repairs {
         }
     }
 
-    pub fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         assert!(self.running.len() <= RUNNING_MAX, "operations are limited");
         assert!(self.due.iter().all(|(_, log)| self.tasks.contains_key(log)), "only a task is due");
         for (log, task) in &self.tasks {

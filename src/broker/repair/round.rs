@@ -5,16 +5,15 @@ use super::status::{RangeState, log_state};
 use super::{Entry, Operation, Outcome, READ_BYTES_MAX, Repairs, Source, repair_call, retry_interval_ms_max, send};
 use crate::broker::context::Event;
 use crate::broker::replica_manager::damage;
-use crate::broker::{Cx, HostedReplica, META_LOG, RemoteLogManager, ReplicaManager, Replicas};
-use crate::collections::SharedSort;
-use crate::error::ErrorCode;
-use crate::health::DamagedRange;
-use crate::pacing::Backoff;
-use crate::record::batch;
-use crate::remote::Mode;
-use crate::replica::Epochs;
-use crate::step::ScrubCommand;
-use crate::types::{LogId, NodeId};
+use crate::broker::{Cx, HostedReplica, RemoteLogManager, ReplicaManager, Replicas};
+use kq_base::collections::SharedSort;
+use kq_base::limits::Backoff;
+use kq_base::monitoring::health::DamagedRange;
+use kq_base::record::batch;
+use kq_base::types::{ErrorCode, LogId, META_LOG, NodeId};
+use kq_remote::Mode;
+use kq_replica::Epochs;
+use kq_step::ScrubCommand;
 
 impl Entry {
     fn has(&self, outcome: Outcome) -> bool {
@@ -238,7 +237,7 @@ fn first_run(batches: &[u8]) -> (bool, usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::compact::filler;
+    use kq_base::record::compact::filler;
 
     #[test]
     fn placeholders_are_copied_apart_from_records() {

@@ -4,10 +4,9 @@ use super::{READ_BYTES_MAX, Repairs, repair_call, retry_interval_ms_max, send};
 use crate::broker::peer_queue::PeerCall;
 use crate::broker::replica_manager::PendingRestart;
 use crate::broker::{Callback, Cx, HostedReplica, ReplicaManager, Replicas};
-use crate::error::ErrorCode;
-use crate::event::StorageError;
-use crate::step::ScrubCommand;
-use crate::types::{LogId, Millis, NodeId, Offset, Partition, TopicId};
+use kq_base::event::StorageError;
+use kq_base::types::{ErrorCode, LogId, Millis, NodeId, Offset, Partition, TopicId};
+use kq_step::ScrubCommand;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -102,7 +101,7 @@ struct Approval {
 
 impl Server {
     /// The log's damage has changed, so earlier checks say nothing about it.
-    pub fn forget(&mut self, log: LogId) {
+    pub(crate) fn forget(&mut self, log: LogId) {
         self.quiet_until.remove(&log);
         self.approvals.remove(&log);
     }
@@ -114,7 +113,7 @@ pub(super) fn is_up(cx: &Cx<'_, '_>, node: NodeId) -> bool {
 
 impl Repairs {
     /// Has storage check offsets that a reader could not use.
-    pub fn suspect(&mut self, cx: &mut Cx<'_, '_>, log: LogId, offsets: Range<Offset>) {
+    pub(crate) fn suspect(&mut self, cx: &mut Cx<'_, '_>, log: LogId, offsets: Range<Offset>) {
         if offsets.is_empty() || self.server.quiet_until.get(&log).is_some_and(|until| *until > cx.now) {
             return;
         }
@@ -123,7 +122,7 @@ impl Repairs {
     }
 
     /// Has the leader check the batch at a follower's fetch offset.
-    pub fn report_bad_batch(
+    pub(crate) fn report_bad_batch(
         &mut self,
         cx: &Cx<'_, '_>,
         replicas: &Replicas,
@@ -137,7 +136,12 @@ impl Repairs {
         }
     }
 
-    pub fn request_producers(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, restart: PendingRestart) {
+    pub(crate) fn request_producers(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        restart: PendingRestart,
+    ) {
         let Some(hosted) = replicas.table().hosted(restart.log) else { return };
         if !is_up(cx, restart.leader) {
             return replicas.restart_follower(cx, restart, Err(ErrorCode::InvalidRequest));
@@ -150,7 +154,7 @@ impl Repairs {
         );
     }
 
-    pub fn serve(
+    pub(crate) fn serve(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &Replicas,

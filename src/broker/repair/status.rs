@@ -1,12 +1,12 @@
 //! Reports damage and repairs: in the log, the metrics, the health check and `kq cluster scrub`.
 
 use super::Repairs;
-use crate::broker::{Cx, META_LOG, NodeState, Replicas};
-use crate::change_log::Change;
-use crate::event::Level;
-use crate::health::{DamagedRange, Problem};
-use crate::metrics::{self, Sink};
-use crate::types::LogId;
+use crate::broker::{Cx, NodeState, Replicas};
+use kq_base::event::Level;
+use kq_base::monitoring::change_log::Change;
+use kq_base::monitoring::health::{DamagedRange, Problem};
+use kq_base::monitoring::metrics::{self, Sink};
+use kq_base::types::{LogId, META_LOG};
 
 /// Maximum number of resolved ranges that are remembered.
 const RESOLVED_MAX: usize = 10_000;
@@ -62,19 +62,19 @@ impl RangeState {
 
 impl Repairs {
     /// The partitions with damage. One may have been deleted since its last round.
-    pub fn damaged_logs(&self) -> impl Iterator<Item = LogId> {
+    pub(crate) fn damaged_logs(&self) -> impl Iterator<Item = LogId> {
         self.tasks.keys().copied().filter(|log| *log != META_LOG)
     }
 
     /// The damaged ranges, and then the resolved ones.
-    pub fn ranges(&self) -> impl Iterator<Item = (LogId, DamagedRange, RangeState)> {
+    pub(crate) fn ranges(&self) -> impl Iterator<Item = (LogId, DamagedRange, RangeState)> {
         let tasks = self.tasks.iter();
         tasks
             .flat_map(|(log, task)| task.entries.iter().map(move |entry| (*log, entry.range.clone(), entry.state)))
             .chain(self.resolved.iter().cloned())
     }
 
-    pub fn problems(&self, state: &NodeState, replicas: &Replicas) -> Vec<Problem> {
+    pub(crate) fn problems(&self, state: &NodeState, replicas: &Replicas) -> Vec<Problem> {
         let node = state.node;
         let problems = self.tasks.iter().filter_map(|(log, task)| {
             let worst = task.entries.iter().rev().max_by_key(|entry| entry.state as i8)?;
@@ -105,7 +105,7 @@ impl Repairs {
         problems.take(PROBLEMS_MAX).collect()
     }
 
-    pub fn collect_metrics(&self, sink: &mut dyn Sink) {
+    pub(crate) fn collect_metrics(&self, sink: &mut dyn Sink) {
         let damaged: usize = self.tasks.values().map(|task| task.entries.len()).sum();
         sink.sample(&metrics::DAMAGED_RANGES, &[], damaged as f64);
         sink.sample(&metrics::REPAIRED_RANGES, &[], self.repaired_ranges as f64);

@@ -6,19 +6,18 @@ use super::space::lacks_space;
 use crate::broker::backup::is_being_restored;
 use crate::broker::context::Cx;
 use crate::broker::memory::StateKind;
-use crate::config::{CompressionType, TimestampType, TopicSettings};
-use crate::error::ErrorCode;
-use crate::meta::mirror::read_only_message;
-use crate::record::inspect::{ValidationError, ValidationResult, ValidationRules};
-use crate::record::{BatchHeader, Codec, RecordError, ValidationSummary, batch};
-use crate::replica::{Accepted, Leader};
-use crate::step::Effect;
-use crate::types::{Millis, Offset};
+use kq_base::record::inspect::{ValidationError, ValidationResult, ValidationRules};
+use kq_base::record::{BatchHeader, Codec, RecordError, ValidationSummary, batch};
+use kq_base::types::{ErrorCode, Millis, Offset};
+use kq_config::{CompressionType, TimestampType, TopicSettings};
+use kq_meta::mirror::read_only_message;
+use kq_replica::{Accepted, Leader};
+use kq_step::Effect;
 use std::borrow::Cow;
 
 /// Where an accepted batch is in the log.
 #[derive(Clone, Copy, Debug)]
-pub struct AppendInfo {
+pub(crate) struct AppendInfo {
     /// `None` for a duplicate whose original offset is no longer known.
     pub base_offset: Option<Offset>,
     /// The offset that must be reached before the batch is acknowledged.
@@ -29,7 +28,7 @@ pub struct AppendInfo {
 }
 
 /// The reason that a batch is rejected.
-pub struct BatchRejection {
+pub(crate) struct BatchRejection {
     pub code: ErrorCode,
     pub message: Option<String>,
     /// Indexes of the offending records, if the error is not about the whole batch (KIP-467).
@@ -43,7 +42,7 @@ impl From<ErrorCode> for BatchRejection {
 }
 
 impl BatchRejection {
-    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+    pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         BatchRejection { code, message: Some(message.into()), records: Vec::new() }
     }
 }
@@ -223,7 +222,7 @@ pub(super) fn append<'a>(
 }
 
 /// The validation rules for a batch, from its topic's settings.
-pub fn validation_rules(
+pub(crate) fn validation_rules(
     settings: &TopicSettings,
     header: &BatchHeader,
     (earliest, latest): (Millis, Millis),

@@ -2,7 +2,7 @@
 //!
 //! The count at the high watermark may be too low, which only wakes a fetch early.
 
-use crate::types::Offset;
+use kq_base::types::Offset;
 
 #[derive(Debug, Default)]
 pub(crate) struct AppendedBytes {
@@ -14,7 +14,7 @@ pub(crate) struct AppendedBytes {
 }
 
 impl AppendedBytes {
-    pub fn add(&mut self, high_watermark: Offset, end: Offset, bytes: u64) {
+    pub(crate) fn add(&mut self, high_watermark: Offset, end: Offset, bytes: u64) {
         if let Some((_, total)) = self.pending_sample.take_if(|(offset, _)| *offset <= high_watermark) {
             self.committed = Some(total);
         }
@@ -22,12 +22,12 @@ impl AppendedBytes {
         self.pending_sample.get_or_insert((end, self.total));
     }
 
-    pub fn total(&self) -> u64 {
+    pub(crate) fn total(&self) -> u64 {
         self.total
     }
 
     /// At most the total at the high watermark. `None` if the log may have uncommitted records that were never counted.
-    pub fn committed(&self, high_watermark: Offset, end: Offset) -> Option<u64> {
+    pub(crate) fn committed(&self, high_watermark: Offset, end: Offset) -> Option<u64> {
         match self.pending_sample {
             _ if high_watermark >= end => Some(self.total),
             Some((offset, total)) if offset <= high_watermark => Some(total),

@@ -2,8 +2,8 @@
 
 use super::{HostedReplica, Replicas, State};
 use crate::broker::context::Cx;
-use crate::step::Effect;
-use crate::types::{LogId, Millis, Offset};
+use kq_base::types::{LogId, Millis, Offset};
+use kq_step::Effect;
 
 #[derive(Debug, Default)]
 pub(crate) struct HighWatermarkCheckpoints {

@@ -3,15 +3,15 @@
 
 use super::{HostedReplica, Replicas, State};
 use crate::broker::context::Cx;
-use crate::config::guard_rails::is_protected;
-use crate::event::Tombstones;
-use crate::meta::ResourceType;
-use crate::meta::backup::RestoredTopic;
-use crate::planted::Flaw;
-use crate::record::producer::RETRY_MS;
-use crate::removal::{Cleanup, CommittedLog};
-use crate::step::Effect;
-use crate::types::{LogId, Millis, Offset};
+use kq_base::event::Tombstones;
+use kq_base::record::producer::RETRY_MS;
+use kq_base::simulation::Flaw;
+use kq_base::types::{LogId, Millis, Offset};
+use kq_config::guard_rails::is_protected;
+use kq_log::removal::{Cleanup, CommittedLog};
+use kq_meta::ResourceType;
+use kq_meta::backup::RestoredTopic;
+use kq_step::Effect;
 use std::collections::BTreeMap;
 
 /// Maximum delay between the broker becoming ready and the first retention pass, as in Kafka.

@@ -1,20 +1,20 @@
-//! [`CommitSets`]: keeps each local leader's [commit set](crate::meta::commit_set) in line with its ISR and the settings. A
+//! [`CommitSets`]: keeps each local leader's [commit set](kq_meta::commit_set) in line with its ISR and the settings. A
 //! change goes to the controller with the heartbeats, until the partition epoch shows its outcome.
 
 use super::flow::Flow;
 use super::partition::{effective_min_isr, partition_of};
 use super::{HostedReplica, Replicas, State};
 use crate::broker::context::NodeState;
-use crate::config::CommitRule;
-use crate::flow::Backlog;
-use crate::meta::commit_set::{CommitSetChange, FinalEnd, FinalEnds};
-use crate::meta::comparison::ReportedStart;
-use crate::meta::controller::selects_page_cache;
-use crate::meta::{NO_LEADER, PartitionImage, directory};
-use crate::planted::Flaw;
-use crate::removal::StartReason;
-use crate::replica::{CommitSet, Durability, Moved, ReplicaView, can_spare_sync};
-use crate::types::{LogId, Millis, NodeId, Offset};
+use kq_base::simulation::Flaw;
+use kq_base::types::{LogId, Millis, NodeId, Offset};
+use kq_config::CommitRule;
+use kq_flow::Backlog;
+use kq_log::removal::StartReason;
+use kq_meta::commit_set::{CommitSetChange, FinalEnd, FinalEnds};
+use kq_meta::comparison::ReportedStart;
+use kq_meta::controller::selects_page_cache;
+use kq_meta::{NO_LEADER, PartitionImage, directory};
+use kq_replica::{CommitSet, Durability, Moved, ReplicaView, can_spare_sync};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]

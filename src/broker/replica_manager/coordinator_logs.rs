@@ -6,11 +6,11 @@
 use super::cleanup::request_cleanup;
 use super::{HostedReplica, Replicas};
 use crate::broker::context::{Cx, NodeState};
-use crate::group::OFFSETS_TOPIC;
-use crate::removal::EarlyRoll;
-use crate::share::SHARE_STATE_TOPIC;
-use crate::txn::STATE_TOPIC;
-use crate::types::LogId;
+use kq_base::types::LogId;
+use kq_group::OFFSETS_TOPIC;
+use kq_log::removal::EarlyRoll;
+use kq_share::SHARE_STATE_TOPIC;
+use kq_txn::STATE_TOPIC;
 
 const TOPICS: [&str; 3] = [OFFSETS_TOPIC, STATE_TOPIC, SHARE_STATE_TOPIC];
 /// The default of the settings that give these topics their `segment.bytes`. A broker stores it on the topic, so it shows no

@@ -4,9 +4,9 @@
 use super::partition::partition_of;
 use super::{HostedReplica, Replicas, State};
 use crate::broker::context::Cx;
-use crate::meta::{BrokerImage, Image, LogEnds, NO_LEADER, directory};
-use crate::planted::Flaw;
-use crate::types::NodeId;
+use kq_base::simulation::Flaw;
+use kq_base::types::NodeId;
+use kq_meta::{BrokerImage, Image, LogEnds, NO_LEADER, directory};
 
 impl HostedReplica {
     /// A log that has to be created during startup may have had records, for example on a disk that failed before the

@@ -13,17 +13,16 @@ use super::partition::effective_min_isr;
 use super::state::Transition;
 use super::{HostedReplica, Replicas, State, truncation};
 use crate::broker::context::{Cx, Event};
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::health::DamagedRange;
-use crate::log::Truncation;
-use crate::meta::{PartitionImage, directory};
-use crate::planted::Flaw;
-use crate::record::BatchHeader;
-use crate::record::producer::SequenceCheck;
-use crate::removal::{Cause, Removal};
-use crate::step::{Effect, Findings};
-use crate::types::{LogId, NodeId, Offset};
+use kq_base::event::Level;
+use kq_base::monitoring::health::DamagedRange;
+use kq_base::record::BatchHeader;
+use kq_base::record::producer::SequenceCheck;
+use kq_base::simulation::Flaw;
+use kq_base::types::{ErrorCode, LogId, NodeId, Offset};
+use kq_log::Truncation;
+use kq_log::removal::{Cause, Removal};
+use kq_meta::{PartitionImage, directory};
+use kq_step::{Effect, Findings};
 
 /// Number of rejections by the controller before an error is logged. Attempts are half a second apart.
 const REJECTIONS_BEFORE_ERROR: u32 = 20;

@@ -3,14 +3,13 @@
 use super::{Replicas, State};
 use crate::broker::context::Cx;
 use crate::broker::purgatory::{Callback, PartitionStatus, Token, Waiting};
-use crate::error::ErrorCode;
-use crate::replica::{Leader, Moved};
-use crate::types::{LogId, Millis, NodeId, Offset};
+use kq_base::types::{ErrorCode, LogId, Millis, NodeId, Offset};
+use kq_replica::{Leader, Moved};
 use std::collections::VecDeque;
 
 /// The kind of reader. Replicas see appended records, and consumers only committed ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reader {
+pub(crate) enum Reader {
     Consumer,
     /// The replica on the given node.
     Replica(NodeId),
@@ -18,7 +17,7 @@ pub enum Reader {
 
 /// What a delayed operation waits for in one partition.
 #[derive(Clone, Copy, Debug)]
-pub enum WaitFor {
+pub(crate) enum WaitFor {
     /// The log is open.
     Open,
     /// The leader has written everything below this offset.
@@ -47,11 +46,11 @@ pub(super) struct Waiters {
 
 impl Waiters {
     /// Whether a DeleteRecords request is waiting.
-    pub fn awaits_log_start(&self) -> bool {
+    pub(crate) fn awaits_log_start(&self) -> bool {
         !self.until_trimmed.is_empty()
     }
 
-    pub fn check_invariants(&self, leader: Option<&Leader>) {
+    pub(crate) fn check_invariants(&self, leader: Option<&Leader>) {
         if let Some((until, ..)) = self.until_committed.front() {
             let leader = leader.expect("requests wait for a commit only on a leader");
             assert!(*until > leader.high_watermark(), "a request is answered once its records are committed");
@@ -76,7 +75,7 @@ impl Waiters {
     }
 
     /// The log is open, has failed to open, or is removed.
-    pub fn open_ended(&mut self, cx: &mut Cx<'_, '_>, status: PartitionStatus) {
+    pub(crate) fn open_ended(&mut self, cx: &mut Cx<'_, '_>, status: PartitionStatus) {
         for (token, index) in std::mem::take(&mut self.until_open) {
             cx.complete_part(token, index, status);
         }
@@ -84,7 +83,7 @@ impl Waiters {
 
     /// Completes the requests whose offsets the leader has reached.
     #[inline]
-    pub fn leader_advanced(&mut self, cx: &mut Cx<'_, '_>, state: &State, moved: Moved) {
+    pub(crate) fn leader_advanced(&mut self, cx: &mut Cx<'_, '_>, state: &State, moved: Moved) {
         let leader = state.leader().expect("only a leader acknowledges");
         complete_reached(cx, &mut self.until_appended, leader.appended());
         if moved.high_watermark {
@@ -95,19 +94,19 @@ impl Waiters {
 
     /// Completes DeleteRecords requests once no in-sync replica has the records.
     #[inline]
-    pub fn log_start_advanced(&mut self, cx: &mut Cx<'_, '_>, state: &State) {
+    pub(crate) fn log_start_advanced(&mut self, cx: &mut Cx<'_, '_>, state: &State) {
         if self.awaits_log_start() {
             let start = state.leader().expect("DeleteRecords waits only on a leader").lowest_start();
             complete_reached(cx, &mut self.until_trimmed, start);
         }
     }
 
-    pub fn trim_failed(&mut self, cx: &mut Cx<'_, '_>, code: ErrorCode) {
+    pub(crate) fn trim_failed(&mut self, cx: &mut Cx<'_, '_>, code: ErrorCode) {
         fail_all(cx, &mut self.until_trimmed, code);
     }
 
     /// Fails all requests but those that wait for the log to open.
-    pub fn leader_lost(&mut self, cx: &mut Cx<'_, '_>, code: ErrorCode) {
+    pub(crate) fn leader_lost(&mut self, cx: &mut Cx<'_, '_>, code: ErrorCode) {
         fail_all(cx, &mut self.until_appended, code);
         fail_all(cx, &mut self.until_committed, code);
         fail_all(cx, &mut self.until_trimmed, code);

@@ -6,11 +6,10 @@
 
 use super::State;
 use crate::broker::NodeState;
-use crate::error::ErrorCode;
-use crate::record::BatchHeader;
-use crate::record::producer::Producers;
-use crate::replica::Leader;
-use crate::types::{Millis, NodeId, ProducerId};
+use kq_base::record::BatchHeader;
+use kq_base::record::producer::Producers;
+use kq_base::types::{ErrorCode, Millis, NodeId, ProducerId};
+use kq_replica::Leader;
 use std::collections::BTreeMap;
 
 /// Maximum number of producers remembered whose first batch was rejected.
@@ -50,37 +49,37 @@ impl Default for ProducerGaps {
 /// Which producers the state may lack.
 impl ProducerGaps {
     /// Whether a producer may have written batches that the producer state lacks.
-    pub fn may_lack(&self, producer: ProducerId) -> bool {
+    pub(crate) fn may_lack(&self, producer: ProducerId) -> bool {
         producer < self.complete_from
     }
 
     /// `has_gap`: the state could not be rebuilt from all batches, because some are damaged.
-    pub fn log_opened(&mut self, next_producer_id: ProducerId, has_gap: bool) {
+    pub(crate) fn log_opened(&mut self, next_producer_id: ProducerId, has_gap: bool) {
         if self.complete_from == ProducerId::MAX || has_gap {
             self.complete_from = next_producer_id;
         }
     }
 
     /// The log may lack batches of any existing producer.
-    pub fn batches_missed(&mut self, next_producer_id: ProducerId) {
+    pub(crate) fn batches_missed(&mut self, next_producer_id: ProducerId) {
         self.complete_from = self.complete_from.max(next_producer_id);
     }
 
     /// `kept` are the producers to restore afterwards. `loses_batches` means that no producer will resend the removed
     /// batches.
-    pub fn truncation_begun(&mut self, kept: Option<Box<Producers>>, loses_batches: bool) {
+    pub(crate) fn truncation_begun(&mut self, kept: Option<Box<Producers>>, loses_batches: bool) {
         self.kept = kept;
         if loses_batches {
             self.complete_from = ProducerId::MAX;
         }
     }
 
-    pub fn take_kept(&mut self) -> Option<Box<Producers>> {
+    pub(crate) fn take_kept(&mut self) -> Option<Box<Producers>> {
         self.kept.take()
     }
 
     /// Expires the producers that have been idle for `expire_ms`, and returns whether there were any.
-    pub fn expire_idle(&mut self, replica: &mut State, now: Millis, expire_ms: i64) -> bool {
+    pub(crate) fn expire_idle(&mut self, replica: &mut State, now: Millis, expire_ms: i64) -> bool {
         replica.expire_producers(now, expire_ms, &mut self.complete_from)
     }
 }
@@ -89,7 +88,7 @@ impl ProducerGaps {
 impl ProducerGaps {
     /// The error for a batch that may have overtaken its producer's first batch, which is probably still in flight to
     /// the previous leader. The producer then retries in order.
-    pub fn check_order(&mut self, state: &NodeState, replica: &State, batch: &BatchHeader) -> Option<ErrorCode> {
+    pub(crate) fn check_order(&mut self, state: &NodeState, replica: &State, batch: &BatchHeader) -> Option<ErrorCode> {
         let leader = replica.leader().ok()?;
         let is_answered = || have_former_leaders_answered(state, leader);
         self.delayed.check(state.now, batch, leader, self.complete_from, is_answered)
@@ -97,7 +96,7 @@ impl ProducerGaps {
 
     /// Records a producer's first batch that is rejected because this node is not the leader yet, so that later in-flight
     /// batches are not accepted ahead of it after the election.
-    pub fn record_pre_leadership_batch(&mut self, now: Millis, replica: &State, batch: &[u8]) {
+    pub(crate) fn record_pre_leadership_batch(&mut self, now: Millis, replica: &State, batch: &[u8]) {
         // Bytes that are no batch name no producer.
         let Ok(header) = BatchHeader::peek(batch) else { return };
         if header.base_sequence != 0 || !matches!(replica, State::Opening | State::Following(_)) {
@@ -112,21 +111,21 @@ impl ProducerGaps {
     }
 
     /// A batch was rejected while there was no memory to remember its producer.
-    pub fn rejected_without_memory(&mut self, now: Millis) {
+    pub(crate) fn rejected_without_memory(&mut self, now: Millis) {
         self.delayed.refused_at = Some(now);
     }
 
     /// Replaces the producers whose first batches the next leader must wait for.
-    pub fn set_rejected(&mut self, rejected: Producers) {
+    pub(crate) fn set_rejected(&mut self, rejected: Producers) {
         self.rejected = rejected;
     }
 
     /// Forgets the rejected batches whose successors can no longer be in flight.
-    pub fn expire_rejected(&mut self, now: Millis) {
+    pub(crate) fn expire_rejected(&mut self, now: Millis) {
         self.rejected.expire(now, IN_FLIGHT_WINDOW_MS);
     }
 
-    pub fn take_rejected(&mut self) -> Producers {
+    pub(crate) fn take_rejected(&mut self) -> Producers {
         std::mem::take(&mut self.rejected)
     }
 }

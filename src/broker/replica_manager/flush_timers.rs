@@ -1,10 +1,9 @@
 //! [`FlushTimers`]: the syncs that `flush.ms` asks for in page-cache mode.
 
-use super::Replicas;
-use super::{HostedReplica, State};
+use super::{HostedReplica, Replicas, State};
 use crate::broker::context::Cx;
-use crate::step::Effect;
-use crate::types::{LogId, Millis};
+use kq_base::types::{LogId, Millis};
+use kq_step::Effect;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A log has one timer at most. That may be too early, so each replica is asked again when its time has come.
@@ -15,12 +14,12 @@ pub(super) struct FlushTimers {
 }
 
 impl FlushTimers {
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.by_time.first().map(|(at, _)| *at)
     }
 
     #[inline]
-    pub fn watch(&mut self, log: LogId, hosted: &HostedReplica) {
+    pub(crate) fn watch(&mut self, log: LogId, hosted: &HostedReplica) {
         if let Some(at) = hosted.flush_deadline() {
             self.set(log, at);
         }
@@ -36,7 +35,7 @@ impl FlushTimers {
         self.by_time.insert((at, log));
     }
 
-    pub fn request_due(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut Replicas) {
+    pub(crate) fn request_due(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut Replicas) {
         while let Some(&(at, log)) = self.by_time.first()
             && at <= cx.now
         {

@@ -4,12 +4,11 @@ use super::flow::AppendOrigin;
 use super::truncation::{self, Plan};
 use super::{PendingRestart, ReplicaManager, Replicas, State, log_start};
 use crate::broker::context::{Cx, Event};
-use crate::error::ErrorCode;
-use crate::log::Truncation;
-use crate::removal::LogStart;
-use crate::replica::{FOLLOW_BACKOFF_MS, FetchPartitionResponse, Position, ReplicatedBatch, Step};
-use crate::step::Effect;
-use crate::types::{Epoch, LogId, Offset};
+use kq_base::types::{Epoch, ErrorCode, LogId, Offset};
+use kq_log::Truncation;
+use kq_log::removal::LogStart;
+use kq_replica::{FOLLOW_BACKOFF_MS, FetchPartitionResponse, Position, ReplicatedBatch, Step};
+use kq_step::Effect;
 use std::borrow::Cow;
 
 impl ReplicaManager {

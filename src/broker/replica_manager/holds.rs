@@ -3,8 +3,8 @@
 
 use super::{HostedReplica, Replicas};
 use crate::broker::context::NodeState;
-use crate::removal::CommittedLog;
-use crate::types::{LogId, Millis, Offset};
+use kq_base::types::{LogId, Millis, Offset};
+use kq_log::removal::CommittedLog;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 

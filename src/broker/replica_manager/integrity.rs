@@ -2,16 +2,16 @@
 //!
 //! The reactions are in [`damage`](super::damage), [`loss`](super::loss) and [`crash`](super::crash).
 
-use crate::event::Opened;
-use crate::health::DamagedRange;
-use crate::planted::Flaw;
-use crate::replica::Durability;
-use crate::step::Findings;
-use crate::types::NodeId;
+use kq_base::event::Opened;
+use kq_base::monitoring::health::DamagedRange;
+use kq_base::simulation::Flaw;
+use kq_base::types::NodeId;
+use kq_replica::Durability;
+use kq_step::Findings;
 
 /// Progress of reporting a damaged log to the controller.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Damage {
+pub(crate) enum Damage {
     /// The log is intact, or the damage has been dealt with.
     #[default]
     None,
@@ -97,12 +97,12 @@ impl Integrity {
 
     /// Whether the controller has yet to take the replica back after damage. Until then, it does not lead while another
     /// replica can.
-    pub fn is_damaged(&self) -> bool {
+    pub(crate) fn is_damaged(&self) -> bool {
         self.damage != Damage::None
     }
 
     /// Whether the controller still takes a damaged replica for complete.
-    pub fn is_damage_unreported(&self) -> bool {
+    pub(crate) fn is_damage_unreported(&self) -> bool {
         self.damage == Damage::Unreported
     }
 
@@ -151,7 +151,7 @@ impl Integrity {
     }
 
     /// The offsets that storage cannot read, ascending.
-    pub fn damaged_ranges(&self) -> &[DamagedRange] {
+    pub(crate) fn damaged_ranges(&self) -> &[DamagedRange] {
         &self.damaged_ranges
     }
 }

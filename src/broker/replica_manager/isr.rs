@@ -6,14 +6,13 @@ use super::{HostedReplica, Replicas};
 use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
 use crate::broker::fetch::{FollowerFetchSessions, contact_timeout_ms};
-use crate::collections::SmallMap;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::meta::directory::is_online;
-use crate::meta::healing::isr_size_without_slow;
-use crate::meta::{self, BrokerImage, Command, Reply};
-use crate::replica::{IsrChange, Leader, Moved, Refused};
-use crate::types::{Epoch, LogId, Millis, NodeId, Uuid};
+use kq_base::collections::SmallMap;
+use kq_base::event::Level;
+use kq_base::types::{Epoch, ErrorCode, LogId, Millis, NodeId, Uuid};
+use kq_meta::directory::is_online;
+use kq_meta::healing::isr_size_without_slow;
+use kq_meta::{BrokerImage, Command, Reply};
+use kq_replica::{IsrChange, Leader, Moved, Refused};
 use std::collections::BTreeSet;
 
 /// Delay before retrying a proposal that timed out or failed with a retriable error, in milliseconds.
@@ -55,7 +54,7 @@ impl IsrProposals {
     }
 
     /// Schedules the ISR checks for followers that fetch again. They do not repeat their positions in idle partitions.
-    pub(crate) fn schedule_rejoins(&mut self, image: &meta::Image, replicas: &Replicas, nodes: &[NodeId]) {
+    pub(crate) fn schedule_rejoins(&mut self, image: &kq_meta::Image, replicas: &Replicas, nodes: &[NodeId]) {
         if nodes.is_empty() {
             return;
         }
@@ -68,7 +67,13 @@ impl IsrProposals {
 
     /// Records the directories that a follower reports as lagging. Replicas in its other directories may rejoin the ISR.
     #[inline]
-    pub(crate) fn set_lagging_dirs(&mut self, image: &meta::Image, replicas: &Replicas, node: NodeId, dirs: &[Uuid]) {
+    pub(crate) fn set_lagging_dirs(
+        &mut self,
+        image: &kq_meta::Image,
+        replicas: &Replicas,
+        node: NodeId,
+        dirs: &[Uuid],
+    ) {
         let known = &mut self.lagging_dirs;
         if known.get(&node).map_or(&[][..], Vec::as_slice) == dirs || image.broker(node).is_none() {
             return;
@@ -140,7 +145,7 @@ impl IsrProposals {
                 true => lag_max_ms.max(contact_timeout_ms(cx.settings).saturating_mul(LAST_FOLLOWERS_TIMEOUTS)),
                 false => lag_max_ms,
             };
-            let change = leader.isr_change_from(agreed_start, cx.now, lag_max_ms, &may_join);
+            let change = leader.propose_isr_change(agreed_start, cx.now, lag_max_ms, &may_join);
             let moved = leader.recount();
             if moved.high_watermark {
                 advanced.push((log, moved));
@@ -160,7 +165,7 @@ impl IsrProposals {
             let name = &replicas.hosted(*log)?.name;
             // A leader does not know its own broker epoch.
             let member = |(id, epoch): &(_, _)| (*id, if *id == node { own_epoch } else { *epoch });
-            Some(meta::IsrChange {
+            Some(kq_meta::IsrChange {
                 topic: name.topic_id,
                 partition: name.partition,
                 leader_epoch: change.leader_epoch,

@@ -11,11 +11,11 @@ use super::partition::effective_min_isr;
 use super::{HostedReplica, Replicas, State};
 use crate::broker::context::Cx;
 use crate::broker::continuation::ControllerCall;
-use crate::event::Level;
-use crate::meta::isr_intent::{IsrOutcome, isr_to_depose_leader, isr_to_resign};
-use crate::meta::{Command, IsrChange, NO_LEADER, Reply};
-use crate::replica::FOLLOW_BACKOFF_MS;
-use crate::types::{Epoch, LogId, Millis, Offset};
+use kq_base::event::Level;
+use kq_base::types::{Epoch, LogId, Millis, Offset};
+use kq_meta::isr_intent::{IsrOutcome, isr_to_depose_leader, isr_to_resign};
+use kq_meta::{Command, IsrChange, NO_LEADER, Reply};
+use kq_replica::FOLLOW_BACKOFF_MS;
 use std::collections::BTreeMap;
 
 /// Minimum interval between resignations of a leader that has written nothing in between, in milliseconds. If all disks

@@ -4,12 +4,11 @@
 use super::ReplicaManager;
 use crate::broker::context::{Cx, Event};
 use crate::broker::fetch::FollowerFetchSessions;
-use crate::error::ErrorCode;
-use crate::meta::Reply;
-use crate::planted::Flaw;
-use crate::replica::{IsrChange, Moved};
-use crate::step::Effect;
-use crate::types::{LogId, NodeId, Offset};
+use kq_base::simulation::Flaw;
+use kq_base::types::{ErrorCode, LogId, NodeId, Offset};
+use kq_meta::Reply;
+use kq_replica::{IsrChange, Moved};
+use kq_step::Effect;
 
 impl ReplicaManager {
     /// Records a follower's fetch at `offset`, of which it has `synced` a part. Its log must match the leader's below that
@@ -28,7 +27,7 @@ impl ReplicaManager {
         let hosted = self.replicas.hosted_mut(log).ok_or(ErrorCode::NotLeaderOrFollower)?;
         let leader = hosted.leader_mut()?;
         let synced = if Flaw::FetchedTakenForSynced.is_planted() { offset } else { synced };
-        let moved = leader.fetched_ahead(cx.now, node, broker_epoch, offset, synced)?;
+        let moved = leader.on_follower_fetch(cx.now, node, broker_epoch, offset, synced)?;
         leader.set_follower_start(node, start);
         self.on_follower_progress(cx, log, node, moved);
         let hosted = self.replicas.expect_mut(log);

@@ -9,13 +9,12 @@ use super::partition::partition_of;
 use super::{Replicas, State, damage};
 use crate::broker::context::{Cx, NodeState};
 use crate::broker::continuation::ControllerCall;
-use crate::config::BrokerSettings;
-use crate::error::ErrorCode;
-use crate::event::StorageError;
-use crate::meta::{Command, DirectoryAssignment, PartitionImage, Reply, directory};
-use crate::planted::Flaw;
-use crate::step::Effect;
-use crate::types::{LogId, Millis, Uuid};
+use kq_base::event::StorageError;
+use kq_base::simulation::Flaw;
+use kq_base::types::{ErrorCode, LogId, Millis, Uuid};
+use kq_config::BrokerSettings;
+use kq_meta::{Command, DirectoryAssignment, PartitionImage, Reply, directory};
+use kq_step::Effect;
 use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
 
@@ -25,7 +24,7 @@ const ASSIGNMENTS_PER_REQUEST_MAX: usize = 5_000;
 const RETRY_MS: i64 = 500;
 
 #[derive(Debug, Default)]
-pub struct LogDirs {
+pub(crate) struct LogDirs {
     /// Directory ids, by storage index.
     ids: Vec<Uuid>,
     /// The real path of each entry of `log.dirs`.
@@ -66,7 +65,7 @@ pub(super) enum LogLocation {
 impl LogDirs {
     /// Sets the log directory ids, by index, before startup. A broker that restarts with the same ids is assumed to
     /// have its data.
-    pub fn set_ids(&mut self, ids: Vec<Uuid>) {
+    pub(crate) fn set_ids(&mut self, ids: Vec<Uuid>) {
         self.ids = ids;
     }
 
@@ -79,18 +78,18 @@ impl LogDirs {
     }
 
     /// Whether the log directory with this real path is cordoned.
-    pub fn is_cordoned(&self, settings: &BrokerSettings, path: &str) -> bool {
+    pub(crate) fn is_cordoned(&self, settings: &BrokerSettings, path: &str) -> bool {
         let mut dirs = settings.log_dirs.iter().zip(&self.real_paths);
         dirs.any(|(entry, real)| real == path && settings.is_cordoned(entry))
     }
 
     /// Records that some configured log directories are unusable.
-    pub fn mark_incomplete(&mut self) {
+    pub(crate) fn mark_incomplete(&mut self) {
         self.incomplete = true;
     }
 
     /// Treats missing directories as permanently lost, along with data that only they held.
-    pub fn accept_lost_logs(&mut self) {
+    pub(crate) fn accept_lost_logs(&mut self) {
         self.accept_lost = true;
     }
 
@@ -107,7 +106,7 @@ impl LogDirs {
     }
 
     /// Whether the directories have ids, without which nothing is reported to the controller.
-    pub fn have_ids(&self) -> bool {
+    pub(crate) fn have_ids(&self) -> bool {
         !self.ids.is_empty()
     }
 
@@ -117,7 +116,7 @@ impl LogDirs {
     }
 
     /// The ids of the online entries of `log.dirs`.
-    pub fn online(&self) -> Vec<Uuid> {
+    pub(crate) fn online(&self) -> Vec<Uuid> {
         let online = self.ids.iter().enumerate().filter(|(index, _)| !self.offline.contains(index));
         online.filter(|(index, _)| self.is_for_partitions(*index)).map(|(_, id)| *id).collect()
     }
@@ -128,12 +127,12 @@ impl LogDirs {
     }
 
     /// The id of the directory that holds the metadata log.
-    pub fn metadata_dir_id(&self) -> Uuid {
+    pub(crate) fn metadata_dir_id(&self) -> Uuid {
         self.ids.first().copied().unwrap_or_default()
     }
 
     /// The ids of the directories that have failed since startup.
-    pub fn failed(&self) -> Vec<Uuid> {
+    pub(crate) fn failed(&self) -> Vec<Uuid> {
         let failed = self.offline.iter().filter(|index| self.is_for_partitions(**index));
         failed.filter_map(|index| self.ids.get(*index)).copied().collect()
     }
@@ -150,7 +149,7 @@ impl LogDirs {
     }
 
     /// Whether `directory` is missing and may still hold logs, for example on an unmounted disk.
-    pub fn is_missing(&self, directory: Uuid) -> bool {
+    pub(crate) fn is_missing(&self, directory: Uuid) -> bool {
         !self.accept_lost && !self.ids.is_empty() && directory::is_known(directory) && !self.ids.contains(&directory)
     }
 
@@ -186,7 +185,7 @@ impl LogDirs {
         suspects.min_by_key(|(_, epoch)| **epoch).map(|(id, _)| *id).or(self.dropped)
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         if !self.unreported.is_empty() && !self.request_in_flight && self.not_before > 0 {
             Some(self.not_before)
         } else {

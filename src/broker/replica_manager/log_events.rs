@@ -7,14 +7,13 @@ use super::state::Transition;
 use super::{ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
 use crate::broker::purgatory::PartitionStatus;
-use crate::error::ErrorCode;
-use crate::event::{Appended, Level, Opened, StorageError};
-use crate::health::DirHealth;
-use crate::planted::Flaw;
-use crate::record::producer::Producers;
-use crate::replica::{FOLLOW_BACKOFF_MS, Moved};
-use crate::step::Effect;
-use crate::types::{LogId, Offset};
+use kq_base::event::{Appended, Level, Opened, StorageError};
+use kq_base::monitoring::health::DirHealth;
+use kq_base::record::producer::Producers;
+use kq_base::simulation::Flaw;
+use kq_base::types::{ErrorCode, LogId, Offset};
+use kq_replica::{FOLLOW_BACKOFF_MS, Moved};
+use kq_step::Effect;
 
 impl ReplicaManager {
     /// Handles the completion of [`Effect::Open`], [`Effect::Truncate`], [`Effect::Restart`] or [`Effect::PromoteFutureLog`].

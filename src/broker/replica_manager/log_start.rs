@@ -5,13 +5,13 @@ use super::cleanup::request_cleanup;
 use super::space::full_dir;
 use super::{HostedReplica, Replicas, State};
 use crate::broker::context::{Cx, Event, NodeState};
-use crate::event::StorageError;
-use crate::health::Problem;
-use crate::meta::healing::REPORTED_REPLICAS_MAX;
-use crate::meta::topic_history::ShortenedStart;
-use crate::removal::{LogStart, Retention, StartReason, Trim};
-use crate::step::Effect;
-use crate::types::{Epoch, LogId, Offset, promotion_offset};
+use kq_base::event::StorageError;
+use kq_base::monitoring::health::Problem;
+use kq_base::types::{Epoch, LogId, Offset, promotion_offset};
+use kq_log::removal::{LogStart, Retention, StartReason, Trim};
+use kq_meta::healing::REPORTED_REPLICAS_MAX;
+use kq_meta::topic_history::ShortenedStart;
+use kq_step::Effect;
 use std::collections::BTreeSet;
 
 /// The log start offsets that a replica knows: its own, its leader's and that of a mirror's source.
@@ -26,20 +26,20 @@ pub(super) struct LogStarts {
 }
 
 impl LogStarts {
-    pub fn source(&self) -> Offset {
+    pub(crate) fn source(&self) -> Offset {
         self.source
     }
 
-    pub fn storage_reported(&mut self, start: LogStart) {
+    pub(crate) fn storage_reported(&mut self, start: LogStart) {
         self.own = Some(start);
     }
 
     /// Returns whether this is the first report in the leader epoch.
-    pub fn leader_reported(&mut self, epoch: Epoch, start: LogStart) -> bool {
+    pub(crate) fn leader_reported(&mut self, epoch: Epoch, start: LogStart) -> bool {
         self.leader.replace((epoch, start)).is_none_or(|(earlier, _)| earlier != epoch)
     }
 
-    pub fn source_reported(&mut self, offset: Offset) {
+    pub(crate) fn source_reported(&mut self, offset: Offset) {
         self.source = offset;
     }
 }

@@ -11,16 +11,15 @@ use super::startup::Startup;
 use super::state::Transition;
 use super::{HostedReplica, Replicas, State, truncation};
 use crate::broker::context::{Cx, NodeState};
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::health::Problem;
-use crate::log::{DirEpoch, Truncation};
-use crate::meta::{NO_LEADER, PartitionImage, directory};
-use crate::planted::Flaw;
-use crate::removal::{Cause, Removal};
-use crate::replica::Follower;
-use crate::step::Effect;
-use crate::types::{LogId, Millis};
+use kq_base::event::Level;
+use kq_base::monitoring::health::Problem;
+use kq_base::simulation::Flaw;
+use kq_base::types::{ErrorCode, LogId, Millis};
+use kq_log::removal::{Cause, Removal};
+use kq_log::{DirEpoch, Truncation};
+use kq_meta::{NO_LEADER, PartitionImage, directory};
+use kq_replica::Follower;
+use kq_step::Effect;
 use std::collections::BTreeMap;
 
 /// The time over which changes to the lists of outdated logs are collected for one write.

@@ -7,16 +7,15 @@ use super::state::Transition;
 use super::{HostedReplica, ReplicaManager, State, damage, mirrored, tiered};
 use crate::broker::context::{Cx, Event};
 use crate::broker::purgatory::PartitionStatus;
-use crate::config::remote::TopicRemoteSettings;
-use crate::error::ErrorCode;
-use crate::event::{LogName, Opened};
-use crate::meta::Image;
-use crate::meta::mirror::State as MirrorState;
-use crate::planted::Flaw;
-use crate::removal::{FormerReplica, Removal, Retention};
-use crate::replica::{Assignment, Durability, Follower, Leader, Moved};
-use crate::step::Effect;
-use crate::types::{Epoch, LogId, NodeId, Partition, TopicId};
+use kq_base::event::{LogName, Opened};
+use kq_base::simulation::Flaw;
+use kq_base::types::{Epoch, ErrorCode, LogId, NodeId, Partition, TopicId};
+use kq_config::remote::TopicRemoteSettings;
+use kq_log::removal::{FormerReplica, Removal, Retention};
+use kq_meta::Image;
+use kq_meta::mirror::State as MirrorState;
+use kq_replica::{Assignment, Durability, Follower, Leader, Moved};
+use kq_step::Effect;
 
 /// Whether this node leads a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

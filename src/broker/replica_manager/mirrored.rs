@@ -4,16 +4,15 @@ use super::append::append;
 use super::state::Transition;
 use super::{HostedReplica, Replicas, State};
 use crate::broker::context::Cx;
-use crate::error::ErrorCode;
-use crate::meta::Image;
-use crate::meta::mirror::State as MirrorState;
-use crate::planted::Flaw;
-use crate::record::compact::filler;
-use crate::record::producer::Producer;
-use crate::record::{BatchHeader, Marker};
-use crate::replica::{Accepted, Follower};
-use crate::step::Effect;
-use crate::types::{Epoch, LogId, Offset, PROMOTED_EPOCH, TopicId, changes_producers};
+use kq_base::record::compact::filler;
+use kq_base::record::producer::Producer;
+use kq_base::record::{BatchHeader, Marker};
+use kq_base::simulation::Flaw;
+use kq_base::types::{Epoch, ErrorCode, LogId, Offset, PROMOTED_EPOCH, TopicId, changes_producers};
+use kq_meta::Image;
+use kq_meta::mirror::State as MirrorState;
+use kq_replica::{Accepted, Follower};
+use kq_step::Effect;
 
 /// The most offsets that one empty batch spans.
 const FILLER_OFFSETS_MAX: Offset = 1 << 30;

@@ -58,23 +58,21 @@ pub(crate) mod transactions;
 mod truncation;
 mod writes;
 
-pub use append::{AppendInfo, BatchRejection, validation_rules};
-pub(crate) use delayed::delay_until_all;
-pub use delayed::{Reader, WaitFor};
+pub(crate) use append::{AppendInfo, BatchRejection, validation_rules};
+pub(crate) use delayed::{Reader, WaitFor, delay_until_all};
 pub(crate) use flow::{PassedGates, estimate_bytes};
 pub(crate) use follower::set_synced_by_all;
-pub use partition::HostedReplica;
-pub use rejected_sequences::{RejectedSequences, SequenceRange};
-pub use rejections::TopicRef;
-pub use replicas::Replicas;
-pub use state::State;
+pub(crate) use partition::HostedReplica;
+pub(crate) use rejected_sequences::{RejectedSequences, SequenceRange};
+pub(crate) use rejections::TopicRef;
+pub(crate) use replicas::Replicas;
+pub(crate) use state::State;
 pub(crate) use suspension::MetadataContact;
-pub use transactions::{TxnProducer, VerificationGuard};
+pub(crate) use transactions::{TxnProducer, VerificationGuard};
 pub(crate) use truncation::PendingRestart;
 pub(crate) use writes::AppendWait;
 
 use crate::broker::context::Cx;
-use crate::types::{LogId, Millis};
 use checkpoints::HighWatermarkCheckpoints;
 use cleanup::CleanupSchedule;
 use commit_sets::CommitSets;
@@ -83,6 +81,7 @@ use flush_timers::FlushTimers;
 use handover::Handovers;
 use isr::IsrProposals;
 use isr_self_removal::Resignations;
+use kq_base::types::{LogId, Millis};
 use log_dirs::LogDirs;
 use loss::Losses;
 use partition::partition_of;
@@ -96,7 +95,7 @@ use throttles::Throttles;
 use traffic::Traffic;
 
 #[derive(Debug, Default)]
-pub struct ReplicaManager {
+pub(crate) struct ReplicaManager {
     replicas: Replicas,
 
     // Recovery and the log directories.
@@ -146,7 +145,7 @@ pub(crate) struct PartsMut<'a> {
 }
 
 impl ReplicaManager {
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         let timers = [
             self.flush_timers.deadline(),
             self.cleanups.deadline(),
@@ -164,7 +163,7 @@ impl ReplicaManager {
     }
 
     /// Runs due timers.
-    pub fn tick(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn tick(&mut self, cx: &mut Cx<'_, '_>) {
         let now = cx.now;
         let is_due = |deadline: Option<Millis>| deadline.is_some_and(|at| at <= now);
         self.flush_timers.request_due(cx, &mut self.replicas);

@@ -7,19 +7,18 @@ use super::integrity::Integrity;
 use super::log_start::LogStarts;
 use super::tiered::RemoteState;
 use crate::broker::context::NodeState;
-use crate::config::TopicSettings;
-use crate::error::ErrorCode;
-use crate::event::LogName;
-use crate::log::{LogCheckpoint, LogConfig};
-use crate::meta::PartitionImage;
-use crate::replica::{Durability, Epochs, IsrChange, Leader, ReplicaView};
-use crate::step::Effect;
-use crate::types::{Epoch, Millis, Offset};
+use kq_base::event::LogName;
+use kq_base::types::{Epoch, ErrorCode, Millis, Offset};
+use kq_config::TopicSettings;
+use kq_log::{LogCheckpoint, LogConfig};
+use kq_meta::PartitionImage;
+use kq_replica::{Durability, Epochs, IsrChange, Leader, ReplicaView};
+use kq_step::Effect;
 use std::sync::Arc;
 
 /// A local replica of a partition.
 #[derive(Debug)]
-pub struct HostedReplica {
+pub(crate) struct HostedReplica {
     pub name: LogName,
     /// Storage completions with a different generation are stale.
     pub generation: u32,
@@ -51,7 +50,7 @@ pub struct HostedReplica {
     /// Fetched batches to append after a full truncation, and the leader epoch they arrived in.
     pub stash: Option<(Epoch, Vec<u8>)>,
     /// The state of the topic, while a mirror keeps it read-only.
-    pub(super) mirror_state: Option<crate::meta::mirror::State>,
+    pub(super) mirror_state: Option<kq_meta::mirror::State>,
     pub(crate) remote: RemoteState,
     /// The last leader epoch in which this node led, if it stopped cleanly without a successor, as it does when a whole
     /// cluster stops. Records up to that epoch may have been acknowledged although no other replica has them.
@@ -63,7 +62,7 @@ pub struct HostedReplica {
 
 impl HostedReplica {
     /// A partition whose log is yet to be opened.
-    pub fn new(name: LogName, generation: u32, settings: Arc<TopicSettings>, lead_after: Epoch) -> Self {
+    pub(crate) fn new(name: LogName, generation: u32, settings: Arc<TopicSettings>, lead_after: Epoch) -> Self {
         HostedReplica {
             name,
             generation,
@@ -117,7 +116,7 @@ impl HostedReplica {
     /// # Errors
     /// LEADER_NOT_AVAILABLE while the log is being opened, NOT_LEADER_OR_FOLLOWER for a follower, KAFKA_STORAGE_ERROR
     /// if it is offline.
-    pub fn leader(&self) -> Result<&Leader, ErrorCode> {
+    pub(crate) fn leader(&self) -> Result<&Leader, ErrorCode> {
         self.state.leader()
     }
 
@@ -125,7 +124,7 @@ impl HostedReplica {
     ///
     /// # Errors
     /// As [`HostedReplica::leader`].
-    pub fn leader_mut(&mut self) -> Result<&mut Leader, ErrorCode> {
+    pub(crate) fn leader_mut(&mut self) -> Result<&mut Leader, ErrorCode> {
         self.state.leader_mut()
     }
 
@@ -148,12 +147,12 @@ impl HostedReplica {
     }
 
     /// The last known high watermark.
-    pub fn known_high_watermark(&self) -> Offset {
+    pub(crate) fn known_high_watermark(&self) -> Offset {
         self.state.high_watermark().unwrap_or(self.high_watermark)
     }
 
     /// When the next time-based flush is due.
-    pub fn flush_deadline(&self) -> Option<Millis> {
+    pub(crate) fn flush_deadline(&self) -> Option<Millis> {
         self.state.flush_deadline()
     }
 
@@ -168,7 +167,7 @@ impl HostedReplica {
     }
 
     /// The durability that the topic's flush settings guarantee.
-    pub fn durability(&self) -> Durability {
+    pub(crate) fn durability(&self) -> Durability {
         let TopicSettings { flush_messages, flush_ms, compact, delete_retention_ms, .. } = *self.settings;
         // A tombstone must be on disk before it expires on the other replicas, from which it could then not be fetched again.
         let flush_ms = if compact { flush_ms.min(delete_retention_ms / 2) } else { flush_ms };

@@ -3,9 +3,9 @@
 use super::damage::{self, DamageUpdate};
 use super::{ReplicaManager, mirrored, tiered, truncation};
 use crate::broker::context::Cx;
-use crate::log::{LogSeed, Truncation};
-use crate::removal::{Cause, Removal};
-use crate::types::{LogId, NodeId, Offset};
+use kq_base::types::{LogId, NodeId, Offset};
+use kq_log::removal::{Cause, Removal};
+use kq_log::{LogSeed, Truncation};
 
 impl ReplicaManager {
     /// Call after a log is opened or its partition changes.

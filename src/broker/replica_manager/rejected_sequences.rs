@@ -6,9 +6,9 @@
 //! duplicates batches that a previous leader appended but did not acknowledge. So the batch right after a rejected one
 //! also gets a retriable error, and a gap is reported only when the producer is not about to fill it.
 
-use crate::record::BatchHeader;
-use crate::record::batch::add_sequence;
-use crate::types::{Partition, ProducerId, TopicId};
+use kq_base::record::BatchHeader;
+use kq_base::record::batch::add_sequence;
+use kq_base::types::{Partition, ProducerId, TopicId};
 use std::collections::BTreeSet;
 
 /// Minimum number of rejections remembered; the maximum is twice that. An entry matters only while the next batch is in
@@ -28,14 +28,14 @@ struct BatchKey {
 
 /// The sequence range of an idempotent producer's batch.
 #[derive(Clone, Copy, Debug)]
-pub struct SequenceRange {
+pub(crate) struct SequenceRange {
     start: BatchKey,
     next_sequence: i32,
 }
 
 impl SequenceRange {
     /// `None` if the bytes are not a batch or have no producer id. `topic` is `None` if it is unknown here.
-    pub fn of(topic: Option<TopicId>, partition: Partition, batch: &[u8]) -> Option<SequenceRange> {
+    pub(crate) fn of(topic: Option<TopicId>, partition: Partition, batch: &[u8]) -> Option<SequenceRange> {
         let header = BatchHeader::peek(batch).ok().filter(BatchHeader::has_producer)?;
         let at = BatchKey {
             producer: header.producer_id,
@@ -50,14 +50,14 @@ impl SequenceRange {
 
 /// The keys of the batches that directly follow rejected ones.
 #[derive(Debug, Default)]
-pub struct RejectedSequences {
+pub(crate) struct RejectedSequences {
     recent: BTreeSet<BatchKey>,
     older: BTreeSet<BatchKey>,
 }
 
 impl RejectedSequences {
     /// Records a batch that was rejected with a retriable error.
-    pub fn record(&mut self, refused: SequenceRange) {
+    pub(crate) fn record(&mut self, refused: SequenceRange) {
         if self.recent.len() == REJECTIONS_MAX {
             self.older = std::mem::take(&mut self.recent);
         }
@@ -66,7 +66,7 @@ impl RejectedSequences {
 
     /// Whether this batch directly follows a rejected one. True once per rejection: if its retry is still out of
     /// sequence, the gap is real and the producer must be informed.
-    pub fn take_if_follows_rejected(&mut self, batch: SequenceRange) -> bool {
+    pub(crate) fn take_if_follows_rejected(&mut self, batch: SequenceRange) -> bool {
         let keys = [batch.start, BatchKey { topic: TopicId::ZERO, ..batch.start }];
         keys.iter().any(|key| self.recent.remove(key) || self.older.remove(key))
     }
@@ -75,9 +75,9 @@ impl RejectedSequences {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::{Builder, Codec};
+    use kq_base::record::{Builder, Codec};
 
-    const TOPIC: Option<TopicId> = Some(crate::types::Uuid([1; 16]));
+    const TOPIC: Option<TopicId> = Some(kq_base::types::Uuid([1; 16]));
 
     /// A batch of two records.
     fn batch(topic: Option<TopicId>, producer: ProducerId, sequence: i32) -> SequenceRange {
@@ -91,7 +91,7 @@ mod tests {
     fn only_the_batch_after_a_rejected_one_matches_and_only_once() {
         let mut gaps = RejectedSequences::default();
         gaps.record(batch(TOPIC, 7, i32::MAX - 1));
-        let other_topic = Some(crate::types::Uuid([2; 16]));
+        let other_topic = Some(kq_base::types::Uuid([2; 16]));
         for other in [batch(TOPIC, 7, i32::MAX - 1), batch(TOPIC, 7, 2), batch(TOPIC, 8, 0), batch(other_topic, 7, 0)] {
             assert!(!gaps.take_if_follows_rejected(other), "{other:?}");
         }

@@ -6,11 +6,10 @@
 
 use super::first_batches::IN_FLIGHT_WINDOW_MS;
 use super::{BatchRejection, RejectedSequences, SequenceRange};
-use crate::error::ErrorCode;
-use crate::event::LogName;
-use crate::record::BatchHeader;
-use crate::record::producer::Producers;
-use crate::types::{Millis, Partition, TopicId};
+use kq_base::event::LogName;
+use kq_base::record::BatchHeader;
+use kq_base::record::producer::Producers;
+use kq_base::types::{ErrorCode, Millis, Partition, TopicId};
 use std::collections::VecDeque;
 
 /// Maximum number of batches remembered. The oldest are evicted first.
@@ -20,7 +19,7 @@ const NAME_BYTES_MAX: usize = 249;
 
 /// How a Produce request identifies a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum TopicRef {
+pub(crate) enum TopicRef {
     /// By name, up to v12.
     Name(String),
     /// By id, from v13.

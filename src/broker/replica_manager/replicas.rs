@@ -7,14 +7,13 @@
 use super::state::Transition;
 use super::{HostedReplica, State};
 use crate::broker::context::{Cx, Event, NodeState};
-use crate::collections::SmallMap;
-use crate::error::ErrorCode;
-use crate::event::{Level, StorageError};
-use crate::record::producer::Producers;
-use crate::removal::LogStart;
-use crate::replica::{Leader, ReplicaView};
-use crate::step::Effect;
-use crate::types::{Epoch, LogId, Millis, NodeId, Partition, TopicId};
+use kq_base::collections::SmallMap;
+use kq_base::event::{Level, StorageError};
+use kq_base::record::producer::Producers;
+use kq_base::types::{Epoch, ErrorCode, LogId, Millis, NodeId, Partition, TopicId};
+use kq_log::removal::LogStart;
+use kq_replica::{Leader, ReplicaView};
+use kq_step::Effect;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +26,7 @@ pub(super) enum Role {
 }
 
 #[derive(Debug)]
-pub struct Replicas {
+pub(crate) struct Replicas {
     /// Indexed by [`LogId`]. The first entry is reserved for the metadata log.
     slots: Vec<Option<Box<HostedReplica>>>,
     /// Logs by topic and partition; `None` if this node has no replica.
@@ -64,16 +63,16 @@ impl Default for Replicas {
 impl Replicas {
     /// The log of a partition, if this node has a replica.
     #[inline]
-    pub fn find(&self, topic: TopicId, partition: Partition) -> Option<LogId> {
+    pub(crate) fn find(&self, topic: TopicId, partition: Partition) -> Option<LogId> {
         *self.by_topic.get(&topic)?.get(usize::try_from(partition).ok()?)?
     }
 
     #[inline]
-    pub fn hosted(&self, log: LogId) -> Option<&HostedReplica> {
+    pub(crate) fn hosted(&self, log: LogId) -> Option<&HostedReplica> {
         self.slots.get(log.0 as usize)?.as_deref()
     }
 
-    pub fn all_hosted(&self) -> impl DoubleEndedIterator<Item = (LogId, &HostedReplica)> {
+    pub(crate) fn all_hosted(&self) -> impl DoubleEndedIterator<Item = (LogId, &HostedReplica)> {
         self.slots.iter().enumerate().filter_map(|(index, slot)| Some((LogId(index as u32), slot.as_deref()?)))
     }
 
@@ -81,7 +80,7 @@ impl Replicas {
     ///
     /// # Errors
     /// The error code for the client.
-    pub fn leader_at(&self, log: LogId, current_epoch: Epoch) -> Result<&Leader, ErrorCode> {
+    pub(crate) fn leader_at(&self, log: LogId, current_epoch: Epoch) -> Result<&Leader, ErrorCode> {
         let leader = self.hosted(log).ok_or(ErrorCode::UnknownTopicOrPartition)?.leader()?;
         match current_epoch {
             -1 => Ok(leader),
@@ -96,7 +95,12 @@ impl Replicas {
     ///
     /// # Errors
     /// The error code for the client.
-    pub fn replica_at(&self, node: NodeId, log: LogId, current_epoch: Epoch) -> Result<ReplicaView<'_>, ErrorCode> {
+    pub(crate) fn replica_at(
+        &self,
+        node: NodeId,
+        log: LogId,
+        current_epoch: Epoch,
+    ) -> Result<ReplicaView<'_>, ErrorCode> {
         let hosted = self.hosted(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         match &hosted.state {
             State::Following(_) if hosted.integrity.loss().is_some() => Err(ErrorCode::NotLeaderOrFollower),
@@ -117,12 +121,12 @@ impl Replicas {
     }
 
     /// Whether this node leads the partition and its ISR has no other member.
-    pub fn is_only_in_sync_replica(&self, log: LogId) -> bool {
+    pub(crate) fn is_only_in_sync_replica(&self, log: LogId) -> bool {
         self.leader_at(log, -1).is_ok_and(|leader| leader.isr().len() == 1)
     }
 
     /// Whether any log is being opened, truncated or moved.
-    pub fn is_opening_logs(&self) -> bool {
+    pub(crate) fn is_opening_logs(&self) -> bool {
         // Logs open in order, so the search ends at once from this side.
         self.all_hosted().rev().any(|(_, hosted)| matches!(hosted.state, State::Opening))
     }
@@ -165,7 +169,7 @@ impl Replicas {
     }
 
     /// The logs that this node replicates from `leader`.
-    pub fn followed_from(&self, leader: NodeId) -> Option<&BTreeSet<LogId>> {
+    pub(crate) fn followed_from(&self, leader: NodeId) -> Option<&BTreeSet<LogId>> {
         self.followed.get(&leader)
     }
 

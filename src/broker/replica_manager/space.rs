@@ -5,15 +5,15 @@ use super::cleanup::{CleanupSchedule, request_cleanup};
 use super::partition::effective_min_isr;
 use super::{HostedReplica, Replicas, State, coordinator_logs};
 use crate::broker::context::{Cx, NodeState};
-use crate::collections::SmallMap;
-use crate::group::OFFSETS_TOPIC;
-use crate::health::DirHealth;
-use crate::meta::backup_state::ClusterKey;
-use crate::replica::FOLLOW_BACKOFF_MS;
-use crate::share::SHARE_STATE_TOPIC;
-use crate::step::Effect;
-use crate::txn::STATE_TOPIC;
-use crate::types::{LogId, Millis, Partition};
+use kq_base::collections::SmallMap;
+use kq_base::monitoring::health::DirHealth;
+use kq_base::types::{LogId, Millis, Partition};
+use kq_group::OFFSETS_TOPIC;
+use kq_meta::backup_state::ClusterKey;
+use kq_replica::FOLLOW_BACKOFF_MS;
+use kq_share::SHARE_STATE_TOPIC;
+use kq_step::Effect;
+use kq_txn::STATE_TOPIC;
 
 /// The number of logs that get a retention check with each report of a full directory.
 const CLEANUPS_PER_REPORT: usize = 100;

@@ -1,13 +1,12 @@
 //! [`State`]: whether a hosted partition's log is open, and its role.
 
-use crate::error::ErrorCode;
-use crate::event::StorageError;
-use crate::replica::{Follower, Leader};
-use crate::types::{Millis, Offset, ProducerId};
+use kq_base::event::StorageError;
+use kq_base::types::{ErrorCode, Millis, Offset, ProducerId};
+use kq_replica::{Follower, Leader};
 
 /// The state of a hosted partition.
 #[derive(Debug)]
-pub enum State {
+pub(crate) enum State {
     /// The log is being opened.
     Opening,
     /// This node is the leader.

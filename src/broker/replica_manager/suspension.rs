@@ -5,10 +5,9 @@ use super::partition::partition_of;
 use super::{HostedReplica, Replicas, State};
 use crate::broker::context::{Cx, Event};
 use crate::broker::fetch::{Fetch, contact_timeout_ms};
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::health::DirHealth;
-use crate::types::{LogId, Millis, NodeId, Offset};
+use kq_base::event::Level;
+use kq_base::monitoring::health::DirHealth;
+use kq_base::types::{ErrorCode, LogId, Millis, NodeId, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The reasons for which a replica refuses clients.

@@ -7,9 +7,9 @@
 use super::partition::partition_of;
 use super::{HostedReplica, Replicas, State};
 use crate::broker::context::Cx;
-use crate::pacing::RateLimiter;
-use crate::replica::FetchPartitionResponse;
-use crate::types::{LogId, Millis, NodeId, Offset};
+use kq_base::limits::RateLimiter;
+use kq_base::types::{LogId, Millis, NodeId, Offset};
+use kq_replica::FetchPartitionResponse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -43,7 +43,7 @@ impl HealingThrottle {
 
 impl Throttles {
     /// When a throttled replica may fetch again, and how many bytes at once.
-    pub fn fetch_quota(&self, cx: &Cx<'_, '_>, hosted: &HostedReplica) -> Option<(Millis, u32)> {
+    pub(crate) fn fetch_quota(&self, cx: &Cx<'_, '_>, hosted: &HostedReplica) -> Option<(Millis, u32)> {
         let mut quota = None;
         if is_follower_throttled(cx, hosted) {
             quota = Some((self.follower.free_at(cx.now), cx.settings.cluster.replica.follower_throttled_rate));

@@ -6,14 +6,14 @@
 use super::state::Transition;
 use super::{HostedReplica, Replicas, State, log_start, truncation};
 use crate::broker::context::{Cx, Event};
-use crate::config::remote::TopicRemoteSettings;
-use crate::log::{LogSeed, Truncation};
-use crate::meta::mirror::State as MirrorState;
-use crate::planted::Flaw;
-use crate::remote::Manifest;
-use crate::removal::{Cause, Removal, Retention, Trim};
-use crate::step::Effect;
-use crate::types::{Epoch, LogId};
+use kq_base::simulation::Flaw;
+use kq_base::types::{Epoch, LogId};
+use kq_config::remote::TopicRemoteSettings;
+use kq_log::removal::{Cause, Removal, Retention, Trim};
+use kq_log::{LogSeed, Truncation};
+use kq_meta::mirror::State as MirrorState;
+use kq_remote::Manifest;
+use kq_step::Effect;
 use std::sync::Arc;
 
 /// A replica's state with regard to the remote store.

@@ -1,7 +1,7 @@
 //! [`Traffic`]: counts the bytes and records that the local replicas receive and send.
 
-use crate::replica::Accepted;
-use crate::types::TopicId;
+use kq_base::types::TopicId;
+use kq_replica::Accepted;
 use std::collections::BTreeMap;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -54,17 +54,17 @@ impl Traffic {
     }
 
     /// `None` if this process has never had a replica of the topic.
-    pub fn of_topic(&self, topic: TopicId) -> Option<TopicTraffic> {
+    pub(crate) fn of_topic(&self, topic: TopicId) -> Option<TopicTraffic> {
         self.topics.get(&topic).copied()
     }
 
     /// The record bytes that all replicas have received, and those that they have sent.
-    pub fn network_bytes(&self) -> (u64, u64) {
+    pub(crate) fn network_bytes(&self) -> (u64, u64) {
         (self.produced_bytes + self.replication_bytes_in, self.consumed_bytes + self.replication_bytes_out)
     }
 
     /// Record bytes fetched from leaders, and sent to followers.
-    pub fn replication_bytes(&self) -> (u64, u64) {
+    pub(crate) fn replication_bytes(&self) -> (u64, u64) {
         (self.replication_bytes_in, self.replication_bytes_out)
     }
 }

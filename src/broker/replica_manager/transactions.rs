@@ -8,17 +8,16 @@ use super::Replicas;
 use crate::broker::TxnCoordinator;
 use crate::broker::backup::is_being_restored;
 use crate::broker::context::Cx;
-use crate::error::ErrorCode;
-use crate::planted::Flaw;
-use crate::record::producer::SequenceCheck;
-use crate::record::{BatchHeader, Marker};
-use crate::replica::Leader;
-use crate::txn::Protocol;
-use crate::types::{Epoch, LogId, Offset, ProducerId};
+use kq_base::record::producer::SequenceCheck;
+use kq_base::record::{BatchHeader, Marker};
+use kq_base::simulation::Flaw;
+use kq_base::types::{Epoch, ErrorCode, LogId, Offset, ProducerId};
+use kq_replica::Leader;
+use kq_txn::Protocol;
 
 /// The state of a log when its leader asked the coordinator.
 #[derive(Clone, Copy, Debug)]
-pub struct VerificationGuard {
+pub(crate) struct VerificationGuard {
     generation: u32,
     leader_epoch: Epoch,
     end: Offset,
@@ -28,7 +27,7 @@ pub struct VerificationGuard {
 
 /// A producer that writes in a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TxnProducer {
+pub(crate) struct TxnProducer {
     pub id: ProducerId,
     pub epoch: i16,
     pub protocol: Protocol,

@@ -3,14 +3,13 @@
 use super::state::Transition;
 use super::{HostedReplica, Replicas, State};
 use crate::broker::context::Cx;
-use crate::change_log::Change;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::log::{LogSeed, Truncation};
-use crate::record::producer::Producers;
-use crate::removal::{IncompleteLeader, Removal, ReplicaHistory, Tail};
-use crate::step::Effect;
-use crate::types::{Epoch, LogId, NodeId, Offset};
+use kq_base::event::Level;
+use kq_base::monitoring::change_log::Change;
+use kq_base::record::producer::Producers;
+use kq_base::types::{Epoch, ErrorCode, LogId, NodeId, Offset};
+use kq_log::removal::{IncompleteLeader, Removal, ReplicaHistory, Tail};
+use kq_log::{LogSeed, Truncation};
+use kq_step::Effect;
 
 /// A follower that starts again at `start`, once its leader has sent the producers of the earlier records. As a leader, it
 /// would otherwise append a retry of one of them as a new record.
@@ -158,7 +157,7 @@ pub(super) fn close_follower(cx: &Cx<'_, '_>, replicas: &mut Replicas, log: LogI
         Truncation::All(at) if hosted.integrity.is_emptied() => (start, at, "it is damaged, and is copied again"),
         Truncation::All(at) => (start, at, "it is outside the leader's log, so all of it is discarded"),
     };
-    let is_reversed = hosted.mirror_state == Some(crate::meta::mirror::State::Truncating);
+    let is_reversed = hosted.mirror_state == Some(kq_meta::mirror::State::Truncating);
     let reason = if is_reversed { "its mirror is reversed" } else { reason };
     // The leader lacks committed records that it has not deleted only after an unclean election.
     let level = if to < high_watermark && end > start && !is_reversed { Level::Warn } else { Level::Info };

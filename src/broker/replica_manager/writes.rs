@@ -1,7 +1,7 @@
 //! Writes to a local leader: [`mod@append`] checks a batch and assigns its offsets, and the other parts then count it.
 //!
 //! A producer's request may have to wait before that: during a [handover](super::handover), and if it would exceed a window
-//! or a pace of the [flow control](crate::flow).
+//! or a pace of the [flow control](kq_flow).
 
 use super::append::{self, AcceptedBatch, Unwritable};
 use super::flow::Gate;
@@ -9,12 +9,11 @@ use super::transactions::{self, MarkerAction};
 use super::{AppendInfo, BatchRejection, ReplicaManager, mirrored};
 use crate::broker::context::{Cx, NodeState};
 use crate::broker::purgatory::{Callback, PartitionStatus, Waiting};
-use crate::error::ErrorCode;
-use crate::record::inspect::ValidationResult;
-use crate::record::{BatchHeader, Marker, ValidationSummary};
-use crate::replica::Accepted;
-use crate::txn::Protocol;
-use crate::types::{LogId, Millis, Offset, Partition};
+use kq_base::record::inspect::ValidationResult;
+use kq_base::record::{BatchHeader, Marker, ValidationSummary};
+use kq_base::types::{ErrorCode, LogId, Millis, Offset, Partition};
+use kq_replica::Accepted;
+use kq_txn::Protocol;
 use std::borrow::Cow;
 
 /// What a request waits for before it is appended.

@@ -2,10 +2,10 @@
 
 use super::audit::Quoted;
 use crate::broker::context::NodeState;
-use crate::meta::Image;
-use crate::security::acl::{CLUSTER_NAME, Operation, ResourceKind};
-use crate::security::authorizer::Decision;
-use crate::security::principal::Principal;
+use kq_meta::Image;
+use kq_security::acl::{CLUSTER_NAME, Operation, ResourceKind};
+use kq_security::authorizer::Decision;
+use kq_security::principal::Principal;
 use std::cell::Cell;
 
 /// The client on whose behalf a request is handled.
@@ -26,38 +26,38 @@ pub(crate) struct Access<'a> {
 }
 
 impl<'a> Access<'a> {
-    pub fn new(state: &'a NodeState, caller: &'a Caller) -> Self {
+    pub(crate) fn new(state: &'a NodeState, caller: &'a Caller) -> Self {
         Access { state, caller, request: None, denials: Cell::new(0) }
     }
 
     /// Names the request that is being authorized.
-    pub fn for_request(self, api: &'static str, listener: usize) -> Self {
+    pub(crate) fn for_request(self, api: &'static str, listener: usize) -> Self {
         Access { request: Some((api, listener)), ..self }
     }
 
-    pub fn principal(&self) -> &'a Principal {
+    pub(crate) fn principal(&self) -> &'a Principal {
         &self.caller.principal
     }
 
-    pub fn image(&self) -> &'a Image {
+    pub(crate) fn image(&self) -> &'a Image {
         &self.state.image
     }
 
     /// Whether the request named by [`Access::for_request`] arrived on a controller listener.
-    pub fn is_on_controller_listener(&self) -> bool {
+    pub(crate) fn is_on_controller_listener(&self) -> bool {
         self.request.is_some_and(|(_, listener)| self.state.settings.is_controller_listener(listener))
     }
 
     /// Whether decisions for this caller are final. Until the ACLs are loaded, that holds only for super users, and
     /// everyone else is denied.
-    pub fn can_decide(&self) -> bool {
+    pub(crate) fn can_decide(&self) -> bool {
         let authorizer = self.state.settings.security.authorizer.as_ref();
         self.state.are_acls_loaded
             || authorizer.is_none_or(|settings| settings.super_users.contains(self.caller.principal.as_str()))
     }
 
     /// Whether the operation is allowed. A denial is written to the audit log.
-    pub fn allows(&self, operation: Operation, kind: ResourceKind, name: &str) -> bool {
+    pub(crate) fn allows(&self, operation: Operation, kind: ResourceKind, name: &str) -> bool {
         let is_allowed = self.permits(operation, kind, name);
         if !is_allowed {
             self.record_denial(operation, kind, name);
@@ -66,7 +66,7 @@ impl<'a> Access<'a> {
     }
 
     /// As [`Access::allows`], without the audit log: for filters, and for the first of two alternative rights.
-    pub fn permits(&self, operation: Operation, kind: ResourceKind, name: &str) -> bool {
+    pub(crate) fn permits(&self, operation: Operation, kind: ResourceKind, name: &str) -> bool {
         let Some(settings) = &self.state.settings.security.authorizer else { return true };
         if !self.can_decide() {
             return false;
@@ -88,16 +88,16 @@ impl<'a> Access<'a> {
         decision.is_allowed()
     }
 
-    pub fn allows_cluster(&self, operation: Operation) -> bool {
+    pub(crate) fn allows_cluster(&self, operation: Operation) -> bool {
         self.allows(operation, ResourceKind::Cluster, CLUSTER_NAME)
     }
 
-    pub fn permits_cluster(&self, operation: Operation) -> bool {
+    pub(crate) fn permits_cluster(&self, operation: Operation) -> bool {
         self.permits(operation, ResourceKind::Cluster, CLUSTER_NAME)
     }
 
     /// Whether the operation is allowed on at least one resource of this kind. A denial is written to the audit log.
-    pub fn allows_any(&self, operation: Operation, kind: ResourceKind) -> bool {
+    pub(crate) fn allows_any(&self, operation: Operation, kind: ResourceKind) -> bool {
         let Some(settings) = &self.state.settings.security.authorizer else { return true };
         let Caller { principal, host } = self.caller;
         let is_allowed = self.can_decide()
@@ -109,17 +109,17 @@ impl<'a> Access<'a> {
     }
 
     /// The allowed operations on a resource, as a bit set by operation code (KIP-430).
-    pub fn operations(&self, kind: ResourceKind, name: &str) -> i32 {
+    pub(crate) fn operations(&self, kind: ResourceKind, name: &str) -> i32 {
         let allowed = kind.operations().iter().filter(|operation| self.permits(**operation, kind, name));
         allowed.fold(0, |bits, operation| bits | (1 << operation.code()))
     }
 
-    pub fn has_denied(&self) -> bool {
+    pub(crate) fn has_denied(&self) -> bool {
         self.denials.get() > 0
     }
 
     /// Writes an admin change to the audit log, with the number of denials so far.
-    pub fn record_change(&self, change: &str) {
+    pub(crate) fn record_change(&self, change: &str) {
         let line = || format!("audit: change {} denials={} {change}", self.origin(), self.denials.get());
         self.state.audit.borrow_mut().changes.record(self.state.now, line);
     }

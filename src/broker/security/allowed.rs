@@ -2,7 +2,7 @@
 //! ACLs costs about a tenth of a small produce request.
 
 use super::Caller;
-use crate::security::acl::{Operation, ResourceKind};
+use kq_security::acl::{Operation, ResourceKind};
 
 /// Number of entries. Each has one possible slot, and replaces the entry that was there.
 const SLOTS: usize = 1_024;
@@ -25,7 +25,7 @@ pub(crate) struct AllowedCache {
 }
 
 impl AllowedCache {
-    pub fn contains(&self, caller: &Caller, operation: Operation, kind: ResourceKind, name: &str) -> bool {
+    pub(crate) fn contains(&self, caller: &Caller, operation: Operation, kind: ResourceKind, name: &str) -> bool {
         self.slots.get(slot(caller, operation, name)).and_then(Option::as_ref).is_some_and(|entry| {
             (entry.operation, entry.kind) == (operation, kind)
                 && entry.name == name
@@ -34,7 +34,7 @@ impl AllowedCache {
         })
     }
 
-    pub fn insert(&mut self, caller: &Caller, operation: Operation, kind: ResourceKind, name: &str) {
+    pub(crate) fn insert(&mut self, caller: &Caller, operation: Operation, kind: ResourceKind, name: &str) {
         if name.len() + caller.principal.as_str().len() <= TEXT_BYTES_MAX {
             self.slots.resize_with(SLOTS, || None);
             let entry = Entry { caller: caller.clone(), operation, kind, name: name.to_owned() };
@@ -42,7 +42,7 @@ impl AllowedCache {
         }
     }
 
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.slots.clear();
     }
 }
@@ -56,7 +56,7 @@ fn slot(caller: &Caller, operation: Operation, name: &str) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::security::principal::Principal;
+    use kq_security::principal::Principal;
 
     #[test]
     fn only_the_same_request_is_found() {

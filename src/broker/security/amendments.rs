@@ -2,9 +2,9 @@
 
 use super::{Access, Caller};
 use crate::broker::context::NodeState;
-use crate::step::Effect;
-use crate::types::ConnId;
-use crate::wire::{Chunk, WireError};
+use kq_base::types::ConnId;
+use kq_base::wire::{Chunk, WireError};
+use kq_step::Effect;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -21,7 +21,7 @@ type Rewrite = Box<dyn FnOnce(&Access<'_>, i16, &[u8]) -> Result<Vec<Chunk>, Wir
 pub(crate) struct Amendment(Rewrite);
 
 impl Amendment {
-    pub fn new(
+    pub(crate) fn new(
         rewrite: impl FnOnce(&Access<'_>, i16, &[u8]) -> Result<Vec<Chunk>, WireError> + Send + 'static,
     ) -> Self {
         Amendment(Box::new(rewrite))
@@ -70,7 +70,7 @@ pub(crate) struct Amendments {
 impl Amendments {
     /// # Errors
     /// The connection has too many pending amendments. The request must not be handled.
-    pub fn insert(&mut self, conn: ConnId, slot: u64, amendment: PendingAmendment) -> Result<(), String> {
+    pub(crate) fn insert(&mut self, conn: ConnId, slot: u64, amendment: PendingAmendment) -> Result<(), String> {
         let earlier = self.pending.range((conn, 0)..=(conn, u64::MAX));
         let bytes: usize = earlier.map(|(_, pending)| pending.request_bytes.max(REQUEST_BYTES_MIN)).sum();
         if bytes >= CONNECTION_BYTES_MAX {
@@ -90,7 +90,7 @@ impl Amendments {
 
     /// Amends the responses in `effects`. One that cannot be amended is not sent, and its connection is closed.
     #[inline]
-    pub fn apply(&mut self, state: &NodeState, effects: &mut [Effect<'_>]) {
+    pub(crate) fn apply(&mut self, state: &NodeState, effects: &mut [Effect<'_>]) {
         if self.pending.is_empty() {
             return;
         }
@@ -109,7 +109,7 @@ impl Amendments {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::security::principal::Principal;
+    use kq_security::principal::Principal;
 
     #[test]
     fn a_connection_has_a_limited_number_of_amendments_until_it_closes() {

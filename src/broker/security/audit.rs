@@ -1,10 +1,10 @@
 //! The audit log: failed logins, denials and admin changes, as log messages that start with `audit: `. Each kind has
 //! its own rate limit, so that a client cannot hide one by causing another.
 
-use crate::event::Level;
-use crate::log_message::shorten;
-use crate::step::Effect;
-use crate::types::Millis;
+use kq_base::event::Level;
+use kq_base::monitoring::log_message::shorten;
+use kq_base::types::Millis;
+use kq_step::Effect;
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -49,11 +49,19 @@ impl Default for AuditLog {
 
 impl AuditLog {
     /// The numbers of failed logins and of denials since startup, including suppressed ones.
-    pub fn failure_counts(&self) -> (u64, u64) {
+    pub(crate) fn failure_counts(&self) -> (u64, u64) {
         (self.logins.total, self.denials.total)
     }
 
-    pub fn record_failed_login(&mut self, now: Millis, user: &str, host: &str, listener: &str, how: &str, why: &str) {
+    pub(crate) fn record_failed_login(
+        &mut self,
+        now: Millis,
+        user: &str,
+        host: &str,
+        listener: &str,
+        how: &str,
+        why: &str,
+    ) {
         let user = Quoted(user);
         let how = Quoted(how);
         let why = Quoted(why);
@@ -63,11 +71,11 @@ impl AuditLog {
     }
 
     /// When the count of suppressed entries is due.
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         [&self.logins, &self.denials, &self.changes].into_iter().filter_map(Entries::deadline).min()
     }
 
-    pub fn flush(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
+    pub(crate) fn flush(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         self.logins.flush(now, out);
         self.denials.flush(now, out);
         self.changes.flush(now, out);
@@ -103,7 +111,7 @@ impl Entries {
         }
     }
 
-    pub fn record(&mut self, now: Millis, line: impl FnOnce() -> String) {
+    pub(crate) fn record(&mut self, now: Millis, line: impl FnOnce() -> String) {
         self.total += 1;
         if self.window_end <= now {
             self.end_window();

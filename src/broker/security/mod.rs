@@ -17,12 +17,12 @@ pub(crate) use sessions::Sessions;
 
 use super::context::NodeState;
 use super::{Connections, MetadataLog, ReplyTo, Status};
-use crate::collections::SmallMap;
-use crate::config::BrokerSettings;
-use crate::event::{Level, Peer};
-use crate::step::{Channel, Effect};
-use crate::types::{ConnId, Millis, NodeId};
 use amendments::Amendments;
+use kq_base::collections::SmallMap;
+use kq_base::event::{Level, Peer};
+use kq_base::types::{ConnId, Millis, NodeId};
+use kq_config::BrokerSettings;
+use kq_step::{Channel, Effect};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The host of a forwarded request whose client's address is not known. Only ACLs for the host `*` match it.
@@ -69,7 +69,7 @@ pub(crate) struct Security {
 }
 
 impl Security {
-    pub fn new(settings: &BrokerSettings, seed: [u64; 2]) -> Self {
+    pub(crate) fn new(settings: &BrokerSettings, seed: [u64; 2]) -> Self {
         let security = &settings.security;
         let authenticates = security.listeners.iter().any(|listener| listener.tls.is_some() || listener.sasl.is_some());
         Security {
@@ -87,12 +87,12 @@ impl Security {
     }
 
     /// Whether the node has an authorizer, or a listener with TLS or SASL.
-    pub fn is_enabled(&self) -> bool {
+    pub(crate) fn is_enabled(&self) -> bool {
         self.is_enabled
     }
 
     /// The client that a request is from. For a forwarded request that is not the owner of the connection.
-    pub fn caller(&self, conn: ConnId, slot: u64, peer: &Peer) -> Caller {
+    pub(crate) fn caller(&self, conn: ConnId, slot: u64, peer: &Peer) -> Caller {
         match self.forwarded(conn, slot).map(|forwarded| &forwarded.origin) {
             Some(Origin::Client(client)) => client.clone(),
             Some(Origin::Node) | None => {
@@ -101,38 +101,38 @@ impl Security {
         }
     }
 
-    pub fn forwarded(&self, conn: ConnId, slot: u64) -> Option<&Forwarded> {
+    pub(crate) fn forwarded(&self, conn: ConnId, slot: u64) -> Option<&Forwarded> {
         self.forwarded.get(&(conn, slot))
     }
 
-    pub fn has_forwarded(&self) -> bool {
+    pub(crate) fn has_forwarded(&self) -> bool {
         !self.forwarded.is_empty()
     }
 
-    pub fn insert_forwarded(&mut self, conn: ConnId, slot: u64, forwarded: Forwarded) {
+    pub(crate) fn insert_forwarded(&mut self, conn: ConnId, slot: u64, forwarded: Forwarded) {
         self.forwarded.insert((conn, slot), forwarded);
     }
 
-    pub fn take_forwarded(&mut self, conn: ConnId, slot: u64) -> Option<Forwarded> {
+    pub(crate) fn take_forwarded(&mut self, conn: ConnId, slot: u64) -> Option<Forwarded> {
         self.forwarded.remove(&(conn, slot))
     }
 
     /// Marks a connection as a client's. Clients are recognized by ApiVersions, which nodes never send.
-    pub fn mark_client(&mut self, conn: ConnId) {
+    pub(crate) fn mark_client(&mut self, conn: ConnId) {
         self.clients.insert(conn);
     }
 
-    pub fn is_client(&self, conn: ConnId) -> bool {
+    pub(crate) fn is_client(&self, conn: ConnId) -> bool {
         self.clients.contains(&conn)
     }
 
     /// Whether a connection has closed while one of its requests was waiting to be dispatched again.
-    pub fn is_closed(&self, conn: ConnId) -> bool {
+    pub(crate) fn is_closed(&self, conn: ConnId) -> bool {
         self.closed.contains(&conn)
     }
 
     /// Whether the request has been dispatched before. It is authorized again, so its amendment is dropped.
-    pub fn take_redispatch(&mut self, conn: ConnId, slot: u64) -> bool {
+    pub(crate) fn take_redispatch(&mut self, conn: ConnId, slot: u64) -> bool {
         self.amendments.remove(conn, slot);
         self.redispatched.remove(&(conn, slot))
     }
@@ -146,7 +146,7 @@ impl Security {
     }
 
     /// Notes the requests that a step has dispatched again, and drops the closed connections that have none left.
-    pub fn finish_step(&mut self, connections: &Connections, effects: &[Effect<'_>]) {
+    pub(crate) fn finish_step(&mut self, connections: &Connections, effects: &[Effect<'_>]) {
         for effect in effects {
             if let Effect::Redispatch { conn, slot, .. } = effect {
                 self.redispatched.insert((*conn, *slot));
@@ -172,7 +172,7 @@ impl Security {
     }
 
     /// Whether the image has caught up with the cluster's ACLs. Called until it returns true.
-    pub fn has_loaded_acls(&mut self, state: &NodeState, status: Status, metadata: &MetadataLog) -> bool {
+    pub(crate) fn has_loaded_acls(&mut self, state: &NodeState, status: Status, metadata: &MetadataLog) -> bool {
         if metadata.is_controller_active() {
             return true;
         }
@@ -193,7 +193,13 @@ impl Security {
     }
 
     /// Logs that another node has denied one of this node's requests, at a limited rate.
-    pub fn report_peer_denial(&mut self, now: Millis, node: NodeId, channel: Channel, out: &mut Vec<Effect<'_>>) {
+    pub(crate) fn report_peer_denial(
+        &mut self,
+        now: Millis,
+        node: NodeId,
+        channel: Channel,
+        out: &mut Vec<Effect<'_>>,
+    ) {
         let logged_at = self.peer_denials.get(&(node, channel));
         if logged_at.is_some_and(|at| now.saturating_sub(*at) < PEER_DENIAL_LOG_INTERVAL_MS) {
             return;

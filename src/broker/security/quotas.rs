@@ -1,9 +1,9 @@
 //! Quota usage on this node, and the requests in progress that are subject to a quota.
 
 use crate::broker::{NodeState, ReplyTo};
-use crate::security::quota::{QuotaWindow, SampledRate, Sensors, TokenBucket};
-use crate::security::quota_config::QuotaKind;
-use crate::types::{ConnId, Millis};
+use kq_base::types::{ConnId, Millis};
+use kq_security::quota::{QuotaWindow, SampledRate, Sensors, TokenBucket};
+use kq_security::quota_config::QuotaKind;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -3,16 +3,16 @@
 use super::Quoted;
 use super::token_credentials::{TokenCredentials, valid_token};
 use crate::broker::NodeState;
-use crate::config::security::{Mechanism, SaslSettings};
-use crate::event::{CloseKind, Peer};
-use crate::security::principal::Principal;
-use crate::security::sasl::scram::ScramCredential;
-use crate::security::sasl::{
+use aws_lc_rs::hmac;
+use kq_base::event::{CloseKind, Peer};
+use kq_base::types::{ConnId, Millis};
+use kq_config::security::{Mechanism, SaslSettings};
+use kq_security::principal::Principal;
+use kq_security::sasl::scram::ScramCredential;
+use kq_security::sasl::{
     AcceptedTicket, Decoys, Entropy, Failure, GssAcceptor, Server, Step, TokenValidator, Users, ValidToken,
 };
-use crate::step::Effect;
-use crate::types::{ConnId, Millis};
-use aws_lc_rs::hmac;
+use kq_step::Effect;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -44,14 +44,14 @@ pub(crate) struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
-    pub fn listener_name(&self) -> &str {
+    pub(crate) fn listener_name(&self) -> &str {
         let settings = &self.state.settings;
         let mut listeners = settings.listeners.iter().chain(&settings.cluster.controller_listeners);
         listeners.nth(self.peer.listener).map_or("", |listener| listener.name.as_str())
     }
 
     /// Writes a failure to the audit log.
-    pub fn record_failure(&self, mechanism: &str, failure: &Failure) {
+    pub(crate) fn record_failure(&self, mechanism: &str, failure: &Failure) {
         let user = failure.user.as_deref().unwrap_or_default();
         let host = &self.peer.host;
         let mut audit = self.state.audit.borrow_mut();
@@ -167,7 +167,7 @@ pub(crate) struct Sessions {
 
 impl Sessions {
     /// Nonces derive from `seed` until [`Sessions::set_entropy`] is called.
-    pub fn new(seed: [u64; 2]) -> Self {
+    pub(crate) fn new(seed: [u64; 2]) -> Self {
         Sessions {
             by_conn: BTreeMap::new(),
             delayed_failures: BTreeMap::new(),
@@ -180,21 +180,21 @@ impl Sessions {
         }
     }
 
-    pub fn set_token_validator(&mut self, validator: Arc<dyn TokenValidator>) {
+    pub(crate) fn set_token_validator(&mut self, validator: Arc<dyn TokenValidator>) {
         self.validator = Some(validator);
     }
 
-    pub fn set_gss_acceptor(&mut self, acceptor: Arc<dyn GssAcceptor>) {
+    pub(crate) fn set_gss_acceptor(&mut self, acceptor: Arc<dyn GssAcceptor>) {
         self.acceptor = Some(acceptor);
     }
 
     /// Sets the key of the SCRAM nonces. The node's seed is too weak for that, because topic ids reveal it.
-    pub fn set_entropy(&mut self, entropy: [u8; 32]) {
+    pub(crate) fn set_entropy(&mut self, entropy: [u8; 32]) {
         self.entropy = Entropy::new(&entropy);
     }
 
     /// Sets the principal of a client certificate, before the connection's first frame. A SASL listener discards it.
-    pub fn set_certificate_principal(&mut self, conn: ConnId, principal: Principal) {
+    pub(crate) fn set_certificate_principal(&mut self, conn: ConnId, principal: Principal) {
         let session = self.by_conn.entry(conn).or_default();
         if matches!(session.phase, Phase::New) {
             session.principal = Some(principal);
@@ -202,49 +202,49 @@ impl Sessions {
     }
 
     /// Logs a connection in as the daemon's own, before its first frame.
-    pub fn trust(&mut self, conn: ConnId) {
+    pub(crate) fn trust(&mut self, conn: ConnId) {
         let session = Session { principal: Some(Principal::daemon()), phase: Phase::Active, ..Session::default() };
         self.by_conn.insert(conn, session);
     }
 
     /// The connection's principal, or `User:ANONYMOUS` if it has none.
-    pub fn principal(&self, conn: ConnId) -> &Principal {
+    pub(crate) fn principal(&self, conn: ConnId) -> &Principal {
         self.by_conn.get(&conn).and_then(|session| session.principal.as_ref()).unwrap_or(&self.anonymous)
     }
 
     /// Whether a SASL login has succeeded on the connection.
-    pub fn is_authenticated(&self, conn: ConnId) -> bool {
+    pub(crate) fn is_authenticated(&self, conn: ConnId) -> bool {
         self.login_mechanism(conn).is_some()
     }
 
     /// The mechanism with which a SASL login has succeeded on the connection.
-    pub fn login_mechanism(&self, conn: ConnId) -> Option<Mechanism> {
+    pub(crate) fn login_mechanism(&self, conn: ConnId) -> Option<Mechanism> {
         self.by_conn.get(&conn)?.mechanism
     }
 
     /// Whether the connection's last login was with a delegation token.
-    pub fn uses_delegation_token(&self, conn: ConnId) -> bool {
+    pub(crate) fn uses_delegation_token(&self, conn: ConnId) -> bool {
         self.by_conn.get(&conn).is_some_and(|session| matches!(session.credential, Credential::DelegationToken { .. }))
     }
 
     /// A random id for a delegation token.
-    pub fn new_token_id(&mut self) -> String {
+    pub(crate) fn new_token_id(&mut self) -> String {
         self.entropy.token_id()
     }
 
-    pub fn remove(&mut self, conn: ConnId) {
+    pub(crate) fn remove(&mut self, conn: ConnId) {
         if let Some(Session { phase: Phase::Closing { at: Some(at) }, .. }) = self.by_conn.remove(&conn) {
             self.delayed_failures.remove(&(at, conn));
         }
     }
 
     /// When the next delayed failure is due.
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.delayed_failures.first_key_value().map(|((at, _), _)| *at)
     }
 
     /// Answers the failed logins whose delay has passed, and closes their connections.
-    pub fn tick(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
+    pub(crate) fn tick(&mut self, now: Millis, out: &mut Vec<Effect<'_>>) {
         while let Some(entry) = self.delayed_failures.first_entry()
             && entry.key().0 <= now
         {
@@ -253,13 +253,13 @@ impl Sessions {
     }
 
     /// When [`Sessions::close_revoked`] is due without a change of the metadata.
-    pub fn revocation_deadline(&self) -> Option<Millis> {
+    pub(crate) fn revocation_deadline(&self) -> Option<Millis> {
         self.revocation_at
     }
 
     /// Closes the connections whose SCRAM user has no credential left, or whose delegation token is no longer valid. Kafka
     /// serves them until they log in again, which by default is never.
-    pub fn close_revoked(&mut self, state: &NodeState, out: &mut Vec<Effect<'_>>) {
+    pub(crate) fn close_revoked(&mut self, state: &NodeState, out: &mut Vec<Effect<'_>>) {
         let mut token_expiries: BTreeMap<&str, Option<Millis>> = BTreeMap::new();
         let mut revoked = Vec::new();
         let mut first_expiry: Option<Millis> = None;
@@ -288,7 +288,7 @@ impl Sessions {
     }
 
     /// Called for each new frame on a SASL listener.
-    pub fn expected_frame(&mut self, now: Millis, conn: ConnId) -> ExpectedFrame {
+    pub(crate) fn expected_frame(&mut self, now: Millis, conn: ConnId) -> ExpectedFrame {
         let session = self.by_conn.entry(conn).or_default();
         match session.phase {
             Phase::New => {
@@ -314,18 +314,18 @@ impl Sessions {
     }
 
     /// Records that ApiVersions has succeeded before the login.
-    pub fn on_api_versions(&mut self, conn: ConnId) {
+    pub(crate) fn on_api_versions(&mut self, conn: ConnId) {
         self.by_conn.entry(conn).or_default().phase = Phase::Negotiated;
     }
 
     /// The mechanisms that the connection may choose from. A re-authentication must keep that of the first login.
-    pub fn mechanisms(&self, attempt: Attempt<'_>) -> Vec<Mechanism> {
+    pub(crate) fn mechanisms(&self, attempt: Attempt<'_>) -> Vec<Mechanism> {
         let first = self.login_mechanism(attempt.conn);
         attempt.sasl.mechanisms.iter().copied().filter(|offered| first.is_none_or(|first| first == *offered)).collect()
     }
 
     /// Starts an exchange with one of [`Sessions::mechanisms`].
-    pub fn on_handshake(&mut self, attempt: Attempt<'_>, mechanism: Mechanism, is_bare: bool) {
+    pub(crate) fn on_handshake(&mut self, attempt: Attempt<'_>, mechanism: Mechanism, is_bare: bool) {
         let session = self.by_conn.entry(attempt.conn).or_default();
         session.reauthenticated_at = session.mechanism.is_some().then_some(attempt.state.now);
         session.phase = Phase::Exchange { server: Server::new(mechanism, &mut self.entropy), is_bare };
@@ -333,7 +333,7 @@ impl Sessions {
 
     /// Processes a token. Returns the server's token, and the session's lifetime or 0. After an error, which is the
     /// message for the client, the caller must call [`Sessions::close_after_delay`].
-    pub fn on_token(&mut self, attempt: Attempt<'_>, token: &[u8]) -> Result<(Vec<u8>, Millis), String> {
+    pub(crate) fn on_token(&mut self, attempt: Attempt<'_>, token: &[u8]) -> Result<(Vec<u8>, Millis), String> {
         let session = self.by_conn.entry(attempt.conn).or_default();
         let Phase::Exchange { server, is_bare } = std::mem::replace(&mut session.phase, Phase::Closing { at: None })
         else {
@@ -388,13 +388,13 @@ impl Sessions {
     }
 
     /// Stops serving a connection that the caller closes.
-    pub fn close(&mut self, conn: ConnId) {
+    pub(crate) fn close(&mut self, conn: ConnId) {
         self.by_conn.entry(conn).or_default().phase = Phase::Closing { at: None };
     }
 
     /// Stops serving a connection whose login has failed. The effects in `response` and the close follow after
     /// `connection.failed.authentication.delay.ms`, which slows down clients that retry.
-    pub fn close_after_delay(&mut self, attempt: Attempt<'_>, mut response: Vec<Effect<'static>>) {
+    pub(crate) fn close_after_delay(&mut self, attempt: Attempt<'_>, mut response: Vec<Effect<'static>>) {
         let Attempt { state, conn, .. } = attempt;
         let at = state.now.saturating_add(state.settings.security.failed_authentication_delay_ms.max(0));
         let reason = format!(

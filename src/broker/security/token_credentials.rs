@@ -4,11 +4,11 @@
 //! for each mechanism, however many logins are attempted.
 
 use crate::broker::NodeState;
-use crate::config::security::Mechanism;
-use crate::meta::delegation_token::{DelegationToken, TOKENS_MAX, Tokens, hmac_of};
-use crate::security::sasl::scram::{ITERATIONS_MIN, ScramCredential, salted_password};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use kq_config::security::Mechanism;
+use kq_meta::delegation_token::{DelegationToken, TOKENS_MAX, Tokens, hmac_of};
+use kq_security::sasl::scram::{ITERATIONS_MIN, ScramCredential, salted_password};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,13 @@ pub(super) struct TokenCredentials(RefCell<BTreeMap<(String, Mechanism), ScramCr
 
 impl TokenCredentials {
     /// `None` unless the token is valid. `salt` is used if the credential has to be derived.
-    pub fn get(&self, state: &NodeState, id: &str, mechanism: Mechanism, salt: &[u8]) -> Option<ScramCredential> {
+    pub(crate) fn get(
+        &self,
+        state: &NodeState,
+        id: &str,
+        mechanism: Mechanism,
+        salt: &[u8],
+    ) -> Option<ScramCredential> {
         let token = valid_token(state, id)?;
         let settings = state.settings.tokens.as_ref()?;
         let mut credentials = self.0.borrow_mut();

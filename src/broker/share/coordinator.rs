@@ -9,18 +9,17 @@ use crate::broker::coordinator::{
 use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, map};
 use crate::broker::replica_manager::log_start;
 use crate::broker::{Cx, ReplicaManager, Replicas, create_internal_topic};
-use crate::config::BrokerSettings;
-use crate::config::key::declared;
-use crate::error::ErrorCode;
-use crate::event::{Level, QueryResult};
-use crate::group::{Loaded, partition_of};
-use crate::meta::{self, FirstUse, Image, NewTopic, feature};
-use crate::record::{self, Codec, RecordError};
-use crate::removal::Trim;
-use crate::replica::ReplicaView;
-use crate::share::state::{self, coordinator_key, record::Record};
-use crate::share::{SHARE_STATE_TOPIC, ShareError, SharePartitionKey, StateCommand, StateRequest, StateResult};
-use crate::types::{LogId, Millis, NodeId, Offset, Partition, TopicId};
+use kq_base::event::{Level, QueryResult};
+use kq_base::record::{self, Codec, RecordError};
+use kq_base::types::{ErrorCode, LogId, Millis, NodeId, Offset, Partition, TopicId};
+use kq_config::{BrokerSettings, declared};
+use kq_group::{Loaded, partition_of};
+use kq_log::removal::Trim;
+use kq_meta::{FirstUse, Image, NewTopic, feature};
+use kq_replica::ReplicaView;
+use kq_share::state::record::Record;
+use kq_share::state::{self, coordinator_key};
+use kq_share::{SHARE_STATE_TOPIC, ShareError, SharePartitionKey, StateCommand, StateRequest, StateResult};
 use std::collections::BTreeMap;
 
 /// Maximum decoded size of a batch in the state log.
@@ -32,7 +31,7 @@ type Prepared = Result<(), ShareError>;
 
 /// What the coordinator releases once its records are committed.
 #[derive(Debug)]
-pub enum StateReply {
+pub(crate) enum StateReply {
     Command(StateResult),
     /// No record of the log below the offset is needed.
     Redundant(LogId, Offset),
@@ -82,12 +81,12 @@ impl Shard for state::Shard {
     }
 
     fn summary(&self) -> Option<String> {
-        let count = self.len();
+        let count = self.partition_count();
         (count > 0).then(|| format!("{count} share-partitions"))
     }
 
     fn memory_bytes(&self) -> usize {
-        self.len() * SHARE_PARTITION_BYTES
+        self.partition_count() * SHARE_PARTITION_BYTES
     }
 
     fn deadline(&self) -> Option<Millis> {
@@ -136,7 +135,7 @@ impl Pass {
 }
 
 #[derive(Debug, Default)]
-pub struct ShareCoordinator {
+pub(crate) struct ShareCoordinator {
     runtime: CoordinatorRuntime<state::Shard>,
     cold_snapshots: Pass,
     pruning: Pass,
@@ -147,11 +146,11 @@ pub struct ShareCoordinator {
 }
 
 impl ShareCoordinator {
-    pub fn memory(&self) -> ShardMemory {
+    pub(crate) fn memory(&self) -> ShardMemory {
         self.runtime.memory()
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         [self.runtime.deadline(), self.cold_snapshots.due_at, self.pruning.due_at].into_iter().flatten().min()
     }
 
@@ -161,18 +160,18 @@ impl ShareCoordinator {
     }
 
     /// Whether a `share.version` above 0 is recorded, so that every broker knows share groups.
-    pub fn is_enabled(image: &Image) -> bool {
+    pub(crate) fn is_enabled(image: &Image) -> bool {
         image.feature_level(feature::SHARE.name).is_some_and(|level| level > 0)
     }
 
     /// The partition of the state topic that holds a share-partition. `None` until share groups are enabled.
-    pub fn partition_of(image: &Image, key: &SharePartitionKey) -> Option<Partition> {
+    pub(crate) fn partition_of(image: &Image, key: &SharePartitionKey) -> Option<Partition> {
         let topic = image.topic(SHARE_STATE_TOPIC).filter(|_| ShareCoordinator::is_enabled(image))?;
         Some(partition_of(&coordinator_key(key), i32::try_from(topic.partitions.len()).ok()?))
     }
 
     /// The broker that coordinates a share-partition.
-    pub fn locate(image: &Image, key: &SharePartitionKey) -> Option<NodeId> {
+    pub(crate) fn locate(image: &Image, key: &SharePartitionKey) -> Option<NodeId> {
         let index = ShareCoordinator::partition_of(image, key)?;
         let leader = image.partition(image.topic(SHARE_STATE_TOPIC)?.id, index)?.leader;
         (leader >= 0).then_some(leader)
@@ -180,12 +179,12 @@ impl ShareCoordinator {
 
     /// Records `share.version` at the first use of share groups. The controller does so only if every broker supports
     /// it, so no broker gets records or requests that it does not know. The local image may show the level later.
-    pub fn ensure_enabled(cx: &mut Cx<'_, '_>, operation: Callback<Prepared>) {
+    pub(crate) fn ensure_enabled(cx: &mut Cx<'_, '_>, operation: Callback<Prepared>) {
         ShareCoordinator::prepare(cx, false, operation);
     }
 
     /// Like [`ensure_enabled`](Self::ensure_enabled), and then tries to create the state topic.
-    pub fn ensure_topic(cx: &mut Cx<'_, '_>, operation: Callback<Prepared>) {
+    pub(crate) fn ensure_topic(cx: &mut Cx<'_, '_>, operation: Callback<Prepared>) {
         ShareCoordinator::prepare(cx, true, operation);
     }
 
@@ -200,10 +199,10 @@ impl ShareCoordinator {
         }
     }
 
-    pub fn on_enabled(
+    pub(crate) fn on_enabled(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        reply: Option<meta::Reply>,
+        reply: Option<kq_meta::Reply>,
         needs_topic: bool,
         operation: Callback<Prepared>,
     ) {
@@ -224,7 +223,7 @@ impl ShareCoordinator {
     }
 
     /// Submits a command. `operation` gets the result once all records that it depends on are committed.
-    pub fn submit(
+    pub(crate) fn submit(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -319,25 +318,25 @@ impl ShareCoordinator {
         ))
     }
 
-    pub fn on_leader_ready(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId) {
+    pub(crate) fn on_leader_ready(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId) {
         self.runtime.load(cx, replicas, log);
     }
 
-    pub fn on_committed(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
+    pub(crate) fn on_committed(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
         self.runtime.on_committed(cx, replicas, log);
     }
 
-    pub fn on_read(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, read: ShardRead, result: QueryResult) {
+    pub(crate) fn on_read(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, read: ShardRead, result: QueryResult) {
         self.runtime.on_read(cx, replicas, read, result);
     }
 
-    pub fn on_leader_lost(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+    pub(crate) fn on_leader_lost(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         self.redundant.remove(&log);
         self.runtime.unload(cx, log);
     }
 
     /// Deletes the state of a deleted topic. Shards that are still loading do so afterwards.
-    pub fn on_topic_deleted(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, topic: TopicId) {
+    pub(crate) fn on_topic_deleted(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, topic: TopicId) {
         let partitions: Vec<Partition> = self.runtime.loaded_shards(0).map(|(partition, _)| partition).collect();
         for partition in partitions {
             self.append(cx, replicas, partition, &|shard| shard.remove_topics(&|id| id == topic));
@@ -346,7 +345,7 @@ impl ShareCoordinator {
 
     /// Deletes the records of a state log below `offset`, whose snapshots are committed, once every member has synced
     /// those. Under load, that is true only at the next call.
-    pub fn prune(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId, offset: Offset) {
+    pub(crate) fn prune(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId, offset: Offset) {
         let Ok(leader) = replicas.leader_at(log, -1) else { return };
         let latest = Redundant { below: offset, snapshots_end: leader.high_watermark() };
         let earlier = self.redundant.insert(log, latest);
@@ -360,7 +359,7 @@ impl ShareCoordinator {
     }
 
     /// Activates loaded shards, and runs the periodic snapshots and pruning.
-    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
+    pub(crate) fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
         self.runtime.retry_loads(cx, replicas.table());
         let image = cx.image;
         let settings = &cx.settings.share;

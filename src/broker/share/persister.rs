@@ -5,10 +5,9 @@ use super::coordinator::ShareCoordinator;
 use crate::broker::peer_queue::{PeerCall, PeerQueue};
 use crate::broker::purgatory::{Callback, map};
 use crate::broker::{Cx, ReplicaManager};
-use crate::error::ErrorCode;
-use crate::pacing::Backoff;
-use crate::share::{ShareError, SharePartitionKey, StateBatch, StateCommand, StateRequest, StateResult};
-use crate::types::Millis;
+use kq_base::limits::Backoff;
+use kq_base::types::{ErrorCode, Millis};
+use kq_share::{ShareError, SharePartitionKey, StateBatch, StateCommand, StateRequest, StateResult};
 use std::collections::BTreeMap;
 use std::mem::discriminant;
 
@@ -21,7 +20,7 @@ const CREATE_INTERVAL_MS: Millis = 1_000;
 
 /// A command for the coordinator of a share-partition.
 #[derive(Clone, Debug)]
-pub struct StateCall {
+pub(crate) struct StateCall {
     pub key: SharePartitionKey,
     pub(crate) command: StateRequest,
 }
@@ -54,7 +53,7 @@ impl PeerCall for StateCall {
 
 /// A call that has not completed yet.
 #[derive(Debug)]
-pub struct Attempt {
+pub(crate) struct Attempt {
     call: StateCall,
     operation: Callback<StateResult>,
     retry_until: Millis,
@@ -62,7 +61,7 @@ pub struct Attempt {
 }
 
 #[derive(Debug, Default)]
-pub struct Persister {
+pub(crate) struct Persister {
     peers: PeerQueue<StateCall>,
     /// The calls that wait for a retry, by its time and a sequence number.
     retries: BTreeMap<(Millis, u64), Attempt>,
@@ -73,16 +72,16 @@ pub struct Persister {
 
 impl Persister {
     /// The calls to other brokers.
-    pub fn peers(&mut self) -> &mut PeerQueue<StateCall> {
+    pub(crate) fn peers(&mut self) -> &mut PeerQueue<StateCall> {
         &mut self.peers
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         let retry_at = self.retries.first_key_value().map(|((at, _), _)| *at);
         [self.peers.deadline(), retry_at].into_iter().flatten().min()
     }
 
-    pub fn submit(
+    pub(crate) fn submit(
         &mut self,
         cx: &mut Cx<'_, '_>,
         coordinator: &mut ShareCoordinator,
@@ -95,14 +94,19 @@ impl Persister {
     }
 
     /// Sends the retries that are due.
-    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, coordinator: &mut ShareCoordinator, replicas: &mut ReplicaManager) {
+    pub(crate) fn tick(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        coordinator: &mut ShareCoordinator,
+        replicas: &mut ReplicaManager,
+    ) {
         while let Some(attempt) = self.take_due(cx.now) {
             self.send(cx, coordinator, replicas, attempt);
         }
     }
 
     /// Completes a call, or schedules its retry.
-    pub fn on_result(&mut self, cx: &mut Cx<'_, '_>, mut attempt: Attempt, result: StateResult) {
+    pub(crate) fn on_result(&mut self, cx: &mut Cx<'_, '_>, mut attempt: Attempt, result: StateResult) {
         let key = &attempt.call.key;
         let is_retriable = result.as_ref().is_err_and(|error| match error.code {
             ErrorCode::NotCoordinator
@@ -126,7 +130,7 @@ impl Persister {
     }
 
     /// Fails the calls that wait for a retry, at shutdown.
-    pub fn drain(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn drain(&mut self, cx: &mut Cx<'_, '_>) {
         for attempt in std::mem::take(&mut self.retries).into_values() {
             cx.complete(attempt.operation, Err(unavailable()));
         }

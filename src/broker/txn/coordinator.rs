@@ -1,4 +1,4 @@
-//! The transaction coordinator: runs [`txn::Shard`] on the coordinator runtime, over `__transaction_state`.
+//! The transaction coordinator: runs [`kq_txn::Shard`] on the coordinator runtime, over `__transaction_state`.
 
 use super::marker_sender::{MarkerDelivery, MarkerSender};
 use super::peers::TxnPeers;
@@ -10,16 +10,14 @@ use crate::broker::coordinator::{
 use crate::broker::memory::StateKind;
 use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, fan_out, map};
 use crate::broker::{Cx, ReplicaManager, Replicas, create_internal_topic};
-use crate::config::BrokerSettings;
-use crate::config::key::declared;
-use crate::error::ErrorCode;
-use crate::event::{Level, QueryResult};
-use crate::group::{Loaded, partition_of};
-use crate::meta::{self, FirstUse, Image, NewTopic, PRODUCER_ID_BLOCK, feature};
-use crate::planted::Flaw;
-use crate::record::{self, Codec, RecordError};
-use crate::txn::{self, AddPartitions, Command, Description, Markers, Outcome, STATE_TOPIC};
-use crate::types::{Epoch, LogId, Millis, NodeId, Partition, ProducerId};
+use kq_base::event::{Level, QueryResult};
+use kq_base::record::{self, Codec, RecordError};
+use kq_base::simulation::Flaw;
+use kq_base::types::{Epoch, ErrorCode, LogId, Millis, NodeId, Partition, ProducerId};
+use kq_config::{BrokerSettings, declared};
+use kq_group::{Loaded, partition_of};
+use kq_meta::{FirstUse, Image, NewTopic, PRODUCER_ID_BLOCK, feature};
+use kq_txn::{AddPartitions, Command, Description, Markers, Outcome, STATE_TOPIC};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -34,15 +32,15 @@ const BATCH_BYTES_MAX: usize = 256 << 20;
 
 /// What the coordinator releases once its records are committed.
 #[derive(Debug)]
-pub enum TxnReply {
-    Shard(txn::Reply),
+pub(crate) enum TxnReply {
+    Shard(kq_txn::Reply),
     Listed(Vec<Description>),
     Markers(Markers),
 }
 
-pub type TxnResult = Result<TxnReply, ErrorCode>;
+pub(crate) type TxnResult = Result<TxnReply, ErrorCode>;
 
-impl Shard for txn::Shard {
+impl Shard for kq_txn::Shard {
     const TOPIC: &'static str = STATE_TOPIC;
     type Reply = TxnReply;
 
@@ -82,15 +80,15 @@ impl Shard for txn::Shard {
     }
 
     fn memory_bytes(&self) -> usize {
-        txn::Shard::memory_bytes(self)
+        kq_txn::Shard::memory_bytes(self)
     }
 
     fn deadline(&self) -> Option<Millis> {
-        txn::Shard::deadline(self)
+        kq_txn::Shard::deadline(self)
     }
 
     fn abandon(&mut self) -> Vec<Token> {
-        txn::Shard::abandon(self)
+        kq_txn::Shard::abandon(self)
     }
 
     fn complete(cx: &mut Cx<'_, '_>, token: Token, result: TxnResult) {
@@ -102,8 +100,8 @@ impl Shard for txn::Shard {
 }
 
 #[derive(Debug, Default)]
-pub struct TxnCoordinator {
-    runtime: CoordinatorRuntime<txn::Shard>,
+pub(crate) struct TxnCoordinator {
+    runtime: CoordinatorRuntime<kq_txn::Shard>,
     /// A number for each active shard that no earlier shard had. Results of an earlier shard's markers are ignored.
     terms: BTreeMap<Partition, u64>,
     last_term: u64,
@@ -117,43 +115,43 @@ pub struct TxnCoordinator {
     logged_refusal: Option<String>,
     /// Commits wait until then, while a restore point is taken.
     held_until: Millis,
-    held: Vec<(String, Command, Callback<txn::Reply>)>,
+    held: Vec<(String, Command, Callback<kq_txn::Reply>)>,
 }
 
 impl TxnCoordinator {
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         let allocate_at = self.allocate_at.filter(|at| *at < Millis::MAX);
         let timers = [self.runtime.deadline(), self.markers.deadline(), allocate_at, self.expire_at.map(|(at, _)| at)];
         timers.into_iter().flatten().chain(self.held.first().map(|_| self.held_until)).min()
     }
 
-    pub fn memory(&self) -> ShardMemory {
+    pub(crate) fn memory(&self) -> ShardMemory {
         self.runtime.memory()
     }
 
     /// Delays new commits until this time.
-    pub fn hold_commits(&mut self, until: Millis) {
+    pub(crate) fn hold_commits(&mut self, until: Millis) {
         self.held_until = until;
     }
 
     /// Whether a committed transaction may still lack a marker.
-    pub fn is_committing(&self) -> bool {
+    pub(crate) fn is_committing(&self) -> bool {
         self.runtime.is_loading() || self.runtime.shards().any(|(_, shard)| shard.is_committing())
     }
 
     /// The loaded shards, from the partition `first` on.
-    pub fn loaded_shards(&self, first: Partition) -> impl Iterator<Item = (Partition, &txn::Shard)> {
+    pub(crate) fn loaded_shards(&self, first: Partition) -> impl Iterator<Item = (Partition, &kq_txn::Shard)> {
         self.runtime.loaded_shards(first)
     }
 
     /// The partition of the state topic that holds a transactional id. `None` until transactions are enabled.
-    pub fn partition_of(image: &Image, transactional_id: &str) -> Option<Partition> {
+    pub(crate) fn partition_of(image: &Image, transactional_id: &str) -> Option<Partition> {
         image.feature_level(feature::TRANSACTION.name)?;
         Some(partition_of(transactional_id, i32::try_from(image.topic(STATE_TOPIC)?.partitions.len()).ok()?))
     }
 
     /// The broker that coordinates a transactional id, and its coordinator epoch.
-    pub fn locate(image: &Image, transactional_id: &str) -> Option<(NodeId, Epoch)> {
+    pub(crate) fn locate(image: &Image, transactional_id: &str) -> Option<(NodeId, Epoch)> {
         let index = TxnCoordinator::partition_of(image, transactional_id)?;
         let partition = image.partition(image.topic(STATE_TOPIC)?.id, index)?;
         (partition.leader >= 0).then_some((partition.leader, partition.leader_epoch))
@@ -161,14 +159,14 @@ impl TxnCoordinator {
 
     /// Enables transactions at their first use, and continues `operation` whatever the result. The controller records
     /// `transaction.version` only if every broker supports it, so no broker gets requests that it does not know.
-    pub fn enable(cx: &mut Cx<'_, '_>, operation: Callback<()>) {
+    pub(crate) fn enable(cx: &mut Cx<'_, '_>, operation: Callback<()>) {
         if cx.image.feature_level(feature::TRANSACTION.name).is_some() {
             return TxnCoordinator::ensure_topic(cx, operation);
         }
         cx.send_first_use(FirstUse::command(feature::TRANSACTION), ControllerCall::EnableTransactions(operation));
     }
 
-    pub fn on_enabled(&mut self, cx: &mut Cx<'_, '_>, reply: Option<meta::Reply>, operation: Callback<()>) {
+    pub(crate) fn on_enabled(&mut self, cx: &mut Cx<'_, '_>, reply: Option<kq_meta::Reply>, operation: Callback<()>) {
         match FirstUse::from_reply(reply) {
             FirstUse::Recorded => return TxnCoordinator::ensure_topic(cx, operation),
             FirstUse::Unsupported(message) if self.logged_refusal.as_ref() != Some(&message) => {
@@ -206,13 +204,13 @@ impl TxnCoordinator {
     }
 
     /// Submits a command. `operation` gets the reply once all records that it depends on are committed.
-    pub fn submit(
+    pub(crate) fn submit(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
         transactional_id: &str,
         command: Command,
-        operation: Callback<txn::Reply>,
+        operation: Callback<kq_txn::Reply>,
     ) {
         if cx.now < self.held_until && matches!(command, Command::End { commit: true, .. }) {
             return self.held.push((transactional_id.to_owned(), command, operation));
@@ -220,21 +218,21 @@ impl TxnCoordinator {
         let partition = TxnCoordinator::partition_of(cx.image, transactional_id).ok_or(ErrorCode::NotCoordinator);
         // An operator may have created the topic, and a client may find its leader without FindCoordinator.
         if partition.is_err() && matches!(command, Command::Init { .. }) && cx.image.topic(STATE_TOPIC).is_some() {
-            let retry = |(): ()| txn::Reply::Refused(ErrorCode::CoordinatorLoadInProgress);
+            let retry = |(): ()| kq_txn::Reply::Refused(ErrorCode::CoordinatorLoadInProgress);
             return TxnCoordinator::enable(cx, map(operation, retry));
         }
         let partition =
             match partition.and_then(|partition| self.check(cx, replicas.table(), partition).map(|()| partition)) {
                 Ok(partition) => partition,
-                Err(code) => return cx.complete(operation, txn::Reply::Refused(code)),
+                Err(code) => return cx.complete(operation, kq_txn::Reply::Refused(code)),
             };
         if self.lacks_memory(cx, (partition, transactional_id), &command) {
-            return cx.complete(operation, txn::Reply::Refused(ErrorCode::CoordinatorLoadInProgress));
+            return cx.complete(operation, kq_txn::Reply::Refused(ErrorCode::CoordinatorLoadInProgress));
         }
 
         let operation = map(operation, |result: TxnResult| match result {
             Ok(TxnReply::Shard(reply)) => reply,
-            other => txn::Reply::Refused(other.err().unwrap_or(ErrorCode::UnknownServerError)),
+            other => kq_txn::Reply::Refused(other.err().unwrap_or(ErrorCode::UnknownServerError)),
         });
         let token = cx.purgatory.put(Waiting::Txn(operation), Some(cx.now.saturating_add(COMMIT_TIMEOUT_MS)));
         self.write(cx, replicas, partition, |shard, txn_cx| shard.submit(txn_cx, token, transactional_id, command));
@@ -255,7 +253,7 @@ impl TxnCoordinator {
     }
 
     /// Adds or verifies partitions, all or none. `operation` gets one code for each.
-    pub fn add_partitions(
+    pub(crate) fn add_partitions(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -264,7 +262,7 @@ impl TxnCoordinator {
         operation: Callback<Vec<ErrorCode>>,
     ) {
         let image = cx.image;
-        let exists = |(topic, index): &txn::TopicPartition| {
+        let exists = |(topic, index): &kq_txn::TopicPartition| {
             image.topic(topic).is_some_and(|topic| image.partition(topic.id, *index).is_some())
         };
         if !request.partitions.iter().all(exists) {
@@ -276,15 +274,15 @@ impl TxnCoordinator {
         }
         let count = request.partitions.len();
         let operation = map(operation, move |reply| match reply {
-            txn::Reply::Added(codes) => codes,
-            txn::Reply::Refused(code) => vec![code; count],
+            kq_txn::Reply::Added(codes) => codes,
+            kq_txn::Reply::Refused(code) => vec![code; count],
             _ => vec![ErrorCode::UnknownServerError; count],
         });
         self.submit(cx, replicas, transactional_id, Command::Add(request), operation);
     }
 
     /// Lists the transactional ids of all shards that match `filter`, without their partitions.
-    pub fn list(
+    pub(crate) fn list(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -325,34 +323,34 @@ impl TxnCoordinator {
         if cx.purgatory.len() >= PARKED_REQUESTS_MAX { Err(ErrorCode::CoordinatorNotAvailable) } else { Ok(()) }
     }
 
-    pub fn on_leader_ready(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId) {
+    pub(crate) fn on_leader_ready(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId) {
         self.runtime.load(cx, replicas, log);
     }
 
-    pub fn on_committed(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
+    pub(crate) fn on_committed(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
         self.runtime.on_committed(cx, replicas, log);
     }
 
-    pub fn on_read(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, read: ShardRead, result: QueryResult) {
+    pub(crate) fn on_read(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas, read: ShardRead, result: QueryResult) {
         self.runtime.on_read(cx, replicas, read, result);
     }
 
-    pub fn on_leader_lost(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+    pub(crate) fn on_leader_lost(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         if let Some(partition) = self.runtime.unload(cx, log) {
             self.terms.remove(&partition);
         }
     }
 
     /// Fails the requests that wait inside the shards, at shutdown.
-    pub fn drain(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn drain(&mut self, cx: &mut Cx<'_, '_>) {
         self.runtime.drain(cx);
         for (.., operation) in self.held.drain(..) {
-            cx.complete(operation, txn::Reply::Refused(ErrorCode::NotCoordinator));
+            cx.complete(operation, kq_txn::Reply::Refused(ErrorCode::NotCoordinator));
         }
     }
 
     /// A Prepare record is committed, so its markers may be written.
-    pub fn on_decided(&mut self, cx: &Cx<'_, '_>, replicas: &Replicas, markers: Markers) {
+    pub(crate) fn on_decided(&mut self, cx: &Cx<'_, '_>, replicas: &Replicas, markers: Markers) {
         let Some(partition) = TxnCoordinator::partition_of(cx.image, &markers.transactional_id) else { return };
         let log = cx.image.topic(STATE_TOPIC).and_then(|topic| replicas.find(topic.id, partition));
         if let (Some(&term), Some(Ok(leader))) =
@@ -363,7 +361,7 @@ impl TxnCoordinator {
     }
 
     /// Handles the result of writing markers: one code for each partition of the delivery.
-    pub fn on_markers_written(
+    pub(crate) fn on_markers_written(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -379,9 +377,9 @@ impl TxnCoordinator {
         }
     }
 
-    pub fn on_producer_ids(&mut self, cx: &Cx<'_, '_>, reply: Option<meta::Reply>) {
+    pub(crate) fn on_producer_ids(&mut self, cx: &Cx<'_, '_>, reply: Option<kq_meta::Reply>) {
         self.allocate_at = match reply {
-            Some(meta::Reply::ProducerIds(first)) => {
+            Some(kq_meta::Reply::ProducerIds(first)) => {
                 self.producer_ids = first..first + PRODUCER_ID_BLOCK;
                 None
             }
@@ -390,7 +388,7 @@ impl TxnCoordinator {
     }
 
     /// Activates loaded shards, runs due timers and sends due markers.
-    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, peers: &mut TxnPeers) {
+    pub(crate) fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, peers: &mut TxnPeers) {
         self.runtime.retry_loads(cx, replicas.table());
         if cx.now >= self.held_until {
             for (id, command, operation) in std::mem::take(&mut self.held) {
@@ -402,7 +400,7 @@ impl TxnCoordinator {
             self.runtime.take_loaded().into_iter().for_each(|partition| self.activate(cx, replicas, partition));
         }
         for partition in self.runtime.take_due(cx.now).map(|(due, _)| due).unwrap_or_default() {
-            self.write(cx, replicas, partition, txn::Shard::wake);
+            self.write(cx, replicas, partition, kq_txn::Shard::wake);
         }
         self.expire_ids(cx, replicas);
         self.allocate_producer_ids(cx);
@@ -448,7 +446,7 @@ impl TxnCoordinator {
         }
         let is_low = self.producer_ids.end - self.producer_ids.start < SPARE_PRODUCER_IDS_MIN;
         self.allocate_at = (is_low && !self.terms.is_empty() && !cx.status.is_shut_down).then(|| {
-            let command = meta::Command::AllocateProducerIds { broker: cx.node, epoch: cx.status.broker_epoch };
+            let command = kq_meta::Command::AllocateProducerIds { broker: cx.node, epoch: cx.status.broker_epoch };
             cx.send_to_controller(command, ControllerCall::ProducerIds);
             Millis::MAX
         });
@@ -459,12 +457,12 @@ impl TxnCoordinator {
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
         partition: Partition,
-        decide: impl FnOnce(&mut txn::Shard, &mut txn::Cx<'_>) -> Outcome,
+        decide: impl FnOnce(&mut kq_txn::Shard, &mut kq_txn::Cx<'_>) -> Outcome,
     ) {
         let state = cx.state;
         let producer_ids = &mut self.producer_ids;
         self.runtime.write(cx, replicas, partition, |shard, record_bytes_max| {
-            let mut txn_cx = txn::Cx {
+            let mut txn_cx = kq_txn::Cx {
                 now: state.now,
                 written_at: state.clocks().1,
                 settings: &state.settings.transactions,

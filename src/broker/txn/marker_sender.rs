@@ -6,13 +6,12 @@ use super::peers::TxnPeers;
 use crate::broker::Cx;
 use crate::broker::context::Event;
 use crate::broker::purgatory::Callback;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::pacing::Backoff;
-use crate::planted::Flaw;
-use crate::record::Marker;
-use crate::txn::{Markers, TopicPartition};
-use crate::types::{Epoch, Millis, NodeId, Partition};
+use kq_base::event::Level;
+use kq_base::limits::Backoff;
+use kq_base::record::Marker;
+use kq_base::simulation::Flaw;
+use kq_base::types::{Epoch, ErrorCode, Millis, NodeId, Partition};
+use kq_txn::{Markers, TopicPartition};
 use std::collections::BTreeMap;
 
 /// Backoff before a marker is sent again.
@@ -20,7 +19,7 @@ const RETRY_BACKOFF: Backoff = Backoff::new(10, 250);
 
 /// Markers on their way to some of a transaction's partitions.
 #[derive(Debug)]
-pub struct MarkerDelivery {
+pub(crate) struct MarkerDelivery {
     /// The partition of the state topic, and the term of its shard.
     pub(super) partition: Partition,
     pub(super) term: u64,
@@ -61,16 +60,16 @@ pub(super) struct MarkerSender {
 }
 
 impl MarkerSender {
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.due.first_key_value().map(|(at, _)| *at)
     }
 
-    pub fn add(&mut self, at: Millis, delivery: MarkerDelivery) {
+    pub(crate) fn add(&mut self, at: Millis, delivery: MarkerDelivery) {
         self.due.entry(at).or_default().push(delivery);
     }
 
     /// Sends the deliveries that are due. At shutdown they are dropped, and the next coordinator sends them.
-    pub fn send_due(
+    pub(crate) fn send_due(
         &mut self,
         cx: &mut Cx<'_, '_>,
         peers: &mut TxnPeers,
@@ -86,7 +85,7 @@ impl MarkerSender {
     }
 
     /// Schedules a retry for the partitions that failed, and returns the markers that need no further attempt.
-    pub fn on_result(
+    pub(crate) fn on_result(
         &mut self,
         cx: &mut Cx<'_, '_>,
         mut delivery: MarkerDelivery,

@@ -3,25 +3,24 @@
 use crate::broker::purgatory::{Callback, PartitionStatus, map};
 use crate::broker::replica_manager::delay_until_all;
 use crate::broker::{Cx, GroupCoordinator, ReplicaManager, WaitFor};
-use crate::error::ErrorCode;
-use crate::group::OFFSETS_TOPIC;
-use crate::record::Marker;
-use crate::txn::{Protocol, TopicPartition};
-use crate::types::{LogId, Millis, Offset};
+use kq_base::record::Marker;
+use kq_base::types::{ErrorCode, LogId, Millis, Offset};
+use kq_group::OFFSETS_TOPIC;
+use kq_txn::{Protocol, TopicPartition};
 
 /// How long to wait for markers to be committed. Later responses to the same coordinator wait behind this one.
 const COMMIT_TIMEOUT_MS: Millis = 5_000;
 
 /// One marker for several partitions.
 #[derive(Clone, Debug)]
-pub struct MarkerWrite {
+pub(crate) struct MarkerWrite {
     pub marker: Marker,
     pub protocol: Protocol,
     pub partitions: Vec<TopicPartition>,
 }
 
 /// Appends the markers. `operation` gets one code for each partition, once they are committed or have failed.
-pub fn write_markers(
+pub(crate) fn write_markers(
     cx: &mut Cx<'_, '_>,
     replicas: &mut ReplicaManager,
     groups: &mut GroupCoordinator,

@@ -6,7 +6,7 @@ mod marker_sender;
 mod marker_writer;
 mod peers;
 
-pub use coordinator::{TxnCoordinator, TxnResult};
-pub use marker_sender::MarkerDelivery;
-pub use marker_writer::{MarkerWrite, write_markers};
-pub use peers::{TxnPeers, Verification};
+pub(crate) use coordinator::{TxnCoordinator, TxnResult};
+pub(crate) use marker_sender::MarkerDelivery;
+pub(crate) use marker_writer::{MarkerWrite, write_markers};
+pub(crate) use peers::{TxnPeers, Verification};

@@ -6,14 +6,13 @@ use super::marker_writer::MarkerWrite;
 use crate::broker::peer_queue::{PeerCall, PeerQueue};
 use crate::broker::purgatory::Callback;
 use crate::broker::{Cx, ReplicaManager};
-use crate::error::ErrorCode;
-use crate::step::Channel;
-use crate::txn::AddPartitions;
-use crate::types::{Millis, NodeId};
+use kq_base::types::{ErrorCode, Millis, NodeId};
+use kq_step::Channel;
+use kq_txn::AddPartitions;
 
 /// A partition leader's question to the coordinator, before the first batch of a transaction (KIP-890).
 #[derive(Clone, Debug)]
-pub struct Verification {
+pub(crate) struct Verification {
     pub transactional_id: String,
     pub request: AddPartitions,
 }
@@ -43,26 +42,30 @@ impl PeerCall for MarkerWrite {
 }
 
 #[derive(Debug, Default)]
-pub struct TxnPeers {
+pub(crate) struct TxnPeers {
     verifications: PeerQueue<Verification>,
     markers: PeerQueue<MarkerWrite>,
 }
 
 impl TxnPeers {
-    pub fn verifications(&mut self) -> &mut PeerQueue<Verification> {
+    pub(crate) fn verifications(&mut self) -> &mut PeerQueue<Verification> {
         &mut self.verifications
     }
 
-    pub fn markers(&mut self) -> &mut PeerQueue<MarkerWrite> {
+    pub(crate) fn markers(&mut self) -> &mut PeerQueue<MarkerWrite> {
         &mut self.markers
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         [self.verifications.deadline(), self.markers.deadline()].into_iter().flatten().min()
     }
 
     /// The channels to reset.
-    pub fn stalled(&self, cx: &Cx<'_, '_>, has_address: impl Fn(NodeId, Channel) -> bool) -> Vec<(NodeId, Channel)> {
+    pub(crate) fn stalled(
+        &self,
+        cx: &Cx<'_, '_>,
+        has_address: impl Fn(NodeId, Channel) -> bool,
+    ) -> Vec<(NodeId, Channel)> {
         let verify = Channel::Verify;
         let markers = Channel::Markers;
         let verifying = self.verifications.stalled(cx, |node| has_address(node, verify));
@@ -75,7 +78,7 @@ impl TxnPeers {
     }
 
     /// Asks a transaction's coordinator, on this broker or another. `operation` gets one code for each partition.
-    pub fn verify(
+    pub(crate) fn verify(
         &mut self,
         cx: &mut Cx<'_, '_>,
         coordinator: &mut TxnCoordinator,

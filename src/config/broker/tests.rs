@@ -1,8 +1,8 @@
 //! Tests of the broker settings and their effects.
 
 use super::BrokerSettings;
-use crate::config::setting::{Dynamic, Kind, Use};
-use crate::config::{ConfigError, parse_properties, parse_toml, table, topic};
+use crate::setting::{Dynamic, Kind, Use};
+use crate::{ConfigError, parse_properties, parse_toml, table, topic};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
@@ -510,11 +510,11 @@ proptest! {
     #[test]
     fn hostile_values_are_refused_without_panic(at in 0..400usize, value in "\\PC{0,40}|-?[0-9]{1,25}|[A-Z]{1,5}://[^ ]{0,20}") {
         let row = table::all().nth(at).unwrap_or_else(|| table::all().next().expect("rows"));
-        let entry = crate::config::Entry { line: 1, key: row.name.into(), value: value.clone() };
+        let entry = crate::Entry { line: 1, key: row.name.into(), value: value.clone() };
         let _ = BrokerSettings::load(&[entry]);
         let one = BTreeMap::from([(row.name.to_owned(), value)]);
         let _ = BrokerSettings::default().with_dynamic(&BTreeMap::new(), &one);
-        let _ = crate::config::TopicSettings::resolve(&BrokerSettings::default(), &one);
+        let _ = crate::TopicSettings::resolve(&BrokerSettings::default(), &one);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Tests of cluster settings: parsed values, rejected configurations and their error messages.
 
-use crate::config::{BrokerSettings, parse_properties};
+use crate::{BrokerSettings, parse_properties};
 
 const THREE: &str = "controller.quorum.voters=3@10.0.0.3:9093,1@10.0.0.1:9093,2@kq2:9093";
 

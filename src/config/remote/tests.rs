@@ -1,8 +1,8 @@
 //! Tests of the settings of tiered storage.
 
 use super::*;
-use crate::config::load::Report;
-use crate::config::{Use, describe_broker, parse_properties, table};
+use crate::load::Report;
+use crate::{Use, describe_broker, parse_properties, table};
 
 const STORE: &str = "remote.log.storage.url=s3://bucket/a/b/";
 

@@ -1,6 +1,6 @@
 //! Tests of broker-only and controller-only nodes, and of how they locate the quorum.
 
-use crate::config::{BrokerSettings, parse_properties};
+use crate::{BrokerSettings, parse_properties};
 
 const VOTERS: &str = "controller.quorum.voters=1@kq1:9093,2@kq2:9093";
 const SERVERS: &str = "controller.quorum.bootstrap.servers";

@@ -2,8 +2,8 @@
 //! because ignoring it could admit a client that the class would reject.
 
 use super::lookup::Lookup;
-use crate::config::error::ConfigError;
-use crate::config::key::declared;
+use crate::error::ConfigError;
+use crate::key::declared;
 
 const PACKAGE: &str = "org.apache.kafka.common.security.";
 

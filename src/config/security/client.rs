@@ -6,14 +6,14 @@ use super::{
     ClientSecurity, Credentials, EndpointOptions, KerberosLogin, KeyStore, Mechanism, TlsSettings, ZooKeeperSecurity,
     endpoint, tls, zookeeper,
 };
-use crate::config::error::ConfigError;
-use crate::config::jaas;
-use crate::config::key::declared;
-use crate::config::listener::SecurityProtocol;
-use crate::config::parse::Entry;
-use crate::config::provider::Environment;
-use crate::config::setting::list;
-use crate::config::values::Values;
+use crate::error::ConfigError;
+use crate::jaas;
+use crate::key::declared;
+use crate::listener::SecurityProtocol;
+use crate::parse::Entry;
+use crate::provider::Environment;
+use crate::setting::list;
+use crate::values::Values;
 use std::path::Path;
 
 const PROTOCOL: &str = declared!(Client, "security.protocol");

@@ -2,13 +2,13 @@
 
 use super::Secret;
 use super::lookup::{Lookup, Source};
-use crate::config::Values;
-use crate::config::key::declared;
-use crate::types::Millis;
+use crate::Values;
+use crate::key::declared;
+use kq_base::types::Millis;
 
 /// The settings for delegation tokens. They need a restart.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct TokenSettings {
+pub struct TokenSettings {
     /// `delegation.token.secret.key`, which must be the same on all nodes.
     pub secret_key: Secret,
     /// `delegation.token.max.lifetime.ms`.

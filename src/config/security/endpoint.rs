@@ -2,13 +2,12 @@
 
 use super::lookup::{Lookup, Source};
 use super::{Mechanism, TlsSettings, sasl, tls};
-use crate::config::error::ConfigError;
-use crate::config::key::declared;
-use crate::config::values::Values;
+use crate::error::ConfigError;
+use crate::key::declared;
+use crate::values::Values;
 
 /// How an endpoint of an OAuth provider is called. The defaults are Kafka's.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct EndpointOptions {
     /// The stores that the `ssl.*` options of the JAAS entry name, for an `https:` URL. `None` if it names none.
     pub tls: Option<TlsSettings>,

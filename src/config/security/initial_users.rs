@@ -2,7 +2,7 @@
 //! lists such values with semicolons between them.
 
 use super::{InitialUser, Mechanism, Secret};
-use crate::config::text::{find_invisible, is_typographic_quote};
+use crate::text::{find_invisible, is_typographic_quote};
 use std::collections::BTreeMap;
 
 /// Kafka's limits for SCRAM. The minimum is also the default.
@@ -10,7 +10,6 @@ const ITERATIONS_MIN: i32 = 4096;
 const ITERATIONS_MAX: i32 = 16384;
 
 /// The fields of `MECHANISM=[name=NAME,password=PASSWORD]`. It has no `Debug`, because they are secret.
-#[non_exhaustive]
 pub struct ScramEntry<'a> {
     /// One of the SCRAM mechanisms.
     pub mechanism: Mechanism,
@@ -28,7 +27,6 @@ pub struct ScramEntry<'a> {
 
 /// The reason why a [`ScramEntry`] is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ScramEntryError {
     /// The text does not have the form of an entry.
     Malformed,

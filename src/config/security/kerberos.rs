@@ -3,16 +3,15 @@
 use super::lookup::Lookup;
 use super::sasl::{self, JAAS_CONFIG, option};
 use super::{KerberosRules, Mechanism, Secret};
-use crate::config::error::{ConfigError, excerpt};
-use crate::config::jaas::{self, LoginModule};
-use crate::config::key::declared;
+use crate::error::{ConfigError, excerpt};
+use crate::jaas::{self, LoginModule};
+use crate::key::declared;
 
 pub(super) const MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
 const SERVICE_NAME: &str = declared!(Broker, "sasl.kerberos.service.name");
 
 /// The source of a keytab, a ticket cache or `krb5.conf`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum KerberosFile {
     /// The file that MIT Kerberos would use.
     Default,
@@ -24,7 +23,6 @@ pub enum KerberosFile {
 
 /// A Kerberos identity, and the service to which it logs in. It has a keytab, a ticket cache or both.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct KerberosLogin {
     /// `None` stands for the owner of the ticket cache, or the first principal of the keytab.
     pub principal: Option<String>,
@@ -42,7 +40,6 @@ pub struct KerberosLogin {
 
 /// The Kerberos settings of a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct KerberosListener {
     /// The service principal, or `None` for all those in the keytab (`principal="*"`).
     pub principal: Option<String>,
@@ -161,8 +158,8 @@ fn example(lookup: &Lookup<'_>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::security::{ClientSecurity, Credentials};
-    use crate::config::{BrokerSettings, parse_properties};
+    use crate::security::{ClientSecurity, Credentials};
+    use crate::{BrokerSettings, parse_properties};
 
     const KEYTAB: &str = "required useKeyTab=true keyTab=\"/k\" principal=\"ann@HOME\"";
 

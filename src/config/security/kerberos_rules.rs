@@ -1,8 +1,8 @@
 //! `sasl.kerberos.principal.to.local.rules`: maps a Kerberos principal to a user name.
 
 use super::principal_rules::{Case, ReplacementPart, expand, parse_replacement, replace_all};
-use crate::config::java_regex::{compile, compile_whole};
-use crate::config::setting::list;
+use crate::java_regex::{compile, compile_whole};
+use crate::setting::list;
 use regex::{Captures, Regex};
 
 const MALFORMED: &str = "is neither DEFAULT nor RULE:[n:format](pattern)s/from/to/[g][/L|/U]";

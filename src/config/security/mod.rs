@@ -18,15 +18,15 @@ mod tests;
 mod tls;
 mod zookeeper;
 
-pub(crate) use delegation_token::TokenSettings;
+pub use delegation_token::TokenSettings;
 pub use endpoint::EndpointOptions;
 pub use initial_users::{ScramEntry, ScramEntryError};
 pub use kerberos::{KerberosFile, KerberosListener, KerberosLogin};
-pub use kerberos_rules::KerberosRules;
+pub(crate) use kerberos_rules::KerberosRules;
 pub use principal_rules::PrincipalRules;
 
 use super::listener::SecurityProtocol;
-use crate::types::Millis;
+use kq_base::types::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use subtle::ConstantTimeEq;

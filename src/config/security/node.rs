@@ -8,17 +8,17 @@ use super::{
     AuthorizerSettings, ClientSecurity, Credentials, ListenerSecurity, PrincipalRules, SecuritySettings,
     ZooKeeperSecurity, classes, endpoint, initial_users, sasl, tls, zookeeper,
 };
-use crate::config::broker::BrokerSettings;
-use crate::config::change::Layer;
-use crate::config::cluster::ClusterSettings;
-use crate::config::error::{ConfigError, excerpt};
-use crate::config::jaas;
-use crate::config::key::{declared, read};
-use crate::config::listener::{Listener, SecurityProtocol, parse_protocol_map};
-use crate::config::setting::{Use, list};
-use crate::config::table::{self, CONNECTION_RATE, LISTENER_PREFIX};
-use crate::config::values::Values;
-use crate::types::Millis;
+use crate::broker::BrokerSettings;
+use crate::change::Layer;
+use crate::cluster::ClusterSettings;
+use crate::error::{ConfigError, excerpt};
+use crate::jaas;
+use crate::key::{declared, read};
+use crate::listener::{Listener, SecurityProtocol, parse_protocol_map};
+use crate::setting::{Use, list};
+use crate::table::{self, CONNECTION_RATE, LISTENER_PREFIX};
+use crate::values::Values;
+use kq_base::types::Millis;
 use std::collections::BTreeSet;
 
 const PROTOCOL_MAP: &str = declared!(Broker, "listener.security.protocol.map");
@@ -42,7 +42,7 @@ const STORE_SETTINGS: [&str; 4] = [
 impl SecuritySettings {
     /// Reads the settings from the values of the configuration file. `listeners` are the client listeners. The connection
     /// creation rates may be dynamic, so they come from `raw`, which returns the text of a setting.
-    pub(in crate::config) fn read<'v>(
+    pub(crate) fn read<'v>(
         values: &Values,
         raw: impl Fn(&str) -> &'v str,
         listeners: &[Listener],
@@ -211,7 +211,7 @@ fn authorizer(lookup: &Lookup<'_>) -> Result<Option<AuthorizerSettings>, ConfigE
 
 impl BrokerSettings {
     /// The keys of security settings that differ from their default and that no listener or connection needs.
-    pub(in crate::config) fn unused_security_keys(&self) -> Vec<&str> {
+    pub(crate) fn unused_security_keys(&self) -> Vec<&str> {
         let source = Source::new(&self.static_values);
         if read_node(&source.lookup(), &self.listeners, &self.cluster).is_err() {
             return Vec::new();
@@ -242,7 +242,7 @@ impl BrokerSettings {
     }
 
     /// Refuses a dynamic value for a security setting of a listener, except for one broker's store location or type.
-    pub(in crate::config) fn check_security_change(&self, layer: Layer, key: &str) -> Result<(), ConfigError> {
+    pub(crate) fn check_security_change(&self, layer: Layer, key: &str) -> Result<(), ConfigError> {
         let is_refused = match layer {
             Layer::Cluster => {
                 table::listener_setting(key)
@@ -262,7 +262,7 @@ impl BrokerSettings {
     ///
     /// # Errors
     /// Fails on any other value, since a request must not choose the file that a node reads.
-    pub(crate) fn check_store_change(&self, key: &str, value: &str) -> Result<(), ConfigError> {
+    pub fn check_store_change(&self, key: &str, value: &str) -> Result<(), ConfigError> {
         let setting = self.secured_listener_setting(key).filter(|(_, name)| STORE_SETTINGS.contains(name));
         let Some((listener, name)) = setting else { return Ok(()) };
         let source = Source::new(&self.static_values);

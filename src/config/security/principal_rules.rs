@@ -1,6 +1,6 @@
 //! `ssl.principal.mapping.rules`: maps the subject of a client certificate to a user name (KIP-371).
 
-use crate::config::java_regex::{compile, compile_whole};
+use crate::java_regex::{compile, compile_whole};
 use regex::{Captures, Regex};
 
 /// The rules of one listener. The default keeps the subject as it is.

@@ -2,12 +2,12 @@
 
 use super::lookup::Lookup;
 use super::{Credentials, Mechanism, OAuthClient, OAuthSettings, SaslSettings, Secret, classes, endpoint, kerberos};
-use crate::collections::{CollectMap, SharedSort};
-use crate::config::error::{ConfigError, excerpt};
-use crate::config::jaas::{self, LoginModule};
-use crate::config::key::declared;
-use crate::config::setting::list;
-use crate::types::Millis;
+use crate::error::{ConfigError, excerpt};
+use crate::jaas::{self, LoginModule};
+use crate::key::declared;
+use crate::setting::list;
+use kq_base::collections::{CollectMap, SharedSort};
+use kq_base::types::Millis;
 use std::collections::BTreeMap;
 
 pub(super) const JAAS_CONFIG: &str = declared!(Broker, "sasl.jaas.config");

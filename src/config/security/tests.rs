@@ -1,8 +1,8 @@
 //! Tests of the security settings of brokers and clients.
 
 use super::*;
-use crate::config::provider::Environment;
-use crate::config::{BrokerSettings, ClientSettings, parse_properties};
+use crate::provider::Environment;
+use crate::{BrokerSettings, ClientSettings, parse_properties};
 use std::path::Path;
 
 const PACKAGE: &str = "org.apache.kafka.common.security";
@@ -331,7 +331,7 @@ fn oauth_endpoints_take_settings_and_the_stores_in_jaas_options() {
 
 #[test]
 fn an_invisible_character_in_a_name_is_shown() {
-    let warning = crate::config::client::warning("sasl.password\u{a0}").unwrap();
+    let warning = crate::client::warning("sasl.password\u{a0}").unwrap();
     assert!(warning.starts_with("sasl.password<a no-break space (U+00A0)> is not a known client setting"), "{warning}");
 }
 

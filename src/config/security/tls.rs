@@ -2,10 +2,10 @@
 
 use super::lookup::Lookup;
 use super::{ClientAuth, KeyStore, Secret, TlsSettings, TrustStore, classes};
-use crate::config::error::ConfigError;
-use crate::config::key::declared;
-use crate::config::listener::{Listener, SecurityProtocol};
-use crate::config::setting::list;
+use crate::error::ConfigError;
+use crate::key::declared;
+use crate::listener::{Listener, SecurityProtocol};
+use crate::setting::list;
 
 const KEY: &str = declared!(Broker, "ssl.keystore.key");
 const CHAIN: &str = declared!(Broker, "ssl.keystore.certificate.chain");

@@ -3,9 +3,9 @@
 use super::lookup::Lookup;
 use super::sasl::{self, PLAIN_MODULE};
 use super::{KerberosLogin, Secret, TlsSettings, ZooKeeperSecurity, kerberos, tls};
-use crate::config::error::{ConfigError, excerpt};
-use crate::config::jaas::{self, LoginModule};
-use crate::config::key::declared;
+use crate::error::{ConfigError, excerpt};
+use crate::jaas::{self, LoginModule};
+use crate::key::declared;
 
 const DIGEST_MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule";
 const SET_ACL: &str = declared!(Broker, "zookeeper.set.acl");

@@ -1,6 +1,6 @@
 //! Broker settings for compaction, retention and segment rolling. Most are the default of a topic config.
 
-use crate::config::setting::{Kind, Rule, Setting};
+use crate::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.
 #[rustfmt::skip] // one row per line

@@ -1,7 +1,7 @@
 //! Broker settings for node identity, the controller quorum and replication.
 
 use super::ignore_reasons::{LINGER, LOOP, METADATA_LOG, QUORUM, QUORUM_SENDS, REPLICATION_QUOTAS};
-use crate::config::setting::{Kind, Rule, Setting};
+use crate::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.
 #[rustfmt::skip] // one row per line

@@ -1,12 +1,12 @@
 //! Per-group configs (KIP-848, KIP-932, KIP-1071, KIP-1191), and the broker settings that provide their defaults and bounds.
 
 use super::ignore_reasons::{LOOP, STREAMS_ASSIGNOR};
-use crate::config::setting::{Kind, Rule, Setting};
-use crate::config::share_waits::WAIT_MS_MAX;
+use crate::setting::{Kind, Rule, Setting};
+use crate::share_waits::WAIT_MS_MAX;
 
 /// Sorted by name.
 #[rustfmt::skip] // one row per line
-pub const GROUP: &[Setting] = &[
+pub(crate) const GROUP: &[Setting] = &[
     Setting::new("consumer.assignment.interval.ms", Kind::Int, Some("1000"), Rule::AtLeast(0), "Minimum time between assignment computations for a consumer group.").cluster_wide(),
     Setting::new("consumer.assignor.offload.enable", Kind::Boolean, Some("true"), Rule::Any, "Whether a consumer group's assignment is computed on a background thread.").cluster_wide().unlisted().ignored(LOOP),
     Setting::new("consumer.heartbeat.interval.ms", Kind::Int, Some("5000"), Rule::AtLeast(1), "How often members of a consumer group send heartbeats.").cluster_wide(),
@@ -42,7 +42,7 @@ pub const GROUP: &[Setting] = &[
 
 /// Each group config with the broker settings that give its minimum and maximum.
 #[rustfmt::skip] // one row per line
-pub(in crate::config) const BOUNDS: &[(&str, Option<&str>, Option<&str>)] = &[
+pub(crate) const BOUNDS: &[(&str, Option<&str>, Option<&str>)] = &[
     ("consumer.heartbeat.interval.ms", Some("group.consumer.min.heartbeat.interval.ms"), Some("group.consumer.max.heartbeat.interval.ms")),
     ("consumer.session.timeout.ms", Some("group.consumer.min.session.timeout.ms"), Some("group.consumer.max.session.timeout.ms")),
     ("consumer.assignment.interval.ms", Some("group.consumer.min.assignment.interval.ms"), Some("group.consumer.max.assignment.interval.ms")),
@@ -61,7 +61,7 @@ pub(in crate::config) const BOUNDS: &[(&str, Option<&str>, Option<&str>)] = &[
 ];
 
 /// The broker setting that provides a group config's default, if any: usually the same name prefixed with `group.`.
-pub fn synonym(name: &str) -> Option<&'static Setting> {
+pub(crate) fn synonym(name: &str) -> Option<&'static Setting> {
     match name {
         "streams.assignor.name" => super::find("group.streams.assignors"),
         _ => super::find(&format!("group.{name}")),

@@ -1,7 +1,7 @@
 //! Broker settings for groups, offsets, transactions and producers.
 
 use super::ignore_reasons::{BUFFER, LINGER, LOOP, PURGATORY};
-use crate::config::setting::{Kind, Rule, Setting};
+use crate::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.
 #[rustfmt::skip] // one row per line

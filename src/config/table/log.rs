@@ -1,7 +1,7 @@
 //! Broker settings for log storage. Most are the default of a topic config.
 
 use super::ignore_reasons::RECORD_SIZE;
-use crate::config::setting::{Kind, Rule, Setting};
+use crate::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.
 #[rustfmt::skip] // one row per line

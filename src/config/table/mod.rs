@@ -5,7 +5,7 @@
 
 mod clean;
 mod cluster;
-pub mod group;
+pub(crate) mod group;
 mod groups;
 mod ignore_reasons;
 mod log;
@@ -93,13 +93,13 @@ pub fn find(name: &str) -> Option<&'static Setting> {
 }
 
 /// Looks up a definition in `rows`, which must be sorted by name.
-pub fn row(rows: &'static [Setting], name: &str) -> Option<&'static Setting> {
+pub(crate) fn row(rows: &'static [Setting], name: &str) -> Option<&'static Setting> {
     let at = rows.binary_search_by(|setting| setting.name.cmp(name)).ok()?;
     rows.get(at)
 }
 
 /// Kafka's error for a name that is not in `rows`. `kind` is the resource type, such as `topic`.
-pub fn unknown(kind: &str, rows: &'static [Setting], name: &str) -> ConfigError {
+pub(crate) fn unknown(kind: &str, rows: &'static [Setting], name: &str) -> ConfigError {
     let error = ConfigError::new(format!("Unknown {kind} config name: {name}"));
     match nearest(name, rows.iter().map(|setting| setting.name)) {
         Some(near) => error.hint(format!("did you mean {near}?")),
@@ -153,7 +153,7 @@ pub fn is_sensitive(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::{CATEGORIES, all, family, find, group, is_sensitive, topic};
-    use crate::config::setting::Use;
+    use crate::setting::Use;
 
     #[test]
     fn every_category_is_sorted_and_names_are_unique() {

@@ -1,7 +1,7 @@
 //! Broker settings for connections, threads, topics and metrics.
 
 use super::ignore_reasons::{CONNECT, METRICS, PURGATORY};
-use crate::config::setting::{Kind, Rule, Setting};
+use crate::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.
 #[rustfmt::skip] // one row per line

@@ -1,7 +1,7 @@
 //! Broker settings for tiered storage and backups.
 
 use super::ignore_reasons::{MANIFESTS, REMOTE_QUOTAS, REMOTE_TASKS, STORE_PLUGIN};
-use crate::config::setting::{Kind, Rule, Setting};
+use crate::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.
 #[rustfmt::skip] // one row per line
@@ -55,10 +55,10 @@ pub(super) const ROWS: &[Setting] = &[
 ];
 
 /// The start of the names that are passed to the store's client as options.
-pub(in crate::config) const OPTION_PREFIX: &str = "remote.log.storage.option.";
+pub(crate) const OPTION_PREFIX: &str = "remote.log.storage.option.";
 
 /// The settings of Aiven's plugin that are synonyms of kq's own.
-pub(in crate::config) const AIVEN: &[(&str, &str)] = &[
+pub(crate) const AIVEN: &[(&str, &str)] = &[
     ("rsm.config.chunk.size", "remote.log.cache.chunk.bytes"),
     ("rsm.config.fetch.chunk.cache.path", "remote.log.cache.dir"),
     ("rsm.config.fetch.chunk.cache.prefetch.max.size", "remote.log.cache.read.ahead.bytes"),
@@ -85,7 +85,7 @@ pub(in crate::config) const AIVEN: &[(&str, &str)] = &[
 ];
 
 /// The plugin's other settings that kq reads.
-pub(in crate::config) const AIVEN_ONLY: [&str; 10] = [
+pub(crate) const AIVEN_ONLY: [&str; 10] = [
     "rsm.config.encryption.enabled",
     "rsm.config.key.prefix",
     "rsm.config.storage.aws.certificate.check.enabled",

@@ -2,7 +2,7 @@
 //! settings.
 
 use super::ignore_reasons::{METRICS, RETIRED, ZOOKEEPER};
-use crate::config::setting::{Kind, Rule, Setting};
+use crate::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.
 #[rustfmt::skip] // one row per line

@@ -1,7 +1,7 @@
 //! Broker settings for SASL.
 
 use super::ignore_reasons::{ASSERTIONS, KERBEROS, OAUTH};
-use crate::config::setting::{Kind, Rule, Setting};
+use crate::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.
 #[rustfmt::skip] // one row per line

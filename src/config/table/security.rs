@@ -1,7 +1,7 @@
 //! Broker settings for TLS and authorization.
 
 use super::ignore_reasons::JAVA_TLS;
-use crate::config::setting::{Kind, Rule, Setting};
+use crate::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.
 #[rustfmt::skip] // one row per line

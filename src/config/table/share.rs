@@ -3,7 +3,7 @@
 use super::ignore_reasons::{
     BUFFER, LINGER, LOOP, PURGATORY, SHARE_ASSIGNOR, SHARE_PERSISTER, STREAMS_ASSIGNOR, STREAMS_PLUGIN,
 };
-use crate::config::setting::{Kind, Rule, Setting};
+use crate::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.
 #[rustfmt::skip] // one row per line

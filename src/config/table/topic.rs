@@ -1,14 +1,14 @@
 //! Topic configs, and the broker settings that provide their defaults.
 
 use super::ignore_reasons::RECORD_SIZE;
-use crate::config::setting::{Kind, Rule, Setting};
+use crate::setting::{Kind, Rule, Setting};
 
 const MINUTE_MS: i64 = 60_000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
 
 /// Sorted by name.
 #[rustfmt::skip] // one row per line
-pub const TOPIC: &[Setting] = &[
+pub(crate) const TOPIC: &[Setting] = &[
     Setting::new("cleanup.policy", Kind::List, Some("delete"), Rule::OneOf(&["compact", "delete"]), "How old records are removed: delete (by retention limits), compact (keep the latest record per key), or both.").cluster_wide(),
     Setting::new("compression.gzip.level", Kind::Int, Some("-1"), Rule::BetweenOr(1, 9, -1), "Compression level for gzip; -1 selects the default level.").cluster_wide(),
     Setting::new("compression.lz4.level", Kind::Int, Some("9"), Rule::Between(1, 17), "Compression level for lz4.").cluster_wide(),

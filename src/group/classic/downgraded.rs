@@ -1,14 +1,14 @@
 //! Builds a classic group from a consumer group (KIP-848 online downgrade).
 
 use super::{CONSUMER_PROTOCOL, ClassicGroup, Member, State};
-use crate::group::GroupId;
-use crate::types::Millis;
+use crate::GroupId;
+use kq_base::types::Millis;
 use std::sync::Arc;
 
 impl ClassicGroup {
     /// Creates a group from `members`, each assigned the partitions it may still hold. All must rejoin. The group has
     /// no leader, which also tells a coordinator that loads its record to rebalance.
-    pub fn of_members(
+    pub(crate) fn of_members(
         id: GroupId,
         now: Millis,
         generation: i32,
@@ -27,12 +27,12 @@ impl ClassicGroup {
     }
 
     /// Whether the group was downgraded from a consumer group and its members have yet to rejoin.
-    pub fn needs_rebalance(&self) -> bool {
+    pub(crate) fn needs_rebalance(&self) -> bool {
         self.leader.is_none() && !self.members.is_empty()
     }
 
     /// Makes the first member the leader if the group has none.
-    pub fn ensure_leader(&mut self) {
+    pub(crate) fn ensure_leader(&mut self) {
         self.leader = self.leader.take().or_else(|| self.members.keys().next().cloned());
     }
 }

@@ -1,10 +1,9 @@
 //! JoinGroup: admits members and decides whether to start a rebalance.
 
 use super::{ClassicGroup, Member, NEW_MEMBER_JOIN_TIMEOUT_MS, PENDING_MEMBERS_MAX, State, arm};
-use crate::error::ErrorCode;
-use crate::group::command::{Join, Joined, JoinedMember, Synced, Token};
-use crate::group::{Alarm, Cause, Cx, GroupOutcome, GroupReply, Refusal};
-use crate::types::{Millis, Uuid};
+use crate::command::{Join, Joined, JoinedMember, Synced, Token};
+use crate::{Alarm, Cause, Cx, GroupOutcome, GroupReply, Refusal};
+use kq_base::types::{ErrorCode, Millis, Uuid};
 use std::sync::Arc;
 
 impl ClassicGroup {

@@ -23,14 +23,13 @@ use super::command::{Described, DescribedMember, Token};
 use super::offsets::Expiry;
 use super::record::{GroupMetadataKey, GroupMetadataValue, MemberMetadata};
 use super::{Alarm, Cause, Cx, GroupId, GroupOutcome, GroupRecord, GroupReply};
-use crate::error::ErrorCode;
-use crate::types::Millis;
-use crate::wire::Reader;
+use kq_base::types::{ErrorCode, Millis};
+use kq_base::wire::Reader;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Protocol type of consumers. The coordinator can parse member metadata only for this type.
-pub const CONSUMER_PROTOCOL: &str = "consumer";
+pub(crate) const CONSUMER_PROTOCOL: &str = "consumer";
 /// Time after which a new member with an unanswered JoinGroup is removed. It does not know its id yet, so it cannot
 /// send heartbeats.
 const NEW_MEMBER_JOIN_TIMEOUT_MS: Millis = 300_000;
@@ -41,7 +40,7 @@ const SUBSCRIBED_TOPICS_MAX: usize = 100_000;
 
 /// State of a classic group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
+pub(crate) enum State {
     /// The group has no members.
     Empty,
     /// Waiting for members to join.
@@ -54,7 +53,7 @@ pub enum State {
 
 impl State {
     /// The state's name in Kafka.
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             State::Empty => "Empty",
             State::PreparingRebalance => "PreparingRebalance",
@@ -66,7 +65,7 @@ impl State {
 
 /// A member of a classic group.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Member {
+pub(crate) struct Member {
     /// The `group.instance.id` of a static member.
     pub instance_id: Option<String>,
     pub client_id: String,
@@ -91,7 +90,12 @@ pub struct Member {
 
 impl Member {
     /// Creates a member with no protocols, assignment or soft state.
-    pub fn new(client_id: String, client_host: String, session_timeout_ms: i32, rebalance_timeout_ms: i32) -> Member {
+    pub(crate) fn new(
+        client_id: String,
+        client_host: String,
+        session_timeout_ms: i32,
+        rebalance_timeout_ms: i32,
+    ) -> Member {
         Member {
             instance_id: None,
             client_id,
@@ -110,7 +114,7 @@ impl Member {
     }
 
     /// The member's metadata for `protocol`, or empty if it does not support the protocol.
-    pub fn metadata(&self, protocol: &str) -> &[u8] {
+    pub(crate) fn metadata(&self, protocol: &str) -> &[u8] {
         self.protocols.iter().find(|(name, _)| name == protocol).map_or(&[], |(_, metadata)| metadata)
     }
 
@@ -130,7 +134,7 @@ enum JoinPhase {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct ClassicGroup {
+pub(crate) struct ClassicGroup {
     id: GroupId,
     state: State,
     /// Time of the last state change. Unknown for records written in an older version.
@@ -163,7 +167,7 @@ pub struct ClassicGroup {
 
 impl ClassicGroup {
     /// Creates an empty group.
-    pub fn new(id: GroupId) -> ClassicGroup {
+    pub(crate) fn new(id: GroupId) -> ClassicGroup {
         ClassicGroup {
             id,
             state: State::Empty,
@@ -189,45 +193,45 @@ impl ClassicGroup {
     }
 
     /// Sets the time of the last state change to `now`.
-    pub fn with_state_timestamp(self, now: Millis) -> ClassicGroup {
+    pub(crate) fn with_state_timestamp(self, now: Millis) -> ClassicGroup {
         ClassicGroup { state_timestamp: Some(now), ..self }
     }
 
-    pub fn state(&self) -> State {
+    pub(crate) fn state(&self) -> State {
         self.state
     }
 
-    pub fn generation(&self) -> i32 {
+    pub(crate) fn generation(&self) -> i32 {
         self.generation
     }
 
     /// The protocol type, or `None` for a group that only commits offsets.
-    pub fn protocol_type(&self) -> Option<&str> {
+    pub(crate) fn protocol_type(&self) -> Option<&str> {
         self.protocol_type.as_deref()
     }
 
     /// The selected protocol.
-    pub fn protocol(&self) -> Option<&str> {
+    pub(crate) fn protocol(&self) -> Option<&str> {
         self.protocol.as_deref()
     }
 
     /// The members, ordered by id.
-    pub fn members(&self) -> impl ExactSizeIterator<Item = (&Arc<str>, &Member)> {
+    pub(crate) fn members(&self) -> impl ExactSizeIterator<Item = (&Arc<str>, &Member)> {
         self.members.iter()
     }
 
     /// Number of members, including pending ones.
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         self.members.len() + self.pending.len()
     }
 
     /// Whether the group has neither members nor pending members.
-    pub fn is_vacant(&self) -> bool {
+    pub(crate) fn is_vacant(&self) -> bool {
         self.state == State::Empty && self.pending.is_empty()
     }
 
     /// Applies a snapshot record. Soft state is kept for members whose subscription matches the snapshot.
-    pub fn replay(&mut self, value: &GroupMetadataValue<'_>) {
+    pub(crate) fn replay(&mut self, value: &GroupMetadataValue<'_>) {
         let mut known = std::mem::take(&mut self.members);
         self.static_members.clear();
         self.supported.clear();
@@ -310,7 +314,7 @@ impl ClassicGroup {
     }
 
     /// Takes the tokens of all pending JoinGroup and SyncGroup requests, for the caller to fail.
-    pub fn abandon(&mut self) -> Vec<Token> {
+    pub(crate) fn abandon(&mut self) -> Vec<Token> {
         let waiting = self.members.values_mut().flat_map(|m| [m.joining.take(), m.syncing.take()]);
         self.joining = 0;
         waiting.flatten().collect()
@@ -325,7 +329,7 @@ impl ClassicGroup {
     }
 
     /// Builds the DescribeGroups response.
-    pub fn describe(&self) -> Described {
+    pub(crate) fn describe(&self) -> Described {
         let stable = self.state == State::Stable;
         let protocol = self.protocol.as_deref().filter(|_| stable).unwrap_or_default();
         let members = self.members.iter().map(|(id, m)| DescribedMember {
@@ -345,7 +349,7 @@ impl ClassicGroup {
     }
 
     /// The expiry policy for the group's offsets (KIP-211).
-    pub fn expiry(&self) -> Expiry {
+    pub(crate) fn expiry(&self) -> Expiry {
         match (&self.protocol_type, self.state) {
             // The group had another type until `since`.
             (None, State::Empty) if self.state_timestamp.is_some() => Expiry::SinceEmpty(self.state_timestamp),
@@ -359,7 +363,7 @@ impl ClassicGroup {
     }
 
     /// Whether the group subscribes to `topic`. Consumers with unparsable metadata count as subscribed to every topic.
-    pub fn is_subscribed(&self, topic: &str) -> bool {
+    pub(crate) fn is_subscribed(&self, topic: &str) -> bool {
         match &self.subscribed {
             Some(topics) => topics.contains(topic),
             None => self.protocol_type.as_deref() == Some(CONSUMER_PROTOCOL),
@@ -375,7 +379,7 @@ impl ClassicGroup {
     ///
     /// # Errors
     /// NON_EMPTY_GROUP.
-    pub fn check_delete_offsets(&self) -> Result<(), ErrorCode> {
+    pub(crate) fn check_delete_offsets(&self) -> Result<(), ErrorCode> {
         let consumers = self.protocol_type.as_deref() == Some(CONSUMER_PROTOCOL);
         if self.state == State::Empty || consumers { Ok(()) } else { Err(ErrorCode::NonEmptyGroup) }
     }
@@ -384,7 +388,7 @@ impl ClassicGroup {
     ///
     /// # Errors
     /// NON_EMPTY_GROUP.
-    pub fn check_delete(&self) -> Result<(), ErrorCode> {
+    pub(crate) fn check_delete(&self) -> Result<(), ErrorCode> {
         if self.state == State::Empty { Ok(()) } else { Err(ErrorCode::NonEmptyGroup) }
     }
 

@@ -1,14 +1,13 @@
 //! Rebalance phases and their timeouts.
 
 use super::{ClassicGroup, JoinPhase, State};
-use crate::error::ErrorCode;
-use crate::group::{Alarm, Cause, Cx, GroupOutcome, GroupReply, Refusal};
-use crate::types::Millis;
+use crate::{Alarm, Cause, Cx, GroupOutcome, GroupReply, Refusal};
+use kq_base::types::{ErrorCode, Millis};
 use std::sync::Arc;
 
 impl ClassicGroup {
     /// Takes the cause of the rebalance that has completed since the last call.
-    pub(in crate::group) fn take_rebalance(&mut self) -> Option<Cause> {
+    pub(crate) fn take_rebalance(&mut self) -> Option<Cause> {
         self.completed.take()
     }
 

@@ -1,8 +1,8 @@
 //! The size limit of a classic group's record, which holds the subscriptions and assignments of all members.
 
-use crate::group::record::GroupRecord;
-use crate::group::{Cause, Cx};
-use crate::record::{Builder, Codec, HEADER_BYTES};
+use crate::record::GroupRecord;
+use crate::{Cause, Cx};
+use kq_base::record::{Builder, Codec, HEADER_BYTES};
 
 /// The event loop compresses the record, so its size has a bound before that too. Lists of topics shrink about so much.
 const COMPRESSION_RATIO_MAX: usize = 32;

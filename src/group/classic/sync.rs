@@ -1,10 +1,10 @@
 //! SyncGroup, Heartbeat, LeaveGroup and membership checks for offset commits.
 
 use super::{ClassicGroup, State, size};
-use crate::collections::CollectMap;
-use crate::error::ErrorCode;
-use crate::group::command::{Identity, Leaver, Sync, Token};
-use crate::group::{Cause, Cx, GroupOutcome, GroupReply, Refusal};
+use crate::command::{Identity, Leaver, Sync, Token};
+use crate::{Cause, Cx, GroupOutcome, GroupReply, Refusal};
+use kq_base::collections::CollectMap;
+use kq_base::types::ErrorCode;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -160,7 +160,7 @@ impl ClassicGroup {
 
     /// Checks that `who` may commit offsets in a transaction. The request comes from a producer, so it need not name a
     /// member, does not renew a session, and is accepted during a rebalance.
-    pub(in crate::group) fn check_transactional_commit(&self, identity: &Identity) -> Result<(), ErrorCode> {
+    pub(crate) fn check_transactional_commit(&self, identity: &Identity) -> Result<(), ErrorCode> {
         let names_member = !identity.member_id.is_empty() || identity.instance_id.is_some();
         if identity.generation < 0 && (self.state == State::Empty || !names_member) {
             return Ok(());

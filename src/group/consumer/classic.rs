@@ -10,11 +10,11 @@ use super::soft::Timer;
 use super::state::State;
 use super::update::{MemberUpdate, check_instance, check_size, find, find_static, is_within_assignment_interval};
 use super::{Answer, ConsumerGroup, Decision};
-use crate::config::MigrationPolicy;
-use crate::error::ErrorCode;
-use crate::group::command::{Identity, Join, Joined, Leaver, Sync, Synced};
-use crate::group::{Cx, GroupReply, Refusal};
-use crate::wire::consumer_protocol::{ConsumerProtocolSubscription, PROTOCOL_TYPE};
+use crate::command::{Identity, Join, Joined, Leaver, Sync, Synced};
+use crate::{Cx, GroupReply, Refusal};
+use kq_base::types::ErrorCode;
+use kq_base::wire::consumer_protocol::{ConsumerProtocolSubscription, PROTOCOL_TYPE};
+use kq_config::MigrationPolicy;
 use std::collections::BTreeSet;
 
 impl ConsumerGroup {
@@ -24,7 +24,7 @@ impl ConsumerGroup {
     /// # Errors
     /// `INCONSISTENT_GROUP_PROTOCOL`, `GROUP_MAX_SIZE_REACHED`, `UNKNOWN_MEMBER_ID`, `FENCED_INSTANCE_ID`, or
     /// `UNKNOWN_SERVER_ERROR` for a malformed subscription.
-    pub fn join(&mut self, cx: &Cx<'_>, request: &Join) -> Result<Decision<Joined>, Refusal> {
+    pub(crate) fn join(&mut self, cx: &Cx<'_>, request: &Join) -> Result<Decision<Joined>, Refusal> {
         let state = &self.state;
         let inconsistent = |text| Err(Refusal::new(ErrorCode::InconsistentGroupProtocol, text));
         if cx.settings.consumer.migration_policy == MigrationPolicy::Disabled {
@@ -178,7 +178,11 @@ impl ConsumerGroup {
     ///
     /// # Errors
     /// `UNKNOWN_MEMBER_ID`, `FENCED_INSTANCE_ID`, `ILLEGAL_GENERATION`.
-    pub fn classic_heartbeat(&mut self, cx: &Cx<'_>, identity: &Identity) -> Result<Decision<ErrorCode>, Refusal> {
+    pub(crate) fn classic_heartbeat(
+        &mut self,
+        cx: &Cx<'_>,
+        identity: &Identity,
+    ) -> Result<Decision<ErrorCode>, Refusal> {
         let member = self.classic_member(identity)?;
         let session = member.classic.as_ref().map_or(0, |classic| i64::from(classic.session_timeout_ms));
         let mut timers = vec![(member.id.clone(), Timer::Session(session))];
@@ -203,7 +207,7 @@ impl ConsumerGroup {
     }
 
     /// Handles LeaveGroup for members of either protocol. Replies with an error code for each.
-    pub fn leave(&mut self, cx: &Cx<'_>, leavers: &[Leaver]) -> Decision<Vec<ErrorCode>> {
+    pub(crate) fn leave(&mut self, cx: &Cx<'_>, leavers: &[Leaver]) -> Decision<Vec<ErrorCode>> {
         let mut ids = BTreeSet::new();
         let left = leavers
             .iter()

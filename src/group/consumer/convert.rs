@@ -7,12 +7,11 @@
 use super::member::{ClassicMetadata, Member, MemberState, Partitions, with_epoch};
 use super::record::{Current, Record};
 use super::state::State;
-use crate::error::ErrorCode;
-use crate::group::classic::{self, ClassicGroup};
-use crate::group::counts::add;
-use crate::group::{Cx, Refusal, Topics};
-use crate::types::{Epoch, Partition, TopicId};
-use crate::wire::consumer_protocol::{
+use crate::classic::{self, ClassicGroup};
+use crate::counts::add;
+use crate::{Cx, Refusal, Topics};
+use kq_base::types::{Epoch, ErrorCode, Partition, TopicId};
+use kq_base::wire::consumer_protocol::{
     AssignedPartitions, ConsumerProtocolAssignment, ConsumerProtocolSubscription, PROTOCOL_TYPE, VERSION,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 ///
 /// # Errors
 /// `GROUP_ID_NOT_FOUND` if the settings or the group's assignor do not allow the upgrade.
-pub fn upgrade(cx: &Cx<'_>, group_id: &str, group: &ClassicGroup) -> Result<Vec<Record>, Refusal> {
+pub(crate) fn upgrade(cx: &Cx<'_>, group_id: &str, group: &ClassicGroup) -> Result<Vec<Record>, Refusal> {
     let cannot = |reason: &str| {
         let text = format!("Cannot upgrade classic group {group_id} to consumer group because {reason}.");
         Refusal::new(ErrorCode::GroupIdNotFound, text)

@@ -3,8 +3,8 @@
 use super::member::Partitions;
 use super::update::preferred;
 use super::{Assignor, ConsumerGroup};
-use crate::group::Cx;
-use crate::types::Epoch;
+use crate::Cx;
+use kq_base::types::Epoch;
 use std::fmt;
 
 /// State of a consumer group.
@@ -74,23 +74,19 @@ pub struct MemberDescription {
 }
 
 impl ConsumerGroup {
-    pub fn id(&self) -> &str {
-        &self.id
-    }
-
     /// Whether the group has no members.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.state.members.is_empty()
     }
 
     /// Number of members.
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         self.state.members.len()
     }
 
     /// Whether a member subscribes to `topic`, or might through an unresolved regular expression. Offsets of subscribed
     /// topics do not expire.
-    pub fn is_subscribed_to(&self, topic: &str) -> bool {
+    pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         let matched = |regex: &String| self.state.resolved.get(regex).is_none_or(|of| of.topics.contains(topic));
         self.state.names.contains_key(topic) || self.state.regexes.keys().any(matched)
     }
@@ -101,7 +97,7 @@ impl ConsumerGroup {
         self.state.names.keys().chain(resolved.flat_map(|regex| &regex.topics))
     }
 
-    pub fn group_state(&self) -> GroupState {
+    pub(crate) fn group_state(&self) -> GroupState {
         let state = &self.state;
         if state.members.is_empty() {
             GroupState::Empty
@@ -115,7 +111,7 @@ impl ConsumerGroup {
     }
 
     /// Describes the group and all its members.
-    pub fn describe(&self, cx: &Cx<'_>) -> Description {
+    pub(crate) fn describe(&self, cx: &Cx<'_>) -> Description {
         let members = self.state.members.values().map(|member| MemberDescription {
             id: member.id.clone(),
             instance_id: member.instance_id.clone(),

@@ -8,9 +8,8 @@ use super::record::{Current, Record};
 use super::soft::Timer;
 use super::update::{MemberUpdate, check_instance, check_released, check_size, find, find_static};
 use super::{Answer, ConsumerGroup, Decision};
-use crate::error::ErrorCode;
-use crate::group::{Cx, Refusal};
-use crate::types::Epoch;
+use crate::{Cx, Refusal};
+use kq_base::types::{Epoch, ErrorCode};
 use std::collections::BTreeSet;
 
 /// A ConsumerGroupHeartbeat request. `None` means unchanged since the last request.
@@ -53,7 +52,7 @@ pub struct HeartbeatReply {
 ///
 /// # Errors
 /// `INVALID_REQUEST`, `UNSUPPORTED_ASSIGNOR`.
-pub fn check_heartbeat(cx: &Cx<'_>, version: i16, group_id: &str, request: &Heartbeat) -> Result<(), Refusal> {
+pub(crate) fn check_heartbeat(cx: &Cx<'_>, version: i16, group_id: &str, request: &Heartbeat) -> Result<(), Refusal> {
     let blank = |text: &str| text.trim().is_empty();
     let is_blank = |text: &Option<String>| text.as_deref().is_some_and(blank);
     let epoch = request.member_epoch;
@@ -100,7 +99,7 @@ impl ConsumerGroup {
     /// # Errors
     /// `UNKNOWN_MEMBER_ID`, `FENCED_MEMBER_EPOCH`, `FENCED_INSTANCE_ID`, `UNRELEASED_INSTANCE_ID`,
     /// `GROUP_MAX_SIZE_REACHED`, `INVALID_REGULAR_EXPRESSION`.
-    pub fn heartbeat(&mut self, cx: &Cx<'_>, request: &Heartbeat) -> Result<Decision<HeartbeatReply>, Refusal> {
+    pub(crate) fn heartbeat(&mut self, cx: &Cx<'_>, request: &Heartbeat) -> Result<Decision<HeartbeatReply>, Refusal> {
         match request.member_epoch {
             LEAVE_EPOCH | STATIC_LEAVE_EPOCH => self.leave_with_heartbeat(cx, request),
             _ => self.join_or_heartbeat(cx, request),

@@ -1,20 +1,20 @@
 //! A member of a consumer group and the partitions it holds.
 
-use crate::collections::CollectMap;
-use crate::types::{Epoch, Partition, TopicId};
+use kq_base::collections::CollectMap;
+use kq_base::types::{Epoch, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The epoch with which a member joins.
 pub const JOIN_EPOCH: Epoch = 0;
 /// The epoch with which a member leaves.
-pub const LEAVE_EPOCH: Epoch = -1;
+pub(crate) const LEAVE_EPOCH: Epoch = -1;
 /// The epoch with which a static member leaves temporarily and keeps its partitions (KIP-345, KIP-848).
 pub const STATIC_LEAVE_EPOCH: Epoch = -2;
 
 /// Partitions by topic.
 pub type Partitions = BTreeMap<TopicId, BTreeSet<Partition>>;
 /// Partitions by topic, each with the group epoch in which it was assigned to the member.
-pub type Held = BTreeMap<TopicId, BTreeMap<Partition, Epoch>>;
+pub(crate) type Held = BTreeMap<TopicId, BTreeMap<Partition, Epoch>>;
 
 /// A member's reconciliation state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -119,7 +119,7 @@ impl Member {
     }
 
     /// Whether the member has its full assignment for `epoch`.
-    pub fn is_reconciled_to(&self, epoch: Epoch) -> bool {
+    pub(crate) fn is_reconciled_to(&self, epoch: Epoch) -> bool {
         self.state == MemberState::Stable && self.epoch == epoch
     }
 
@@ -151,22 +151,22 @@ impl Member {
 }
 
 /// Whether `held` has the partition.
-pub fn holds(held: &Held, topic: TopicId, partition: Partition) -> bool {
+pub(crate) fn holds(held: &Held, topic: TopicId, partition: Partition) -> bool {
     held.get(&topic).is_some_and(|partitions| partitions.contains_key(&partition))
 }
 
 /// Iterates over the partitions of `held`.
-pub fn held_partitions(held: &Held) -> impl Iterator<Item = (TopicId, Partition)> {
+pub(crate) fn held_partitions(held: &Held) -> impl Iterator<Item = (TopicId, Partition)> {
     held.iter().flat_map(|(topic, partitions)| partitions.keys().map(|partition| (*topic, *partition)))
 }
 
 /// The partitions without their epochs.
-pub fn without_epochs(held: &Held) -> Partitions {
+pub(crate) fn without_epochs(held: &Held) -> Partitions {
     held.iter().map(|(topic, partitions)| (*topic, partitions.keys().copied().collect())).collect_map()
 }
 
 /// Tags every partition with the assignment epoch `epoch`.
-pub fn with_epoch(partitions: &Partitions, epoch: Epoch) -> Held {
+pub(crate) fn with_epoch(partitions: &Partitions, epoch: Epoch) -> Held {
     partitions
         .iter()
         .map(|(topic, of)| (*topic, of.iter().map(|partition| (*partition, epoch)).collect_map()))

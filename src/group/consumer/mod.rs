@@ -44,33 +44,35 @@ mod update;
 pub(crate) mod tests;
 
 pub use self::regex::compile as compile_regex;
-pub use assign::{Assignor, Subscriber};
-pub use convert::upgrade;
-pub use describe::{Description, GroupState, MemberDescription};
-pub use heartbeat::{Heartbeat, HeartbeatReply, check_heartbeat};
-pub use member::{JOIN_EPOCH, LEAVE_EPOCH, MemberState, Partitions, STATIC_LEAVE_EPOCH};
-pub use offsets::{CommitCheck, Committer};
-pub use record::Record;
+pub(crate) use assign::Assignor;
+pub(crate) use convert::upgrade;
+pub(crate) use describe::Description;
+pub use heartbeat::Heartbeat;
+pub(crate) use heartbeat::{HeartbeatReply, check_heartbeat};
+pub use member::{JOIN_EPOCH, Partitions, STATIC_LEAVE_EPOCH};
+pub(crate) use member::{LEAVE_EPOCH, MemberState};
+pub(crate) use offsets::Committer;
+pub(crate) use record::Record;
 
-pub(crate) use self::regex::compile_unicode;
+pub use self::regex::compile_unicode;
 pub(super) use topics::metadata_hash;
 
 use super::counts::{sub, sub_all};
-use crate::group::classic::ClassicGroup;
-use crate::group::{Alarm, Cause, Cx};
-use crate::types::{Epoch, Millis};
+use crate::classic::ClassicGroup;
+use crate::{Alarm, Cause, Cx};
 use convert::downgrade;
+use kq_base::types::{Epoch, Millis};
 use soft::{Deadlines, Overdue, SeenVersions, Timer};
 use state::State;
 use std::collections::BTreeSet;
 use update::member_tombstones;
 
 /// The result of a command.
-pub type Decision<A> = crate::group::Decision<Record, Answer<A>>;
+pub(crate) type Decision<A> = crate::Decision<Record, Answer<A>>;
 
 /// The reply to a command, and the downgraded group if there is one.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Answer<A> {
+pub(crate) struct Answer<A> {
     pub reply: A,
     /// Set if the records delete this group in a downgrade. The classic group's record must go into the same batch.
     pub becomes: Option<Box<ClassicGroup>>,
@@ -83,7 +85,7 @@ impl<A> Answer<A> {
 }
 
 #[derive(Clone, Debug)]
-pub struct ConsumerGroup {
+pub(crate) struct ConsumerGroup {
     id: String,
     state: State,
     seen: SeenVersions,
@@ -96,7 +98,7 @@ pub struct ConsumerGroup {
 
 impl ConsumerGroup {
     /// Creates an empty group.
-    pub fn new(id: &str) -> ConsumerGroup {
+    pub(crate) fn new(id: &str) -> ConsumerGroup {
         let state = State::default();
         let seen = SeenVersions::default();
         let deadlines = Deadlines::default();
@@ -105,12 +107,12 @@ impl ConsumerGroup {
 
     /// Applies one of this group's records, from the log or from a [`Decision`]. The caller must drop the group after a
     /// record for which [`Record::ends_group`] is true.
-    pub fn replay(&mut self, record: &Record) {
+    pub(crate) fn replay(&mut self, record: &Record) {
         self.state.replay(record);
     }
 
     /// Starts every member's timers after a load or an [`upgrade`]. Returns the alarms to set.
-    pub fn loaded(&mut self, cx: &Cx<'_>) -> Vec<(Millis, Alarm)> {
+    pub(crate) fn loaded(&mut self, cx: &Cx<'_>) -> Vec<(Millis, Alarm)> {
         let session = i64::from(cx.settings.consumer.session_timeout_ms);
         let mut timers = Vec::new();
         for member in self.state.members.values() {
@@ -125,7 +127,7 @@ impl ConsumerGroup {
     }
 
     /// Handles an alarm, fencing the member if its deadline has passed.
-    pub fn alarm(&mut self, cx: &Cx<'_>, alarm: &Alarm) -> Decision<()> {
+    pub(crate) fn alarm(&mut self, cx: &Cx<'_>, alarm: &Alarm) -> Decision<()> {
         let no_records = |alarms| Decision { records: Vec::new(), alarms, reply: Answer::plain(()) };
         let Alarm::Member(id) = alarm else { return no_records(Vec::new()) };
         let (overdue, next) = self.deadlines.check(cx.now, id);
@@ -145,7 +147,7 @@ impl ConsumerGroup {
     }
 
     /// The tombstones that delete the group, excluding its offsets.
-    pub fn tombstones(&self) -> Vec<Record> {
+    pub(crate) fn tombstones(&self) -> Vec<Record> {
         self.state.tombstones()
     }
 
@@ -177,7 +179,7 @@ impl ConsumerGroup {
     }
 
     /// Takes the group epoch that the last decision has started, with its cause.
-    pub(in crate::group) fn take_rebalance(&mut self) -> Option<(Epoch, Cause)> {
+    pub(crate) fn take_rebalance(&mut self) -> Option<(Epoch, Cause)> {
         self.rebalance.take()
     }
 

@@ -3,13 +3,12 @@
 use super::ConsumerGroup;
 use super::member::Member;
 use super::update::find;
-use crate::error::ErrorCode;
-use crate::group::Refusal;
-use crate::types::{Epoch, Partition, TopicId};
+use crate::Refusal;
+use kq_base::types::{Epoch, ErrorCode, Partition, TopicId};
 
 /// The sender of an offset commit.
 #[derive(Clone, Copy, Debug)]
-pub struct Committer<'c> {
+pub(crate) struct Committer<'c> {
     /// Empty if the sender has no member id.
     pub member_id: &'c str,
     /// The `group.instance.id` of a static member.
@@ -23,12 +22,12 @@ pub struct Committer<'c> {
 /// Per-partition validation of an accepted commit. A commit with an older epoch may include only partitions that the
 /// member has held since that epoch.
 #[derive(Clone, Copy, Debug)]
-pub struct CommitCheck<'g>(Option<(&'g Member, Epoch)>);
+pub(crate) struct CommitCheck<'g>(Option<(&'g Member, Epoch)>);
 
 impl CommitCheck<'_> {
     /// # Errors
     /// `STALE_MEMBER_EPOCH`, or `ILLEGAL_GENERATION` for a classic member. Either fails the whole commit.
-    pub fn partition(&self, topic: &str, id: TopicId, partition: Partition) -> Result<(), Refusal> {
+    pub(crate) fn partition(&self, topic: &str, id: TopicId, partition: Partition) -> Result<(), Refusal> {
         let Some((member, epoch)) = self.0 else { return Ok(()) };
         let (code, epoch_name) = match member.classic {
             Some(_) => (ErrorCode::IllegalGeneration, "generation id"),
@@ -50,7 +49,7 @@ impl ConsumerGroup {
     ///
     /// # Errors
     /// `UNKNOWN_MEMBER_ID`, `STALE_MEMBER_EPOCH`, `ILLEGAL_GENERATION`, `UNSUPPORTED_VERSION`.
-    pub fn check_commit(&self, commit: &Committer<'_>) -> Result<CommitCheck<'_>, Refusal> {
+    pub(crate) fn check_commit(&self, commit: &Committer<'_>) -> Result<CommitCheck<'_>, Refusal> {
         let is_anonymous = commit.epoch == -1 && commit.member_id.is_empty() && commit.instance_id.is_none();
         let is_simple = commit.epoch < 0 && self.state.members.is_empty();
         if is_simple || (commit.version.is_none() && is_anonymous) {
@@ -83,7 +82,7 @@ impl ConsumerGroup {
     ///
     /// # Errors
     /// `UNKNOWN_MEMBER_ID`, `STALE_MEMBER_EPOCH`, `ILLEGAL_GENERATION`.
-    pub fn check_fetch(&self, member_id: Option<&str>, epoch: Epoch) -> Result<(), Refusal> {
+    pub(crate) fn check_fetch(&self, member_id: Option<&str>, epoch: Epoch) -> Result<(), Refusal> {
         if member_id.is_none() && epoch < 0 {
             return Ok(());
         }
@@ -108,7 +107,7 @@ impl ConsumerGroup {
     ///
     /// # Errors
     /// `NON_EMPTY_GROUP`.
-    pub fn check_delete(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_delete(&self) -> Result<(), Refusal> {
         if self.is_empty() { Ok(()) } else { Err(ErrorCode::NonEmptyGroup.into()) }
     }
 }

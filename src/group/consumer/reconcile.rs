@@ -4,9 +4,8 @@
 //! that it no longer owns them or leaves the group, so no partition has two owners.
 
 use super::member::{Held, Member, MemberState, Partitions, holds};
-use crate::error::ErrorCode;
-use crate::group::Refusal;
-use crate::types::{Epoch, Partition, TopicId};
+use crate::Refusal;
+use kq_base::types::{Epoch, ErrorCode, Partition, TopicId};
 use std::collections::BTreeSet;
 
 /// Inputs to one reconciliation step.
@@ -26,7 +25,7 @@ pub(super) struct Reconcile<'a> {
 
 impl Reconcile<'_> {
     /// Returns the member's next state, which is unchanged if it cannot advance yet.
-    pub fn next(&self, member: &Member) -> Result<Member, Refusal> {
+    pub(crate) fn next(&self, member: &Member) -> Result<Member, Refusal> {
         Ok(match member.state {
             MemberState::Stable if member.epoch != self.target_epoch => self.reconcile_to_target(member),
             MemberState::Stable => self.within_epoch(member),
@@ -111,7 +110,7 @@ impl Reconcile<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::Uuid;
+    use kq_base::types::Uuid;
 
     const T: TopicId = Uuid([1; 16]);
     const U: TopicId = Uuid([2; 16]);

@@ -5,10 +5,10 @@
 //! it with the metadata hash.
 
 use super::member::{ClassicMetadata, Held, Member, MemberState, Partitions};
-use crate::collections::CollectMap;
-use crate::message;
-use crate::types::{Epoch, Millis, Uuid};
-use crate::wire::{Bytes, Message, Reader, Str, WireError, Writer};
+use kq_base::collections::CollectMap;
+use kq_base::message;
+use kq_base::types::{Epoch, Millis, Uuid};
+use kq_base::wire::{Bytes, Message, Reader, Str, WireError, Writer};
 use std::collections::BTreeSet;
 
 message! {
@@ -211,12 +211,9 @@ pub enum Record {
     Regex(String, Option<Resolved>),
 }
 
-/// The types that [`decode`] reads.
-pub const TYPES: [i16; 7] = [3, 4, 5, 6, 7, 8, 16];
-
 impl Record {
     /// Whether the record creates the group if it does not exist.
-    pub fn makes_group(&self) -> bool {
+    pub(crate) fn makes_group(&self) -> bool {
         match self {
             Record::Epoch(value) => value.is_some(),
             Record::PartitionMetadata(exists) => *exists,
@@ -229,7 +226,7 @@ impl Record {
     }
 
     /// Whether the record deletes the group.
-    pub fn ends_group(&self) -> bool {
+    pub(crate) fn ends_group(&self) -> bool {
         matches!(self, Record::Epoch(None))
     }
 
@@ -331,11 +328,11 @@ fn assignment(current: &Current) -> ConsumerGroupCurrentMemberAssignmentValue {
     }
 }
 
-/// Decodes a record of one of [`TYPES`] along with its group id. Returns `None` for any other type.
+/// Decodes a record of the types 3 to 8 or 16 along with its group id. Returns `None` for any other type.
 ///
 /// # Errors
 /// [`WireError`] if the record is malformed.
-pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<(String, Record)>, WireError> {
+pub(crate) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<(String, Record)>, WireError> {
     let mut r = Reader::new(key);
     let kind = r.i16()?;
     let key = &key[r.position()..];

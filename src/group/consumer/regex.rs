@@ -3,8 +3,8 @@
 //! The engine is the `regex` crate, which like RE2 runs in linear time. Compiled size is limited. Patterns are
 //! translated first, because the crate's classes are Unicode and it treats some RE2 literals as operators.
 
-use crate::error::ErrorCode;
-use crate::group::{Refusal, Topics};
+use crate::{Refusal, Topics};
+use kq_base::types::ErrorCode;
 use regex::{Regex, RegexBuilder};
 use std::collections::BTreeSet;
 
@@ -27,7 +27,7 @@ pub fn compile(pattern: &str) -> Result<Regex, Refusal> {
 }
 
 /// Like [`compile`], for names that may have any character, such as transactional ids.
-pub(crate) fn compile_unicode(pattern: &str) -> Result<Regex, Refusal> {
+pub fn compile_unicode(pattern: &str) -> Result<Regex, Refusal> {
     compile_with_alphabet(pattern, UNICODE)
 }
 
@@ -54,7 +54,7 @@ fn compile_with_alphabet(pattern: &str, alphabet: &str) -> Result<Regex, Refusal
 }
 
 /// Returns the names of the matching topics.
-pub fn resolve(regex: &Regex, topics: &dyn Topics) -> BTreeSet<String> {
+pub(crate) fn resolve(regex: &Regex, topics: &dyn Topics) -> BTreeSet<String> {
     topics.names().filter(|name| regex.is_match(name)).map(str::to_owned).collect()
 }
 
@@ -171,8 +171,8 @@ fn class(rest: &mut &str, alphabet: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::group::consumer::tests::TopicTable;
-    use crate::types::Uuid;
+    use crate::consumer::tests::TopicTable;
+    use kq_base::types::Uuid;
 
     fn matches(pattern: &str) -> String {
         let mut topics = TopicTable::default();

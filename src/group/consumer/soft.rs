@@ -1,8 +1,8 @@
 //! Soft state of a consumer group: member deadlines and the topic metadata versions already processed. After a restart,
 //! every member gets a full session timeout.
 
-use crate::group::Alarm;
-use crate::types::{Epoch, Millis};
+use crate::Alarm;
+use kq_base::types::{Epoch, Millis};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -69,7 +69,7 @@ pub(super) enum Overdue {
 
 impl Deadlines {
     /// Applies deadline changes and returns the alarms to set.
-    pub fn apply(&mut self, now: Millis, timers: &[(String, Timer)]) -> Vec<(Millis, Alarm)> {
+    pub(crate) fn apply(&mut self, now: Millis, timers: &[(String, Timer)]) -> Vec<(Millis, Alarm)> {
         let mut alarms = Vec::new();
         for (id, timer) in timers {
             if *timer == Timer::Removed {
@@ -93,7 +93,7 @@ impl Deadlines {
     }
 
     /// Checks a member's deadlines when its alarm fires. Also returns the next alarm to set, if any.
-    pub fn check(&mut self, now: Millis, id: &str) -> (Overdue, Option<(Millis, Alarm)>) {
+    pub(crate) fn check(&mut self, now: Millis, id: &str) -> (Overdue, Option<(Millis, Alarm)>) {
         let Some(due) = self.0.get_mut(id) else { return (Overdue::No, None) };
         if due.alarm.is_some_and(|at| at <= now) {
             due.alarm = None;

@@ -3,9 +3,9 @@
 use super::member::{Member, Partitions, held_partitions};
 use super::record::{Record, Resolved};
 use super::topics::metadata_hash;
-use crate::group::Topics;
-use crate::group::counts::{Counts, add, add_all, all_exceed, sub, sub_all};
-use crate::types::{Epoch, Millis, Partition, TopicId};
+use crate::Topics;
+use crate::counts::{Counts, add, add_all, all_exceed, sub, sub_all};
+use kq_base::types::{Epoch, Millis, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The state built from a group's records.
@@ -59,7 +59,7 @@ impl Default for State {
 
 impl State {
     /// Applies one record. Tolerates duplicates and any order that compaction can produce.
-    pub fn replay(&mut self, record: &Record) {
+    pub(crate) fn replay(&mut self, record: &Record) {
         match record {
             Record::Epoch(Some((epoch, hash))) => {
                 self.epoch = *epoch;
@@ -155,24 +155,24 @@ impl State {
     }
 
     /// Whether more than `members` members have each topic name and the expression of this one.
-    pub fn is_subscription_shared(&self, member: &Member, members: usize) -> bool {
+    pub(crate) fn is_subscription_shared(&self, member: &Member, members: usize) -> bool {
         member.regex().is_none_or(|regex| self.regexes.get(regex).is_some_and(|count| *count > members))
             && all_exceed(&self.names, &member.topic_names, members)
     }
 
     /// Looks up a static member by instance id.
-    pub fn static_member(&self, instance_id: &str) -> Option<&Member> {
+    pub(crate) fn static_member(&self, instance_id: &str) -> Option<&Member> {
         self.members.get(self.static_members.get(instance_id)?)
     }
 
     /// A member's target assignment, or an empty one if none was computed.
-    pub fn target(&self, id: &str) -> &Partitions {
+    pub(crate) fn target(&self, id: &str) -> &Partitions {
         const EMPTY: &Partitions = &Partitions::new();
         self.targets.get(id).unwrap_or(EMPTY)
     }
 
     /// The tombstones that delete the group.
-    pub fn tombstones(&self) -> Vec<Record> {
+    pub(crate) fn tombstones(&self) -> Vec<Record> {
         let ids: BTreeSet<&String> = self.members.keys().chain(self.targets.keys()).collect();
         let mut records = Vec::with_capacity(ids.len() * 3 + 3);
         records.extend(self.members.keys().map(|id| Record::Current(id.clone(), None)));
@@ -186,7 +186,12 @@ impl State {
     }
 
     /// The metadata hash of the topics subscribed to through `names` and `regexes`.
-    pub fn hash(names: &Counts, regexes: &Counts, resolved: &BTreeMap<String, Resolved>, topics: &dyn Topics) -> i64 {
+    pub(crate) fn hash(
+        names: &Counts,
+        regexes: &Counts,
+        resolved: &BTreeMap<String, Resolved>,
+        topics: &dyn Topics,
+    ) -> i64 {
         let matched = resolved.iter().filter(|(regex, _)| regexes.contains_key(*regex));
         let matched = matched.flat_map(|(_, resolved)| resolved.topics.iter());
         let all: BTreeSet<&str> = names.keys().chain(matched).map(String::as_str).collect();

@@ -1,12 +1,12 @@
 //! The metadata hash, which detects changes to a group's subscribed topics.
 
-use crate::group::Topics;
+use crate::Topics;
 
 /// Hashes the existing topics among `names`. The hash changes when one is created, is deleted or gains partitions.
 ///
 /// It is a CRC-64 of id, name and partition count. Apache Kafka uses XXH3 (KIP-1101), so a group that moves between the
 /// two has one extra, harmless rebalance. `names` must be sorted. Returns 0 if none of the topics exists.
-pub fn metadata_hash<'n>(names: impl Iterator<Item = &'n str>, topics: &dyn Topics) -> i64 {
+pub(crate) fn metadata_hash<'n>(names: impl Iterator<Item = &'n str>, topics: &dyn Topics) -> i64 {
     let mut digest = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc64Nvme);
     let mut any = false;
     for name in names {
@@ -24,8 +24,8 @@ pub fn metadata_hash<'n>(names: impl Iterator<Item = &'n str>, topics: &dyn Topi
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::group::consumer::tests::TopicTable;
-    use crate::types::Uuid;
+    use crate::consumer::tests::TopicTable;
+    use kq_base::types::Uuid;
 
     #[test]
     fn the_hash_covers_topic_ids_and_partition_counts() {

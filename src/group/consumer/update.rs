@@ -5,13 +5,12 @@ use super::assign::{Assignor, Subscriber};
 use super::member::{JOIN_EPOCH, Member, Partitions, STATIC_LEAVE_EPOCH};
 use super::reconcile::Reconcile;
 use super::record::{Current, Record, Resolved};
-use super::soft::SeenVersions;
+use super::regex;
+use super::soft::{SeenVersions, Timer};
 use super::state::State;
-use super::{regex, soft::Timer};
-use crate::error::ErrorCode;
-use crate::group::counts::{add, add_all, sub, sub_all};
-use crate::group::{Cx, Refusal, Topics};
-use crate::types::{Epoch, TopicId};
+use crate::counts::{add, add_all, sub, sub_all};
+use crate::{Cx, Refusal, Topics};
+use kq_base::types::{Epoch, ErrorCode, TopicId};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -48,7 +47,7 @@ pub(super) struct MemberUpdate<'a> {
 
 impl<'a> MemberUpdate<'a> {
     /// Starts an update for an existing or new member.
-    pub fn new(state: &'a State, cx: &'a Cx<'a>, seen: &'a SeenVersions, id: &str) -> Self {
+    pub(crate) fn new(state: &'a State, cx: &'a Cx<'a>, seen: &'a SeenVersions, id: &str) -> Self {
         let old = state.members.get(id);
         let base = old.cloned().unwrap_or_else(|| Member::new(id));
         MemberUpdate {
@@ -70,7 +69,7 @@ impl<'a> MemberUpdate<'a> {
     }
 
     /// Replaces the static member `old`. The new member id inherits its target assignment and partitions.
-    pub fn replace(&mut self, old: &'a Member) {
+    pub(crate) fn replace(&mut self, old: &'a Member) {
         let id = self.member.id.clone();
         self.base = Member { id: id.clone(), epoch: JOIN_EPOCH, previous_epoch: JOIN_EPOCH, ..old.clone() };
         self.member = self.base.clone();
@@ -86,7 +85,7 @@ impl<'a> MemberUpdate<'a> {
     ///
     /// # Errors
     /// `INVALID_REGULAR_EXPRESSION`, or `FENCED_MEMBER_EPOCH` for a member in an unknown state.
-    pub fn run(&mut self, owned: Option<&Partitions>) -> Result<(), Refusal> {
+    pub(crate) fn run(&mut self, owned: Option<&Partitions>) -> Result<(), Refusal> {
         self.write_member();
         self.write_regexes()?;
         self.write_epoch();
@@ -95,7 +94,7 @@ impl<'a> MemberUpdate<'a> {
     }
 
     /// Writes the member's metadata record if it changed.
-    pub fn write_member(&mut self) {
+    pub(crate) fn write_member(&mut self) {
         if self.member != self.base {
             self.records.push(Record::Member(self.member.id.clone(), Some(Box::new(self.member.clone()))));
         }
@@ -106,7 +105,7 @@ impl<'a> MemberUpdate<'a> {
     }
 
     /// Resolves the member's regular expression, and periodically refreshes all those of the group.
-    pub fn write_regexes(&mut self) -> Result<(), Refusal> {
+    pub(crate) fn write_regexes(&mut self) -> Result<(), Refusal> {
         let changed = self.member.topic_regex != self.base.topic_regex;
         let mut regexes = Cow::Borrowed(&self.state.regexes);
         if changed {
@@ -169,7 +168,7 @@ impl<'a> MemberUpdate<'a> {
     }
 
     /// Bumps the group epoch if the subscriptions or a subscribed topic changed.
-    pub fn write_epoch(&mut self) {
+    pub(crate) fn write_epoch(&mut self) {
         let version = self.cx.topics.version();
         if !self.bump_epoch && self.seen.metadata == Some(version) {
             return;
@@ -205,7 +204,7 @@ impl<'a> MemberUpdate<'a> {
 
     /// Computes the target assignment for the group epoch, unless it exists or the assignment interval has not elapsed
     /// (KIP-1263). Returns the assignment epoch and this member's target.
-    pub fn write_target(&mut self) -> (Epoch, Partitions) {
+    pub(crate) fn write_target(&mut self) -> (Epoch, Partitions) {
         let last = self.old.map(|old| self.state.target(&old.id)).cloned().unwrap_or_default();
         if self.state.target_epoch >= self.epoch || is_within_assignment_interval(self.state, self.cx) {
             return (self.state.target_epoch, last);
@@ -254,7 +253,7 @@ impl<'a> MemberUpdate<'a> {
     ///
     /// # Errors
     /// `FENCED_MEMBER_EPOCH` for a member in an unknown state.
-    pub fn reconcile(
+    pub(crate) fn reconcile(
         &mut self,
         target_epoch: Epoch,
         target: &Partitions,
@@ -301,7 +300,7 @@ impl<'a> MemberUpdate<'a> {
     }
 
     /// Whether this request changed the member's assigned partitions.
-    pub fn assignment_changed(&self) -> bool {
+    pub(crate) fn assignment_changed(&self) -> bool {
         self.member.assigned != self.base.assigned
     }
 }

@@ -2,15 +2,15 @@
 
 use super::offsets_and_admin::offset_records;
 use super::{Group, Shard};
-use crate::group::command::{Commit, CommitTopic};
-use crate::group::offsets::{CommitAuthor, Stored};
-use crate::group::share::ShareGroup;
-use crate::group::{Cx, GroupOutcome, GroupReply};
-use crate::types::Partition;
+use crate::command::{Commit, CommitTopic};
+use crate::offsets::{CommitAuthor, Stored};
+use crate::share::ShareGroup;
+use crate::{Cx, GroupOutcome, GroupReply};
+use kq_base::types::Partition;
 
 impl Shard {
     /// Whether a group's offsets for a topic belong to members of this cluster, so that a mirror must not change them.
-    pub(crate) fn is_consuming(&self, group: &str, topic: &str) -> bool {
+    pub fn is_consuming(&self, group: &str, topic: &str) -> bool {
         match self.groups.get(group) {
             Some(Group::Classic(group)) => !group.is_vacant() && group.is_subscribed(topic),
             Some(Group::Consumer(group)) => group.is_subscribed_to(topic),
@@ -20,15 +20,15 @@ impl Shard {
         }
     }
 
-    pub(crate) fn has_group(&self, group: &str) -> bool {
+    pub fn has_group(&self, group: &str) -> bool {
         self.groups.contains_key(group)
     }
 
-    pub(crate) fn share_group(&self, group: &str) -> Option<&ShareGroup> {
+    pub fn share_group(&self, group: &str) -> Option<&ShareGroup> {
         if let Some(Group::Share(group)) = self.groups.get(group) { Some(group.as_ref()) } else { None }
     }
 
-    pub(crate) fn stored_offset(&self, group: &str, topic: &str, partition: Partition) -> Option<&Stored> {
+    pub fn stored_offset(&self, group: &str, topic: &str, partition: Partition) -> Option<&Stored> {
         self.offsets.get(group, topic, partition)
     }
 }

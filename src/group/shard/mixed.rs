@@ -1,10 +1,10 @@
 //! Requests to consumer groups (KIP-848), including those of classic protocol members, and online migration.
 
 use super::{ConsumerGroup, Group, Shard, classic_group_tombstone, consumer, not_a_consumer_group, not_found};
-use crate::error::ErrorCode;
-use crate::group::classic::State;
-use crate::group::command::{Identity, Join, Leaver, Sync};
-use crate::group::{Cx, GroupId, GroupOutcome, GroupRecord, GroupReply, Refusal};
+use crate::classic::State;
+use crate::command::{Identity, Join, Leaver, Sync};
+use crate::{Cx, GroupId, GroupOutcome, GroupRecord, GroupReply, Refusal};
+use kq_base::types::ErrorCode;
 use std::sync::Arc;
 
 impl Shard {

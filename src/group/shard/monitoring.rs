@@ -1,9 +1,9 @@
 //! The view of a shard that metrics and log messages need: recent rebalances, groups, and committed offsets.
 
 use super::{Group, Shard};
-use crate::group::offsets::Stored;
-use crate::group::{GroupId, Rebalance};
-use crate::types::Partition;
+use crate::offsets::Stored;
+use crate::{GroupId, Rebalance};
+use kq_base::types::Partition;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -37,12 +37,12 @@ impl Shard {
     }
 
     /// Takes the rebalances since the last call.
-    pub(crate) fn take_rebalances(&mut self) -> Vec<Rebalance> {
+    pub fn take_rebalances(&mut self) -> Vec<Rebalance> {
         std::mem::take(&mut self.rebalances)
     }
 
     /// The id, state and member count of each group from `first` on.
-    pub(crate) fn groups_from(&self, first: &str) -> impl Iterator<Item = (&GroupId, &'static str, usize)> {
+    pub fn groups_from(&self, first: &str) -> impl Iterator<Item = (&GroupId, &'static str, usize)> {
         self.groups.range::<str, _>((Bound::Included(first), Bound::Unbounded)).map(|(id, group)| match group {
             Group::Classic(group) => (id, group.state().name(), group.members().len()),
             Group::Consumer(group) => (id, group.group_state().name(), group.size()),
@@ -52,7 +52,7 @@ impl Shard {
     }
 
     /// The topics for which a group's members are expected to commit offsets. A topic may occur more than once.
-    pub(crate) fn subscribed_topics(&self, group: &str) -> Vec<&String> {
+    pub fn subscribed_topics(&self, group: &str) -> Vec<&String> {
         match self.groups.get(group) {
             Some(Group::Classic(group)) => group.subscribed_topics().collect(),
             Some(Group::Consumer(group)) => group.subscribed_topics().collect(),
@@ -62,11 +62,7 @@ impl Shard {
     }
 
     /// A group's committed offsets, by topic, from the topic `first` on.
-    pub(crate) fn offsets_from(
-        &self,
-        group: &str,
-        first: &str,
-    ) -> impl Iterator<Item = (&str, &BTreeMap<Partition, Stored>)> {
+    pub fn offsets_from(&self, group: &str, first: &str) -> impl Iterator<Item = (&str, &BTreeMap<Partition, Stored>)> {
         self.offsets.of_group_from(group, first)
     }
 }

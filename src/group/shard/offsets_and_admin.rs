@@ -1,12 +1,11 @@
 //! Group requests other than membership: offset commit, fetch and delete, and describing and deleting groups.
 
 use super::{Group, Shard, classic_group_tombstone, not_a_consumer_group, not_found};
-use crate::error::ErrorCode;
-use crate::group::command::{Commit, FetchOffsets};
-use crate::group::consumer::{Committer, ConsumerGroup};
-use crate::group::record::{OffsetCommitKey, OffsetCommitValue};
-use crate::group::{Cx, GroupId, GroupOutcome, GroupRecord, GroupReply, Refusal, offsets};
-use crate::types::{Partition, TopicId};
+use crate::command::{Commit, FetchOffsets};
+use crate::consumer::{Committer, ConsumerGroup};
+use crate::record::{OffsetCommitKey, OffsetCommitValue};
+use crate::{Cx, GroupId, GroupOutcome, GroupRecord, GroupReply, Refusal, offsets};
+use kq_base::types::{ErrorCode, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

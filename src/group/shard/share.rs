@@ -1,11 +1,10 @@
 //! The share groups of a shard.
 
 use super::{Group, Shard, not_found};
-use crate::error::ErrorCode;
-use crate::group::consumer::{JOIN_EPOCH, LEAVE_EPOCH};
-use crate::group::share::{Command, CommandResult, Outcome, Record, ShareGroup};
-use crate::group::{Cx, GroupId, GroupOutcome, GroupRecord, Refusal};
-use crate::types::Millis;
+use crate::consumer::{JOIN_EPOCH, LEAVE_EPOCH};
+use crate::share::{Command, CommandResult, Outcome, Record, ShareGroup};
+use crate::{Cx, GroupId, GroupOutcome, GroupRecord, Refusal};
+use kq_base::types::{ErrorCode, Millis};
 use std::sync::Arc;
 
 impl Shard {
@@ -40,13 +39,13 @@ impl Shard {
         result
     }
 
-    pub(crate) fn is_share_group(&self, id: &str) -> bool {
+    pub fn is_share_group(&self, id: &str) -> bool {
         matches!(self.groups.get(id), Some(Group::Share(_)))
     }
 
     /// Gives every member of a share group a full session timeout, after a load or a pause. `timeout_ms` gives the
     /// timeout of a group.
-    pub(crate) fn begin_share_sessions(&mut self, now: Millis, timeout_ms: &dyn Fn(&str) -> Millis) -> GroupOutcome {
+    pub fn begin_share_sessions(&mut self, now: Millis, timeout_ms: &dyn Fn(&str) -> Millis) -> GroupOutcome {
         let mut all = GroupOutcome::default();
         self.for_each_share_group(&mut all, &|id, group| {
             group.begin_sessions(now.saturating_add(timeout_ms(id)));

@@ -1,12 +1,11 @@
 //! The streams groups of a shard.
 
 use super::{Group, Shard, classic_group_tombstone, not_found};
-use crate::error::ErrorCode;
-use crate::group::classic::State;
-use crate::group::consumer::JOIN_EPOCH;
-use crate::group::streams::{Command, CommandResult, Record, StreamsGroup};
-use crate::group::{Cx, GroupId, GroupOutcome, GroupRecord, Refusal};
-use crate::types::Millis;
+use crate::classic::State;
+use crate::consumer::JOIN_EPOCH;
+use crate::streams::{Command, CommandResult, Record, StreamsGroup};
+use crate::{Cx, GroupId, GroupOutcome, GroupRecord, Refusal};
+use kq_base::types::{ErrorCode, Millis};
 use std::sync::Arc;
 
 impl Shard {
@@ -42,13 +41,13 @@ impl Shard {
         Ok(reply)
     }
 
-    pub(crate) fn streams_group(&self, id: &str) -> Option<&StreamsGroup> {
+    pub fn streams_group(&self, id: &str) -> Option<&StreamsGroup> {
         let Group::Streams(group) = self.groups.get(id)? else { return None };
         Some(group.as_ref())
     }
 
     /// Panics if a streams group of this fully loaded shard breaks an invariant.
-    pub(crate) fn check_invariants(&self) {
+    pub fn check_invariants(&self) {
         for group in self.groups.values() {
             if let Group::Streams(group) = group {
                 group.check_invariants();
@@ -58,7 +57,7 @@ impl Shard {
 
     /// Restarts the timeouts of all members of streams groups, after a load or a pause. `timeout_ms` gives the session
     /// timeout of a group.
-    pub(crate) fn begin_streams_sessions(&mut self, now: Millis, timeout_ms: &dyn Fn(&str) -> Millis) -> GroupOutcome {
+    pub fn begin_streams_sessions(&mut self, now: Millis, timeout_ms: &dyn Fn(&str) -> Millis) -> GroupOutcome {
         let mut all = GroupOutcome::default();
         let mut ids = Vec::new();
         for (id, group) in &mut self.groups {

@@ -2,11 +2,10 @@
 
 use super::offsets_and_admin::{check_consumer_commit, commit_records};
 use super::{Group, Shard, not_a_consumer_group};
-use crate::error::ErrorCode;
-use crate::group::command::{Commit, UnstablePartitions};
-use crate::group::record::{OffsetCommitKey, OffsetCommitValue};
-use crate::group::{Cx, GroupOutcome, GroupRecord, GroupReply, Refusal};
-use crate::types::ProducerId;
+use crate::command::{Commit, UnstablePartitions};
+use crate::record::{OffsetCommitKey, OffsetCommitValue};
+use crate::{Cx, GroupOutcome, GroupRecord, GroupReply, Refusal};
+use kq_base::types::{ErrorCode, ProducerId};
 
 /// The first version of TxnOffsetCommit that knows STALE_MEMBER_EPOCH and GROUP_ID_NOT_FOUND (KIP-1319).
 const GROUP_ERRORS_FROM: i16 = 6;
@@ -52,7 +51,7 @@ impl Shard {
     }
 
     /// Applies an offset that waits for the marker of its transaction.
-    pub(in crate::group) fn apply_pending_offset(
+    pub(crate) fn apply_pending_offset(
         &mut self,
         producer_id: ProducerId,
         key: &OffsetCommitKey<'_>,

@@ -4,9 +4,9 @@
 //! If the subscriptions differ, this holds for each topic and its subscribers.
 
 use super::TopicPartition;
-use crate::collections::CollectMap;
-use crate::group::consumer::Partitions;
-use crate::types::TopicId;
+use crate::consumer::Partitions;
+use kq_base::collections::CollectMap;
+use kq_base::types::TopicId;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub const ASSIGNOR_NAME: &str = "simple";
@@ -82,7 +82,7 @@ fn spread(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::Uuid;
+    use kq_base::types::Uuid;
 
     const T: TopicId = Uuid([1; 16]);
     const U: TopicId = Uuid([2; 16]);

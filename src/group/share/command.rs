@@ -3,10 +3,9 @@
 use super::{
     Description, Heartbeat, HeartbeatReply, Initialization, MirrorWrite, Settings, ShareGroup, TopicPartition,
 };
-use crate::error::ErrorCode;
-use crate::group::consumer::Partitions;
-use crate::group::{Cx, Refusal};
-use crate::types::{Epoch, Offset, TopicId};
+use crate::consumer::Partitions;
+use crate::{Cx, Refusal};
+use kq_base::types::{Epoch, ErrorCode, Offset, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Debug)]

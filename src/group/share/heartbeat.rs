@@ -3,12 +3,11 @@
 use super::assign::{Subscriber, assign};
 use super::record::{Current, Record, Subscription};
 use super::{Initialization, Member, ShareGroup};
-use crate::collections::CollectMap;
-use crate::config::{ShareGroupSettings, ShareSettings};
-use crate::error::ErrorCode;
-use crate::group::consumer::{JOIN_EPOCH, LEAVE_EPOCH, Partitions};
-use crate::group::{Alarm, Cause, Cx, Refusal};
-use crate::types::{Epoch, Millis};
+use crate::consumer::{JOIN_EPOCH, LEAVE_EPOCH, Partitions};
+use crate::{Alarm, Cause, Cx, Refusal};
+use kq_base::collections::CollectMap;
+use kq_base::types::{Epoch, ErrorCode, Millis};
+use kq_config::{ShareGroupSettings, ShareSettings};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum length of a member id, in UTF-16 units: that of a UUID with hyphens.
@@ -135,7 +134,7 @@ impl ShareGroup {
     }
 
     /// Handles an alarm, removing the member if its session has expired.
-    pub fn alarm(&mut self, cx: &Cx<'_>, alarm: &Alarm) {
+    pub(crate) fn alarm(&mut self, cx: &Cx<'_>, alarm: &Alarm) {
         let Alarm::Member(id) = alarm else { return };
         match self.sessions.get(&**id).copied() {
             Some(deadline) if deadline <= cx.now => self.remove_member(cx, id, "a member timed out"),

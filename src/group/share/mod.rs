@@ -23,15 +23,15 @@ mod tests;
 
 pub use assign::ASSIGNOR_NAME;
 pub use command::{Command, CommandResult, Reply};
-pub use heartbeat::{Heartbeat, HeartbeatReply, Settings, check_heartbeat};
+pub(crate) use heartbeat::HeartbeatReply;
+pub use heartbeat::{Heartbeat, Settings, check_heartbeat};
 pub use partitions::{Initialization, MirrorWrite};
-pub use record::Record;
+pub(crate) use record::Record;
 
 use super::consumer::{Partitions, metadata_hash};
 use super::counts::{Counts, add_all, sub_all};
 use super::{Alarm, Cause, Cx, GroupId, Refusal};
-use crate::error::ErrorCode;
-use crate::types::{Epoch, Millis, Partition, TopicId};
+use kq_base::types::{Epoch, ErrorCode, Millis, Partition, TopicId};
 use partitions::Attempt;
 use record::{Current, StatePartitions, Subscription};
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,7 +43,7 @@ pub type TopicPartition = (TopicId, Partition);
 
 /// What the operations on a group have produced.
 #[derive(Debug, Default)]
-pub struct Outcome {
+pub(crate) struct Outcome {
     /// Records to append. The group has already applied them.
     pub records: Vec<Record>,
     pub alarms: Vec<(Millis, Alarm)>,
@@ -147,7 +147,7 @@ impl ShareGroup {
         self.members.len()
     }
 
-    pub fn state_name(&self) -> &'static str {
+    pub(crate) fn state_name(&self) -> &'static str {
         if self.members.is_empty() { "Empty" } else { "Stable" }
     }
 
@@ -175,7 +175,7 @@ impl ShareGroup {
         Ok(())
     }
 
-    pub fn take_outcome(&mut self) -> Outcome {
+    pub(crate) fn take_outcome(&mut self) -> Outcome {
         std::mem::take(&mut self.outcome)
     }
 

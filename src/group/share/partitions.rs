@@ -13,10 +13,9 @@
 
 use super::record::{Record, StatePartitions};
 use super::{INITIAL_EPOCH, ShareGroup, TopicPartition};
-use crate::error::ErrorCode;
-use crate::group::consumer::Partitions;
-use crate::group::{Cx, Refusal};
-use crate::types::{Epoch, Millis, Offset, Partition, TopicId};
+use crate::consumer::Partitions;
+use crate::{Cx, Refusal};
+use kq_base::types::{Epoch, ErrorCode, Millis, Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The start offset that the partition's leader resolves at the first fetch.
@@ -58,7 +57,7 @@ impl ShareGroup {
     ///
     /// # Errors
     /// NON_EMPTY_GROUP, or a retriable error while the state of one of the topics is being deleted.
-    pub fn alter_offsets(
+    pub(crate) fn alter_offsets(
         &mut self,
         cx: &Cx<'_>,
         start_offsets: BTreeMap<TopicPartition, Offset>,
@@ -71,7 +70,7 @@ impl ShareGroup {
     ///
     /// # Errors
     /// As for `alter_offsets`, or a retriable error if the group has changed since the mirror looked at it.
-    pub fn alter_mirrored(
+    pub(crate) fn alter_mirrored(
         &mut self,
         cx: &Cx<'_>,
         write: MirrorWrite,
@@ -111,7 +110,7 @@ impl ShareGroup {
     ///
     /// # Errors
     /// A retriable error if a later change, or a reload of the group, has superseded it.
-    pub fn end_initialization(
+    pub(crate) fn end_initialization(
         &mut self,
         now: Millis,
         state_epoch: Epoch,
@@ -173,7 +172,7 @@ impl ShareGroup {
     }
 
     /// Ends a deletion. The topics that are not in `deleted` stay marked, so that another deletion covers them.
-    pub fn end_deletion(&mut self, deleted: &BTreeSet<TopicId>) {
+    pub(crate) fn end_deletion(&mut self, deleted: &BTreeSet<TopicId>) {
         let mut state = self.state.clone();
         state.deleting.retain(|topic| !deleted.contains(topic));
         self.deleting_until = 0;
@@ -181,14 +180,14 @@ impl ShareGroup {
     }
 
     /// Allows for a deletion that the previous coordinator may still be sending. Call this after a load.
-    pub fn resume_deletion(&mut self, now: Millis) {
+    pub(crate) fn resume_deletion(&mut self, now: Millis) {
         if !self.state.deleting.is_empty() {
             self.deleting_until = now.saturating_add(CHANGE_MS_MAX);
         }
     }
 
     /// Forgets deleted topics. The share coordinator deletes their state by itself.
-    pub fn retain_topics(&mut self, exists: &dyn Fn(TopicId) -> bool) {
+    pub(crate) fn retain_topics(&mut self, exists: &dyn Fn(TopicId) -> bool) {
         if self.state.names.keys().all(|topic| exists(*topic)) {
             return;
         }

@@ -1,11 +1,11 @@
 //! Share group records in `__consumer_offsets`: key types 10 to 15, as in Apache Kafka 4.3.
 
-use crate::collections::CollectMap;
-use crate::group::consumer::Partitions;
-use crate::group::record::{BadRecord, decode_value, encode_key, encode_value};
-use crate::message;
-use crate::types::{Epoch, Millis, Offset, Partition, TopicId, Uuid};
-use crate::wire::{Message, Reader, Str};
+use crate::consumer::Partitions;
+use crate::record::{BadRecord, decode_value, encode_key, encode_value};
+use kq_base::collections::CollectMap;
+use kq_base::message;
+use kq_base::types::{Epoch, Millis, Offset, Partition, TopicId, Uuid};
+use kq_base::wire::{Message, Reader, Str};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The only state of a member, because it never has to revoke partitions.
@@ -252,7 +252,7 @@ impl Record {
         Ok(Some((group.into_owned(), record)))
     }
 
-    pub fn is_tombstone(&self) -> bool {
+    pub(crate) fn is_tombstone(&self) -> bool {
         matches!(
             self,
             Record::Member(_, None)

@@ -1,14 +1,14 @@
 //! Tests of share groups on one shard, with the share coordinator's answers given by each test.
 
 use super::*;
-use crate::config::BrokerSettings;
-use crate::group::command::{Commit, Identity, Join};
-use crate::group::{
+use crate::command::{Commit, Identity, Join};
+use crate::{
     GroupCommand, GroupOutcome, GroupRecord, GroupReply, NO_OVERRIDES, Shard, Topics, TypedCommand, consumer,
     replay_batches,
 };
-use crate::record::{Builder, Codec};
-use crate::types::Uuid;
+use kq_base::record::{Builder, Codec};
+use kq_base::types::Uuid;
+use kq_config::BrokerSettings;
 use std::collections::BTreeSet;
 
 /// The id of `t`, the only topic.

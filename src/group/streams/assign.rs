@@ -5,8 +5,8 @@
 
 use super::task::{Role, TaskId, Tasks};
 use super::topology::TaskRange;
-use crate::collections::SharedSort;
-use crate::types::Offset;
+use kq_base::collections::SharedSort;
+use kq_base::types::Offset;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ pub const ASSIGNOR_NAME: &str = "sticky";
 
 /// A reason to give a task to a member, strongest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Claim {
+pub(crate) enum Claim {
     /// The task is active in the member's previous target.
     Owner,
     /// The task is a standby in that target, or the member has not given it up yet.
@@ -25,13 +25,13 @@ pub enum Claim {
 }
 
 #[derive(Debug)]
-pub struct Candidate<'a> {
+pub(crate) struct Candidate<'a> {
     pub process: &'a str,
     pub claims: Vec<(TaskId, Claim)>,
 }
 
 /// Returns the tasks of each member, in the order of `members`.
-pub fn assign(members: &[Candidate<'_>], ranges: &BTreeMap<Arc<str>, TaskRange>, standbys: usize) -> Vec<Tasks> {
+pub(crate) fn assign(members: &[Candidate<'_>], ranges: &BTreeMap<Arc<str>, TaskRange>, standbys: usize) -> Vec<Tasks> {
     if members.is_empty() {
         // The quota below divides by the number of members.
         return Vec::new();

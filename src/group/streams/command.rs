@@ -2,10 +2,10 @@
 
 use super::wire::{Endpoint, EndpointToPartitions, KeyValue, TaskOffset, TopicInfo, Topology};
 use super::{Description, MemberId, StreamsGroup, Tasks};
-use crate::config::streams::StreamsSettings;
-use crate::group::{Cx, Refusal};
-use crate::types::Epoch;
-use crate::wire::Str;
+use crate::{Cx, Refusal};
+use kq_base::types::Epoch;
+use kq_base::wire::Str;
+use kq_config::streams::StreamsSettings;
 
 #[derive(Clone, Debug)]
 pub enum Command {
@@ -61,7 +61,7 @@ pub struct HeartbeatReply {
 }
 
 /// A condition that does not fail a heartbeat, and its explanation.
-pub type Status = (StatusCode, String);
+pub(crate) type Status = (StatusCode, String);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StatusCode {

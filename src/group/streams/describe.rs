@@ -4,8 +4,8 @@ use super::record::{MemberMetadata, MemberState, NOT_VALIDATED};
 use super::task::{Role, Tasks, to_lists};
 use super::wire::{EndpointToPartitions, TaskIds, TaskOffset, TopicPartition, Topology};
 use super::{Member, StreamsGroup};
-use crate::group::Cx;
-use crate::types::Epoch;
+use crate::Cx;
+use kq_base::types::Epoch;
 use std::collections::BTreeMap;
 
 /// A group in a StreamsGroupDescribe response.
@@ -34,7 +34,7 @@ pub struct MemberDescription {
 type Inputs<'g> = BTreeMap<&'g str, Vec<(&'g str, i32)>>;
 
 impl StreamsGroup {
-    pub fn state_name(&self) -> &'static str {
+    pub(crate) fn state_name(&self) -> &'static str {
         let is_reconciled = |member: &Member| {
             (member.current.state, member.current.epoch) == (MemberState::Stable, self.assignment_epoch)
         };

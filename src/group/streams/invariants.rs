@@ -6,7 +6,7 @@
 use super::record::MemberState;
 use super::task::{Role, TaskId};
 use super::{INITIAL_EPOCH, Member, MemberId, StreamsGroup, topology};
-use crate::group::consumer::{JOIN_EPOCH, STATIC_LEAVE_EPOCH};
+use crate::consumer::{JOIN_EPOCH, STATIC_LEAVE_EPOCH};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -3,10 +3,9 @@
 use super::record::{Current, MemberState, Record, TaskEpochs};
 use super::wire::TaskOffset;
 use super::{Heartbeat, HeartbeatReply, Member, MemberId, StreamsGroup};
-use crate::error::ErrorCode;
-use crate::group::consumer::{JOIN_EPOCH, STATIC_LEAVE_EPOCH};
-use crate::group::{Alarm, Cause, Cx, Refusal};
-use crate::types::{Epoch, Millis};
+use crate::consumer::{JOIN_EPOCH, STATIC_LEAVE_EPOCH};
+use crate::{Alarm, Cause, Cx, Refusal};
+use kq_base::types::{Epoch, ErrorCode, Millis};
 use std::sync::Arc;
 
 /// The soft state of a member.
@@ -25,7 +24,7 @@ pub(super) struct Session {
 
 impl Session {
     /// Whether an alarm is set for each deadline. A session that has not begun, after a load, has neither.
-    pub fn has_timely_alarm(&self) -> bool {
+    pub(crate) fn has_timely_alarm(&self) -> bool {
         match self.alarm_at {
             Some(at) => at <= self.deadline(),
             None => self.expires_at == 0,
@@ -57,7 +56,7 @@ impl StreamsGroup {
         }
     }
 
-    pub fn alarm(&mut self, cx: &Cx<'_>, alarm: &Alarm) {
+    pub(crate) fn alarm(&mut self, cx: &Cx<'_>, alarm: &Alarm) {
         let Alarm::Member(id) = alarm else { return self.end_initial_delay(cx.now) };
         // Alarms are never cancelled, so the member may have left.
         let Some(Member { session, .. }) = self.members.get_mut(id) else { return };

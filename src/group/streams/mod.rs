@@ -36,12 +36,12 @@ mod tests;
 pub use assign::ASSIGNOR_NAME;
 pub use command::{Command, CommandResult, Heartbeat, HeartbeatReply, Reply, StatusCode};
 pub use describe::Description;
-pub use record::Record;
+pub(crate) use record::Record;
 pub use task::{Tasks, from_lists, to_lists};
 pub use topology::{TASKS_MAX, summarize};
 
 use super::{Alarm, Cause};
-use crate::types::{Epoch, Millis};
+use kq_base::types::{Epoch, Millis};
 use membership::Session;
 use record::{Current, GroupEpoch, MemberMetadata};
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,7 +57,7 @@ pub type MemberId = Arc<str>;
 
 /// The records and alarms that the operations on a group have produced.
 #[derive(Debug, Default)]
-pub struct Outcome {
+pub(crate) struct Outcome {
     /// Records to append. The group has already applied them.
     pub records: Vec<Record>,
     pub alarms: Vec<(Millis, Alarm)>,
@@ -151,7 +151,7 @@ impl StreamsGroup {
         self.members.is_empty()
     }
 
-    pub fn take_outcome(&mut self) -> Outcome {
+    pub(crate) fn take_outcome(&mut self) -> Outcome {
         std::mem::take(&mut self.outcome)
     }
 

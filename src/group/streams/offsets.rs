@@ -1,10 +1,9 @@
 //! Validates member ids and epochs for a streams group's offset commits and fetches.
 
 use super::StreamsGroup;
-use crate::error::ErrorCode;
-use crate::group::Refusal;
-use crate::group::command::{Commit, Identity};
-use crate::types::Epoch;
+use crate::Refusal;
+use crate::command::{Commit, Identity};
+use kq_base::types::{Epoch, ErrorCode};
 use std::sync::Arc;
 
 impl StreamsGroup {
@@ -13,7 +12,7 @@ impl StreamsGroup {
     ///
     /// # Errors
     /// UNKNOWN_MEMBER_ID, STALE_MEMBER_EPOCH or UNSUPPORTED_VERSION.
-    pub fn check_commit(&self, commit: &Commit, version: Option<i16>) -> Result<(), Refusal> {
+    pub(crate) fn check_commit(&self, commit: &Commit, version: Option<i16>) -> Result<(), Refusal> {
         let Identity { member_id, instance_id, generation: epoch } = &commit.who;
         let is_anonymous = *epoch == -1 && member_id.is_empty() && instance_id.is_none();
         if (*epoch < 0 && self.is_empty()) || (version.is_none() && is_anonymous) {
@@ -52,7 +51,7 @@ impl StreamsGroup {
     }
 
     /// Whether members read the topic, so that its offsets can neither expire nor be deleted.
-    pub fn is_subscribed_to(&self, topic: &str) -> bool {
+    pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         !self.is_empty() && self.readers.contains_key(topic)
     }
 

@@ -6,7 +6,7 @@
 use super::record::{Current, MemberState, Record, TaskEpochs};
 use super::task::{ROLES, Role, TaskId, Tasks};
 use super::{MemberId, StreamsGroup};
-use crate::planted::Flaw;
+use kq_base::simulation::Flaw;
 use std::sync::Arc;
 
 impl StreamsGroup {

@@ -3,10 +3,10 @@
 use super::task::{ROLES, Role, TaskId, Tasks, from_lists, to_lists};
 use super::wire::{Endpoint, KeyValue, TaskIds, Topology, owned, owned_pairs};
 use super::{INITIAL_EPOCH, MemberId};
-use crate::group::record::{BadRecord, decode_value, encode_key, encode_value};
-use crate::message;
-use crate::types::{Epoch, Millis};
-use crate::wire::{Message, Reader, Str};
+use crate::record::{BadRecord, decode_value, encode_key, encode_value};
+use kq_base::message;
+use kq_base::types::{Epoch, Millis};
+use kq_base::wire::{Message, Reader, Str};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -120,12 +120,12 @@ message! {
 }
 
 /// The validated topology epoch of a group whose topics are not ready.
-pub const NOT_VALIDATED: Epoch = -1;
+pub(crate) const NOT_VALIDATED: Epoch = -1;
 
-pub type MemberMetadata = StreamsGroupMemberMetadataValue<'static>;
+pub(crate) type MemberMetadata = StreamsGroupMemberMetadataValue<'static>;
 
 /// Tasks, each with the epoch in which the member got it as an active task, or else 0.
-pub type TaskEpochs = BTreeMap<(Role, TaskId), Epoch>;
+pub(crate) type TaskEpochs = BTreeMap<(Role, TaskId), Epoch>;
 
 /// The group epoch, and the inputs of the assignment other than the members. A change to these starts a new epoch.
 #[derive(Clone, Debug, PartialEq)]
@@ -175,7 +175,7 @@ impl Current {
     }
 
     /// The epoch since which the member has held a task as active.
-    pub fn active_since(&self, task: &TaskId) -> Option<Epoch> {
+    pub(crate) fn active_since(&self, task: &TaskId) -> Option<Epoch> {
         let key = (Role::Active, task.clone());
         self.assigned.get(&key).or_else(|| self.revoking.get(&key)).copied()
     }
@@ -200,7 +200,8 @@ pub enum Record {
 
 impl Record {
     /// The records that delete an empty group.
-    pub const GROUP_TOMBSTONES: [Record; 3] = [Record::TargetEpoch(None), Record::Topology(None), Record::Epoch(None)];
+    pub(crate) const GROUP_TOMBSTONES: [Record; 3] =
+        [Record::TargetEpoch(None), Record::Topology(None), Record::Epoch(None)];
 
     /// Serializes the key and value.
     pub fn encode(&self, group: &str) -> (Vec<u8>, Option<Vec<u8>>) {
@@ -279,7 +280,7 @@ impl Record {
         Ok(Some((group.into_owned(), record)))
     }
 
-    pub fn is_tombstone(&self) -> bool {
+    pub(crate) fn is_tombstone(&self) -> bool {
         matches!(
             self,
             Record::Epoch(None)

@@ -1,12 +1,12 @@
 //! Sets of tasks, and their form in messages: one list for each role.
 
 use super::wire::TaskIds;
-use crate::types::Partition;
+use kq_base::types::Partition;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A subtopology's id, and the partition that the task reads of each of its input topics.
-pub type TaskId = (Arc<str>, Partition);
+pub(crate) type TaskId = (Arc<str>, Partition);
 
 pub type Tasks = BTreeSet<(Role, TaskId)>;
 
@@ -21,7 +21,7 @@ pub enum Role {
 }
 
 /// The order of the lists in messages and records.
-pub const ROLES: [Role; 3] = [Role::Active, Role::Standby, Role::Warmup];
+pub(crate) const ROLES: [Role; 3] = [Role::Active, Role::Standby, Role::Warmup];
 
 pub fn from_lists(lists: [Vec<TaskIds<'_>>; 3]) -> Tasks {
     let mut tasks = Tasks::new();

@@ -3,10 +3,10 @@
 
 use super::command::{Status, StatusCode};
 use super::wire::{CopartitionGroup, Subtopology, TopicInfo, Topology};
-use crate::collections::CollectMap;
-use crate::error::ErrorCode;
-use crate::group::consumer::metadata_hash;
-use crate::group::{Cx, Refusal, Topics};
+use crate::consumer::metadata_hash;
+use crate::{Cx, Refusal, Topics};
+use kq_base::collections::CollectMap;
+use kq_base::types::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -22,14 +22,14 @@ type Counts<'t> = BTreeMap<&'t str, i32>;
 
 /// The tasks of one subtopology.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TaskRange {
+pub(crate) struct TaskRange {
     pub count: i32,
     /// Only tasks with a changelog have standbys.
     pub is_stateful: bool,
 }
 
 #[derive(Debug, Default)]
-pub struct Configured {
+pub(crate) struct Configured {
     /// The version of the topic metadata for which this is valid.
     pub topics_version: u64,
     pub metadata_hash: i64,
@@ -42,7 +42,7 @@ pub struct Configured {
 }
 
 impl Configured {
-    pub fn has_task(&self, subtopology: &str, partition: i32) -> bool {
+    pub(crate) fn has_task(&self, subtopology: &str, partition: i32) -> bool {
         self.tasks.get(subtopology).is_some_and(|range| (0..range.count).contains(&partition))
     }
 }
@@ -55,7 +55,7 @@ enum Problem {
 
 /// # Errors
 /// STREAMS_INVALID_TOPOLOGY.
-pub fn configure(cx: &Cx<'_>, topology: &Topology<'static>) -> Result<Configured, Refusal> {
+pub(crate) fn configure(cx: &Cx<'_>, topology: &Topology<'static>) -> Result<Configured, Refusal> {
     let configured = match derive(cx, &topology.subtopologies) {
         Ok(configured) => configured,
         Err(Problem::NotReady(status)) => Configured { problem: Some(status), ..Configured::default() },
@@ -66,7 +66,7 @@ pub fn configure(cx: &Cx<'_>, topology: &Topology<'static>) -> Result<Configured
 }
 
 /// The subtopology that reads each topic.
-pub fn readers(topology: &Topology<'_>) -> BTreeMap<String, Arc<str>> {
+pub(crate) fn readers(topology: &Topology<'_>) -> BTreeMap<String, Arc<str>> {
     let mut readers = BTreeMap::new();
     for subtopology in &topology.subtopologies {
         let id: Arc<str> = Arc::from(&*subtopology.subtopology_id);

@@ -1,9 +1,9 @@
 //! The structures that the requests, responses and records of streams groups have in common. A topology is stored as
 //! it is sent, so [`Topology`] is also Kafka's `StreamsGroupTopologyValue`.
 
-use crate::collections::SharedSort;
-use crate::message;
-use crate::wire::Str;
+use kq_base::collections::SharedSort;
+use kq_base::message;
+use kq_base::wire::Str;
 use std::collections::BTreeSet;
 
 message! {
@@ -66,14 +66,14 @@ message! {
 
 impl Topology<'_> {
     /// Sorts the subtopologies by id, so that their order does not make two topologies differ.
-    pub(crate) fn into_owned(self) -> Topology<'static> {
+    pub fn into_owned(self) -> Topology<'static> {
         let mut subtopologies: Vec<_> = self.subtopologies.into_iter().map(Subtopology::into_owned).collect();
         subtopologies.shared_sort_by(|a, b| a.subtopology_id.cmp(&b.subtopology_id));
         Topology { epoch: self.epoch, subtopologies }
     }
 
     /// The names of all topics, sorted.
-    pub(crate) fn topics(&self) -> BTreeSet<&str> {
+    pub fn topics(&self) -> BTreeSet<&str> {
         let mut names = BTreeSet::new();
         for subtopology in &self.subtopologies {
             names.extend(subtopology.inputs());
@@ -112,7 +112,7 @@ impl TopicInfo<'_> {
 }
 
 impl Endpoint<'_> {
-    pub(crate) fn into_owned(self) -> Endpoint<'static> {
+    pub fn into_owned(self) -> Endpoint<'static> {
         Endpoint { host: owned(self.host), port: self.port }
     }
 }

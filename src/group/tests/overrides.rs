@@ -1,11 +1,10 @@
 //! Per-group overrides of the heartbeat interval and session timeout.
 
 use super::script_runner::TwoTopics;
-use crate::config::{BrokerSettings, group_config};
-use crate::error::ErrorCode;
-use crate::group::consumer::{Heartbeat, JOIN_EPOCH, Partitions};
-use crate::group::{Cx, GroupCommand, GroupOverrides, GroupReply, NO_OVERRIDES, Shard};
-use crate::types::{Epoch, Millis, Uuid};
+use crate::consumer::{Heartbeat, JOIN_EPOCH, Partitions};
+use crate::{Cx, GroupCommand, GroupOverrides, GroupReply, NO_OVERRIDES, Shard};
+use kq_base::types::{Epoch, ErrorCode, Millis, Uuid};
+use kq_config::{BrokerSettings, group_config};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A shard of KIP-848 groups with one member each.

@@ -1,20 +1,19 @@
 //! Runs a script of commands against group `g` on one shard and returns a transcript. Scripts refer to members by name,
 //! and the runner tracks their ids.
 
-use crate::config::{BrokerSettings, parse_properties};
-use crate::error::ErrorCode;
-use crate::group::command::*;
-use crate::group::consumer::Heartbeat;
-use crate::group::{
+use crate::command::*;
+use crate::consumer::Heartbeat;
+use crate::{
     Cx, GroupCommand, GroupOutcome, GroupRecord, GroupReply, NO_OVERRIDES, Shard, Token, Topics, replay_batches,
 };
-use crate::record::{Builder, Codec, Marker};
-use crate::types::{Millis, ProducerId, TopicId, Uuid};
+use kq_base::record::{Builder, Codec, Marker};
+use kq_base::types::{ErrorCode, Millis, ProducerId, TopicId, Uuid};
+use kq_config::{BrokerSettings, parse_properties};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 /// Topics `t` and `u`, four partitions each.
-pub struct TwoTopics;
+pub(crate) struct TwoTopics;
 
 impl Topics for TwoTopics {
     fn id_of(&self, name: &str) -> Option<TopicId> {
@@ -35,7 +34,7 @@ impl Topics for TwoTopics {
 }
 
 /// The state of one script run.
-pub struct ScriptRunner {
+pub(crate) struct ScriptRunner {
     settings: BrokerSettings,
     shard: Shard,
     now: Millis,
@@ -62,7 +61,7 @@ impl<'a> Words<'a> {
 
 impl ScriptRunner {
     /// Creates an empty shard with `properties` applied over the default settings.
-    pub fn new(properties: &str) -> ScriptRunner {
+    pub(crate) fn new(properties: &str) -> ScriptRunner {
         let entries = parse_properties(properties).expect("properties");
         let (settings, _) = BrokerSettings::load(&entries).expect("settings");
         ScriptRunner {
@@ -78,7 +77,7 @@ impl ScriptRunner {
     }
 
     /// Runs a script and returns its transcript.
-    pub fn run(mut self, script: &str) -> String {
+    pub(crate) fn run(mut self, script: &str) -> String {
         for line in script.split(';').map(str::trim) {
             writeln!(self.out, "> {line}").unwrap();
             let mut words = line.split_whitespace();
@@ -329,7 +328,7 @@ impl ScriptRunner {
 }
 
 /// Encodes a batch as the coordinator runtime does. With a `producer`, it is part of that producer's transaction.
-pub fn batch(now: Millis, producer: Option<ProducerId>, records: &[GroupRecord<'_>]) -> Vec<u8> {
+pub(crate) fn batch(now: Millis, producer: Option<ProducerId>, records: &[GroupRecord<'_>]) -> Vec<u8> {
     let mut builder = Builder::new(Codec::None, None);
     if let Some(id) = producer {
         builder.set_producer(id, 0, 0);
@@ -342,12 +341,12 @@ pub fn batch(now: Millis, producer: Option<ProducerId>, records: &[GroupRecord<'
 }
 
 /// Encodes a transaction marker.
-pub fn marker(producer_id: ProducerId, commit: bool) -> Vec<u8> {
+pub(crate) fn marker(producer_id: ProducerId, commit: bool) -> Vec<u8> {
     Marker { producer_id, producer_epoch: 0, coordinator_epoch: 0, commit }.encode(0)
 }
 
 /// Loads a shard with one batch in each chunk.
-pub fn load(log: &[Vec<u8>]) -> Shard {
+pub(crate) fn load(log: &[Vec<u8>]) -> Shard {
     let mut shard = Shard::default();
     for chunk in log {
         assert_eq!(replay_batches(&mut shard, chunk).expect("a whole batch").first, None);
@@ -358,7 +357,7 @@ pub fn load(log: &[Vec<u8>]) -> Shard {
 /// Serializes a version 0 consumer subscription.
 fn subscription(topics: &str) -> Vec<u8> {
     let topics: Vec<&str> = topics.split(',').collect();
-    let mut w = crate::wire::Writer::new();
+    let mut w = kq_base::wire::Writer::new();
     w.i16(0);
     w.i32(topics.len() as i32);
     for topic in topics {

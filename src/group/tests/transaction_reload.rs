@@ -1,12 +1,12 @@
 //! A running shard, a reload of its log and a reload after compaction agree on transactional offsets.
 
 use super::script_runner::{TwoTopics, batch, load, marker};
-use crate::config::{BrokerSettings, GroupSettings, parse_properties};
-use crate::group::command::{Commit, CommitTopic, FetchOffsets, Identity};
-use crate::group::offsets::offset_tombstone;
-use crate::group::{Cx, GroupCommand, GroupReply, NO_OVERRIDES, Shard, Topics};
-use crate::record::compact;
-use crate::types::{Offset, ProducerId, TopicId, Uuid};
+use crate::command::{Commit, CommitTopic, FetchOffsets, Identity};
+use crate::offsets::offset_tombstone;
+use crate::{Cx, GroupCommand, GroupReply, NO_OVERRIDES, Shard, Topics};
+use kq_base::record::compact;
+use kq_base::types::{Offset, ProducerId, TopicId, Uuid};
+use kq_config::{BrokerSettings, GroupSettings, parse_properties};
 
 /// An operation on partition 0 of topic `t` in group `g`.
 #[derive(Clone, Copy, Debug, PartialEq)]

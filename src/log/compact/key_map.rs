@@ -3,7 +3,7 @@
 //! The map stores and compares whole keys, so a hash collision costs time but never a record. It is an open-addressing
 //! table that points into a buffer of entries. Both grow with the number of keys.
 
-use crate::types::Offset;
+use kq_base::types::Offset;
 
 /// The upper bound on the map's memory, which keeps the address of an entry within 32 bits.
 const BYTES_MAX: usize = (1 << 31) - 1;

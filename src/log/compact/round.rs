@@ -5,14 +5,14 @@
 
 use super::key_map::KeyMap;
 use super::{Compacted, CompactionPlan, Output, Source};
-use crate::log::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
-use crate::log::names::{CLEANED, INDEX, LOG, TIME_INDEX, remove_optional, segment_path};
-use crate::log::retained_batches::RetainedBatches;
-use crate::log::scanner::{BatchScanner, BatchSummary, HEADER_SCAN_BYTES, SCAN_BYTES};
-use crate::log::segment::{SEGMENT_BYTES_MAX, Segment};
-use crate::record::compact::{FilterResult, empty, filter, filter_decoded};
-use crate::record::{BatchHeader, Decoded, Marker, Record, RecordError, check, decode};
-use crate::types::Offset;
+use crate::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
+use crate::names::{CLEANED, INDEX, LOG, TIME_INDEX, remove_optional, segment_path};
+use crate::retained_batches::RetainedBatches;
+use crate::scanner::{BatchScanner, BatchSummary, HEADER_SCAN_BYTES, SCAN_BYTES};
+use crate::segment::{SEGMENT_BYTES_MAX, Segment};
+use kq_base::record::compact::{FilterResult, empty, filter, filter_decoded};
+use kq_base::record::{BatchHeader, Decoded, Marker, Record, RecordError, check, decode};
+use kq_base::types::Offset;
 
 /// Maximum decompressed size of a batch.
 const DECODED_BYTES_MAX: usize = 256 << 20;
@@ -22,7 +22,7 @@ const WRITE_BYTES: usize = 2 << 20;
 const PREFETCH_RECORDS: usize = 64;
 
 /// A round of compaction in progress.
-pub(crate) struct Round<D: Disk> {
+pub struct Round<D: Disk> {
     plan: CompactionPlan<D>,
     keys: KeyMap,
     retained: RetainedBatches,
@@ -131,7 +131,7 @@ impl<D: Disk> Round<D> {
         }
     }
 
-    pub(crate) fn in_parts(plan: CompactionPlan<D>) -> Self {
+    pub fn in_parts(plan: CompactionPlan<D>) -> Self {
         Round { is_in_parts: true, ..Round::new(plan) }
     }
 
@@ -144,7 +144,7 @@ impl<D: Disk> Round<D> {
 
     /// The outputs so far, once they are large. The round may continue only after they are installed: a later part may
     /// drop the tombstones of their values.
-    pub(crate) fn take_part(&mut self) -> Option<Compacted> {
+    pub fn take_part(&mut self) -> Option<Compacted> {
         if !self.has_part() {
             return None;
         }
@@ -161,7 +161,7 @@ impl<D: Disk> Round<D> {
         })
     }
 
-    pub(crate) fn io_bytes(&self) -> u64 {
+    pub fn io_bytes(&self) -> u64 {
         self.io_bytes
     }
 
@@ -169,7 +169,7 @@ impl<D: Disk> Round<D> {
     ///
     /// # Errors
     /// Any disk error. Partial output is removed immediately, because it may have taken the last free space.
-    pub(crate) fn step(&mut self, bytes: u64) -> DiskResult<bool> {
+    pub fn step(&mut self, bytes: u64) -> DiskResult<bool> {
         let limit = self.io_bytes.saturating_add(bytes);
         while self.phase != Phase::Done && self.io_bytes < limit && !self.has_part() {
             let advanced = if self.phase == Phase::Copy { self.copy(limit) } else { self.scan(limit) };
@@ -192,7 +192,7 @@ impl<D: Disk> Round<D> {
     }
 
     /// The result of a complete round.
-    pub(crate) fn finish(&mut self) -> Compacted {
+    pub fn finish(&mut self) -> Compacted {
         assert!(self.is_done(), "the round is not complete");
         let result = &mut self.result;
         Compacted {
@@ -204,28 +204,28 @@ impl<D: Disk> Round<D> {
         }
     }
 
-    pub(crate) fn is_done(&self) -> bool {
+    pub fn is_done(&self) -> bool {
         self.phase == Phase::Done
     }
 
     /// Notes that the last result will not be installed. The round cannot continue, and its files are to be removed.
-    pub(crate) fn discard(&mut self) {
+    pub fn discard(&mut self) {
         self.is_discarded = true;
     }
 
-    pub(crate) fn is_discarded(&self) -> bool {
+    pub fn is_discarded(&self) -> bool {
         self.is_discarded
     }
 
     /// Removes the output of a round whose step panicked, and returns the error to report.
-    pub(crate) fn fail_after_panic(&self) -> DiskError {
+    pub fn fail_after_panic(&self) -> DiskError {
         self.remove_files();
         let message = format!("log {}: compaction panicked, and is tried again at the next check", self.plan.dir);
         DiskError { kind: DiskErrorKind::Damaged, what: message }
     }
 
     /// Removes the round's `.cleaned` files. Any that remain are removed when the log is next opened.
-    pub(crate) fn remove_files(&self) {
+    pub fn remove_files(&self) {
         self.plan
             .sources
             .iter()

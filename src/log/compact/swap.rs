@@ -4,14 +4,12 @@
 //! the new segments are read under their temporary names, and the directory is as a crash at that step would leave it.
 
 use super::{Compacted, Compactor};
-use crate::log::deferred::{DeferredIo, DeferredQueue};
-use crate::log::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
-use crate::log::names::{
-    CLEANED, INDEX, LOG, SNAPSHOT, SWAP, TIME_INDEX, parse_file_name, remove_optional, segment_path,
-};
-use crate::log::segments::Segments;
-use crate::log::txn_index::invalidate_txn_checkpoint;
-use crate::types::Offset;
+use crate::deferred::{DeferredIo, DeferredQueue};
+use crate::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
+use crate::names::{CLEANED, INDEX, LOG, SNAPSHOT, SWAP, TIME_INDEX, parse_file_name, remove_optional, segment_path};
+use crate::segments::Segments;
+use crate::txn_index::invalidate_txn_checkpoint;
+use kq_base::types::Offset;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
@@ -26,7 +24,7 @@ pub(super) struct UnfinishedSwap {
 }
 
 /// One attempt by the flusher to run the remaining steps of a swap.
-pub(crate) struct PendingSwap {
+pub struct PendingSwap {
     /// Reads below this offset wait until the attempt has ended.
     pub end: Offset,
     outcome: Arc<OnceLock<DiskResult<()>>>,
@@ -34,7 +32,7 @@ pub(crate) struct PendingSwap {
 
 impl PendingSwap {
     /// `None` until the attempt has ended. The flusher reports any error other than a lack of space or descriptors.
-    pub(crate) fn outcome(&self) -> Option<DiskResult<()>> {
+    pub fn outcome(&self) -> Option<DiskResult<()>> {
         self.outcome.get().cloned()
     }
 }
@@ -122,19 +120,19 @@ fn segment_paths(dir: &str, base: Offset) -> [String; 3] {
 }
 
 impl Compactor {
-    pub(crate) fn has_unfinished_swap(&self) -> bool {
+    pub fn has_unfinished_swap(&self) -> bool {
         self.swap.is_some()
     }
 
     /// If a source has left the log, no output is used: if some old values remain, their tombstones must not count as
     /// processed. Nor is any used if the round may have read damaged batches.
-    pub(crate) fn is_stale<D: Disk>(&self, segments: &Segments<D>, compacted: &Compacted) -> bool {
+    pub fn is_stale<D: Disk>(&self, segments: &Segments<D>, compacted: &Compacted) -> bool {
         segments.damage().added_count() != self.damage_count
             || compacted.outputs.iter().any(|output| segments.position_of_run(&output.covers).is_none())
     }
 
     /// Plans the file operations for a result. Returns false if it is stale, so that they only remove its files.
-    pub(in crate::log) fn begin_swap<D: Disk>(&mut self, segments: &Segments<D>, compacted: &Compacted) -> bool {
+    pub(crate) fn begin_swap<D: Disk>(&mut self, segments: &Segments<D>, compacted: &Compacted) -> bool {
         let is_stale = self.is_stale(segments, compacted);
         let swap = if is_stale {
             let paths = output_paths(segments.dir(), compacted);
@@ -151,7 +149,7 @@ impl Compactor {
 
     /// Leaves the remaining steps of the unfinished swap, if there is one, to the flusher. Call `Log::finish_swap`
     /// once they have succeeded.
-    pub(crate) fn defer_swap<D: Disk>(
+    pub fn defer_swap<D: Disk>(
         &self,
         segments: &Segments<D>,
         queue: &mut DeferredQueue<D>,
@@ -171,12 +169,12 @@ impl Compactor {
     }
 
     /// Runs the remaining steps of the unfinished swap, if there is one. Blocks.
-    pub(in crate::log) fn run_swap<D: Disk>(&self, disk: &D, dir: &str) -> DiskResult<()> {
+    pub(crate) fn run_swap<D: Disk>(&self, disk: &D, dir: &str) -> DiskResult<()> {
         self.swap.as_ref().map_or(Ok(()), |swap| run_steps(&swap.steps, disk, dir))
     }
 
     /// Ends the swap, if there is one, once its steps have all run. Returns the end offset of its new segments.
-    pub(in crate::log) fn finish_swap(&mut self) -> Option<Offset> {
+    pub(crate) fn finish_swap(&mut self) -> Option<Offset> {
         let swap = self.swap.take()?;
         self.cleaned_to = self.cleaned_to.max(swap.cleaned_to);
         Some(swap.end)

@@ -3,13 +3,13 @@
 //! State with a gap holds back the last stable offset and is never saved. The node reopens the log once the damage is
 //! repaired.
 
-use crate::log::disk::Disk;
-use crate::log::segments::Segments;
-use crate::types::Offset;
+use crate::disk::Disk;
+use crate::segments::Segments;
+use kq_base::types::Offset;
 use std::ops::Range;
 
 #[derive(Default)]
-pub(crate) struct ReplayGaps {
+pub struct ReplayGaps {
     /// Damage after the producer snapshot.
     state: Option<StateGap>,
     /// Damage before the producer snapshot, whose batches a producer may still retry.
@@ -24,45 +24,45 @@ struct StateGap {
 }
 
 impl ReplayGaps {
-    pub(in crate::log) fn has_state_gap(&self) -> bool {
+    pub(crate) fn has_state_gap(&self) -> bool {
         self.state.is_some()
     }
 
     /// Whether the last replay has missed batches.
-    pub(crate) fn needs_replay(&self) -> bool {
+    pub fn needs_replay(&self) -> bool {
         self.has_state_gap() || self.retries.is_some()
     }
 
     /// The start of the damage after the producer snapshot.
-    pub(in crate::log) fn state_gap_start(&self) -> Option<Offset> {
+    pub(crate) fn state_gap_start(&self) -> Option<Offset> {
         self.state.as_ref().map(|gap| gap.offsets.start)
     }
 
     /// The end of the damage after the producer snapshot.
-    pub(crate) fn state_gap_end(&self) -> Option<Offset> {
+    pub fn state_gap_end(&self) -> Option<Offset> {
         self.state.as_ref().map(|gap| gap.offsets.end)
     }
 
     /// The offset from which the outcome of a transaction may be unknown.
-    pub(in crate::log) fn unknown_from(&self) -> Option<Offset> {
+    pub(crate) fn unknown_from(&self) -> Option<Offset> {
         self.state.as_ref().map(|gap| gap.stable)
     }
 
     /// Whether another replay would still miss batches that the last one has missed.
-    pub(crate) fn is_still_damaged<D: Disk>(&self, segments: &Segments<D>) -> bool {
+    pub fn is_still_damaged<D: Disk>(&self, segments: &Segments<D>) -> bool {
         let offsets = self.state.as_ref().map(|gap| &gap.offsets).or(self.retries.as_ref());
         offsets.is_some_and(|offsets| {
             segments.damaged_ranges().any(|range| range.start < offsets.end && offsets.start < range.end)
         })
     }
 
-    pub(in crate::log) fn begin_replay(&mut self) {
+    pub(crate) fn begin_replay(&mut self) {
         self.state = None;
         self.retries = None;
     }
 
     /// Notes any damage in `offsets`, which precede the producer snapshot.
-    pub(in crate::log) fn note_missed_retries<D: Disk>(&mut self, segments: &Segments<D>, offsets: Range<Offset>) {
+    pub(crate) fn note_missed_retries<D: Disk>(&mut self, segments: &Segments<D>, offsets: Range<Offset>) {
         if segments.damage().first_overlap(offsets.start.max(segments.start())..offsets.end).is_some() {
             self.retries = Some(self.retries.as_ref().map_or(offsets.start, |known| known.start)..offsets.end);
         }
@@ -70,7 +70,7 @@ impl ReplayGaps {
 
     /// Notes the damaged regions in `offsets`, given the replay's last stable offset so far. Returns whether one lies
     /// below the log start offset, where it is never repaired.
-    pub(in crate::log) fn note_state_gap<D: Disk>(
+    pub(crate) fn note_state_gap<D: Disk>(
         &mut self,
         segments: &Segments<D>,
         offsets: Range<Offset>,

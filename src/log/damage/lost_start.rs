@@ -2,19 +2,19 @@
 //! offsets become damage, which is repaired from another copy. Otherwise the followers would delete theirs.
 
 use super::{DAMAGE_FILE, DAMAGE_FILE_BYTES_MAX};
-use crate::log::disk::{Disk, DiskResult};
-use crate::log::epochs::read_epochs;
-use crate::log::names::{
+use crate::disk::{Disk, DiskResult};
+use crate::epochs::read_epochs;
+use crate::names::{
     INDEX, LOG, START, TIME_INDEX, parse_file_name, read_optional, remove_optional, replace_file, segment_path,
 };
-use crate::log::recover::Opening;
-use crate::log::segment::open_optional;
-use crate::planted::Flaw;
-use crate::types::Offset;
+use crate::recover::Opening;
+use crate::segment::open_optional;
+use kq_base::simulation::Flaw;
+use kq_base::types::Offset;
 
 /// If records are missing before the first of `bases`, puts an empty, damaged segment in their place. Unless
 /// `is_recorded`, no checkpoint has the start: an operator may have removed it, or moved the log here.
-pub(in crate::log) fn record_lost_start<D: Disk>(
+pub(crate) fn record_lost_start<D: Disk>(
     disk: &D,
     dir: &str,
     bases: &mut Vec<Offset>,

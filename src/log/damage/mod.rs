@@ -11,14 +11,14 @@ mod verifier;
 
 pub(super) use gap::ReplayGaps;
 pub(super) use lost_start::record_lost_start;
-pub(crate) use repair::{PendingRepair, Repair};
+pub use repair::{PendingRepair, Repair};
 pub(super) use repair::{RepairWrite, erase_lost};
 pub(super) use verifier::{Boundary, FileBuffer, Part, Verifier, visit_intact};
 
 use super::disk::{Disk, DiskResult};
 use super::names::{read_optional, remove_optional, replace_file};
 use super::segment::Segment;
-use crate::types::Offset;
+use kq_base::types::Offset;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -27,14 +27,14 @@ const DAMAGE_FILE_BYTES_MAX: usize = 256 << 20;
 
 /// Everything between two intact batches of a segment, or its ends. `bytes` is empty if the file was cut there.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct DamagedRegion {
+pub struct DamagedRegion {
     pub segment: Offset,
     pub bytes: Range<u64>,
     pub offsets: Range<Offset>,
 }
 
 #[derive(Default)]
-pub(crate) struct Damage {
+pub struct Damage {
     /// Ascending.
     regions: Vec<DamagedRegion>,
     is_kept: bool,
@@ -59,7 +59,7 @@ impl Damage {
     }
 
     /// Whether the log has damaged regions, in memory or in its file.
-    pub(crate) fn has_regions(&self) -> bool {
+    pub fn has_regions(&self) -> bool {
         !self.regions.is_empty() || self.is_due
     }
 
@@ -69,16 +69,16 @@ impl Damage {
     }
 
     /// The offsets of the regions that end after `start`.
-    pub(crate) fn ranges_from(&self, start: Offset) -> impl Iterator<Item = Range<Offset>> {
+    pub fn ranges_from(&self, start: Offset) -> impl Iterator<Item = Range<Offset>> {
         self.regions.iter().map(|region| region.offsets.clone()).filter(move |offsets| offsets.end > start)
     }
 
     /// The segments to check in a copy of this log.
-    pub(crate) fn suspect_segments(&self) -> BTreeSet<Offset> {
+    pub fn suspect_segments(&self) -> BTreeSet<Offset> {
         self.regions.iter().map(|region| region.segment).chain(self.repaired.iter().copied()).collect()
     }
 
-    pub(crate) fn region_of(&self, offsets: &Range<Offset>) -> Option<&DamagedRegion> {
+    pub fn region_of(&self, offsets: &Range<Offset>) -> Option<&DamagedRegion> {
         self.regions.iter().find(|region| region.offsets == *offsets)
     }
 

@@ -4,14 +4,14 @@
 
 use super::DamagedRegion;
 use super::verifier::epoch_at;
-use crate::log::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, read_or_zeros};
-use crate::log::names::{LOG, segment_path};
-use crate::log::segment::{SEGMENT_BYTES_MAX, open_optional, open_or_create};
-use crate::log::segments::Segments;
-use crate::log::tail::UnsyncedTail;
-use crate::record::batch::{self, BatchHeader, HEADER_BYTES, LENGTH_OVERHEAD_BYTES};
-use crate::record::compact::filler;
-use crate::types::{Epoch, Offset};
+use crate::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, read_or_zeros};
+use crate::names::{LOG, segment_path};
+use crate::segment::{SEGMENT_BYTES_MAX, open_optional, open_or_create};
+use crate::segments::Segments;
+use crate::tail::UnsyncedTail;
+use kq_base::record::batch::{self, BatchHeader, HEADER_BYTES, LENGTH_OVERHEAD_BYTES};
+use kq_base::record::compact::filler;
+use kq_base::types::{Epoch, Offset};
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
@@ -29,27 +29,27 @@ type Batch<'a> = (BatchHeader, &'a [u8]);
 /// The position and the offset up to which a region was overwritten, or `None` if the batches do not fit.
 type Overwritten = DiskResult<Option<(u64, Offset)>>;
 
-pub(crate) enum Repair {
+pub enum Repair {
     /// Another replica's batches.
     Batches(Vec<u8>),
     /// Padding that consumers skip.
     GiveUp,
 }
 
-pub(crate) struct PendingRepair {
+pub struct PendingRepair {
     pub region: DamagedRegion,
     outcome: Arc<OnceLock<Overwritten>>,
 }
 
 impl PendingRepair {
     /// `None` until the flusher has run.
-    pub(crate) fn outcome(&self) -> Option<Overwritten> {
+    pub fn outcome(&self) -> Option<Overwritten> {
         self.outcome.get().cloned()
     }
 }
 
 /// The flusher's part of a repair.
-pub(in crate::log) struct RepairWrite {
+pub(crate) struct RepairWrite {
     region: DamagedRegion,
     repair: Repair,
     /// The leader epochs that the batches must have.
@@ -64,7 +64,7 @@ pub(in crate::log) struct RepairWrite {
 
 impl RepairWrite {
     /// Returns `None` if no damaged region has these offsets.
-    pub(in crate::log) fn plan<D: Disk>(
+    pub(crate) fn plan<D: Disk>(
         segments: &Segments<D>,
         offsets: &Range<Offset>,
         repair: Repair,
@@ -83,12 +83,7 @@ impl RepairWrite {
     }
 
     /// Writes and syncs the new bytes, and sets the outcome. Only an I/O error is also returned. Blocks.
-    pub(in crate::log) fn run<D: Disk>(
-        self,
-        disk: &D,
-        dir: &str,
-        tail: Option<&UnsyncedTail<D::File>>,
-    ) -> DiskResult<()> {
+    pub(crate) fn run<D: Disk>(self, disk: &D, dir: &str, tail: Option<&UnsyncedTail<D::File>>) -> DiskResult<()> {
         let result = self.overwrite(disk, dir, tail);
         let failure = result.clone().err().filter(|error| error.kind == DiskErrorKind::Io);
         let _ = self.outcome.set(result);
@@ -119,7 +114,7 @@ impl RepairWrite {
 }
 
 /// Removes the files with the bytes that an operator has given up.
-pub(in crate::log) fn erase_lost<D: Disk>(disk: &D, dir: &str) -> DiskResult<()> {
+pub(crate) fn erase_lost<D: Disk>(disk: &D, dir: &str) -> DiskResult<()> {
     for name in disk.list(dir)?.iter().filter(|name| name.starts_with(LOST_PREFIX)) {
         disk.remove(&format!("{dir}/{name}"))?;
     }
@@ -302,7 +297,7 @@ mod tests {
     fn padding_of_any_size_is_a_valid_batch() {
         for size in (72..300).chain(8240..8280) {
             let bytes = padding(5, 9, 3, size);
-            let decoded = crate::record::decode(&bytes, size).unwrap();
+            let decoded = kq_base::record::decode(&bytes, size).unwrap();
             assert!(decoded.header.is_control() && decoded.iter().all(|record| record.is_ok()), "{size}");
             assert_eq!((bytes.len(), decoded.header.next_offset()), (size, 10));
         }

@@ -4,12 +4,10 @@
 //! the other two are compared with the neighbours and the leader epoch cache.
 
 use super::DamagedRegion;
-use crate::log::disk::read_around_damage;
-use crate::log::disk::{DiskFile, DiskResult};
-use crate::log::scanner::SCAN_BYTES;
-use crate::log::scanner::{BatchSummary, HEADER_BYTES};
-use crate::record::batch;
-use crate::types::{Epoch, Offset};
+use crate::disk::{DiskFile, DiskResult, read_around_damage};
+use crate::scanner::{BatchSummary, HEADER_BYTES, SCAN_BYTES};
+use kq_base::record::batch;
+use kq_base::types::{Epoch, Offset};
 use std::ops::Range;
 
 const HEADER: u64 = HEADER_BYTES as u64;
@@ -20,7 +18,7 @@ const MAGIC_AT: u64 = 16;
 
 /// The place between two batches.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::log) struct Boundary {
+pub(crate) struct Boundary {
     pub position: u64,
     /// The offset after the previous batch.
     pub offset: Offset,
@@ -29,18 +27,18 @@ pub(in crate::log) struct Boundary {
 }
 
 impl Boundary {
-    pub fn new(position: u64, offset: Offset) -> Boundary {
+    pub(crate) fn new(position: u64, offset: Offset) -> Boundary {
         Boundary { position, offset, epoch: None }
     }
 }
 
-pub(in crate::log) enum Part {
+pub(crate) enum Part {
     Batch(u64, BatchSummary),
     Damage(DamagedRegion),
 }
 
 /// A buffered part of a file. Bytes that are lost or unreadable read as zeros, as do those of a missing file.
-pub(in crate::log) struct FileBuffer<F> {
+pub(crate) struct FileBuffer<F> {
     file: Option<F>,
     size: u64,
     chunk_bytes: u64,
@@ -50,11 +48,11 @@ pub(in crate::log) struct FileBuffer<F> {
 }
 
 impl<F: DiskFile> FileBuffer<F> {
-    pub fn new(file: Option<F>, size: u64, chunk_bytes: u64, bypasses_cache: bool) -> Self {
+    pub(crate) fn new(file: Option<F>, size: u64, chunk_bytes: u64, bypasses_cache: bool) -> Self {
         FileBuffer { file, size, chunk_bytes, bypasses_cache, start: 0, bytes: Vec::new() }
     }
 
-    pub fn get(&mut self, position: u64, len: u64) -> DiskResult<&[u8]> {
+    pub(crate) fn get(&mut self, position: u64, len: u64) -> DiskResult<&[u8]> {
         if position < self.start || position + len > self.start + self.bytes.len() as u64 {
             // The next header is needed with every batch.
             let wanted = self.chunk_bytes.max(len + HEADER).min(self.size.saturating_sub(position)).max(len);
@@ -86,7 +84,7 @@ impl<F: DiskFile> FileBuffer<F> {
     }
 }
 
-pub(in crate::log) struct Verifier<'a, F> {
+pub(crate) struct Verifier<'a, F> {
     pub buffer: FileBuffer<F>,
     pub segment: Offset,
     pub at: Boundary,
@@ -105,7 +103,7 @@ pub(super) fn epoch_at(epochs: &[(Epoch, Offset)], offset: Offset) -> Option<Epo
 
 /// Visits the intact batches among `bytes` of a segment that no log has open, until `visit` returns false. Returns where
 /// it has stopped, and how many of the bytes before that are damaged.
-pub(in crate::log) fn visit_intact<F: DiskFile>(
+pub(crate) fn visit_intact<F: DiskFile>(
     file: &F,
     bytes: Range<u64>,
     mut visit: impl FnMut(u64, &BatchSummary, &[u8]) -> bool,
@@ -127,7 +125,7 @@ pub(in crate::log) fn visit_intact<F: DiskFile>(
 }
 
 impl<F: DiskFile> Verifier<'_, F> {
-    pub fn next_part(&mut self) -> DiskResult<Option<Part>> {
+    pub(crate) fn next_part(&mut self) -> DiskResult<Option<Part>> {
         while self.at.position < self.end.position {
             let from = self.at;
             let limit = match self.regions.iter().find(|region| region.bytes.end > from.position) {
@@ -163,7 +161,7 @@ impl<F: DiskFile> Verifier<'_, F> {
     }
 
     /// The batch at `at`, if nothing is wrong with it.
-    pub fn intact(&mut self, at: Boundary, limit: Boundary) -> DiskResult<Option<BatchSummary>> {
+    pub(crate) fn intact(&mut self, at: Boundary, limit: Boundary) -> DiskResult<Option<BatchSummary>> {
         let Some(head) = self.fitting_header(at, limit)? else { return Ok(None) };
         if (head.size > TRUSTED_LENGTH_MAX && !self.has_successor(at.position, &head, limit)?)
             || batch::check(self.buffer.get(at.position, u64::from(head.size))?).is_err()

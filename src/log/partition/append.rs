@@ -2,17 +2,17 @@
 //! [`SegmentWrite::perform`] does not touch the log, and the commit makes the batches part of it. Until then the log
 //! ends where it did, and nothing may append to it, roll it or truncate it.
 //!
-//! [Rolls](crate::log::roll) and [writes to the indexes](crate::log::side_writes) have the same three steps.
+//! [Rolls](crate::roll) and [writes to the indexes](crate::side_writes) have the same three steps.
 
 use super::Log;
-use crate::event::Appended;
-use crate::log::append::{AppendBatch, SegmentWrite, WrittenBatches, head_of};
-use crate::log::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
-use crate::log::roll::{PendingRoll, is_roll_due};
-use crate::log::scanner::BatchSummary;
-use crate::log::side_writes::{Change, IndexFile, SideResult};
-use crate::planted::Flaw;
-use crate::types::Millis;
+use crate::append::{AppendBatch, SegmentWrite, WrittenBatches, head_of};
+use crate::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
+use crate::roll::PendingRoll;
+use crate::scanner::BatchSummary;
+use crate::side_writes::{Change, IndexFile, SideResult};
+use kq_base::event::Appended;
+use kq_base::simulation::Flaw;
+use kq_base::types::Millis;
 
 impl<D: Disk> Log<D> {
     /// Appends contiguous batches at the log end offset, filling in their base offset and leader epoch. Uses one
@@ -37,7 +37,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Like [`Log::append`], but stops at the first batch that needs a new segment. Returns the number appended.
-    pub(crate) fn append_until_roll(&mut self, now: Millis, batches: &[AppendBatch<'_>]) -> DiskResult<usize> {
+    pub fn append_until_roll(&mut self, now: Millis, batches: &[AppendBatch<'_>]) -> DiskResult<usize> {
         let mut written = 0;
         while written < batches.len() {
             let rest = &batches[written..];
@@ -54,7 +54,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// The write for the batches that `Roller::run_length` has counted.
-    pub(crate) fn plan_write(&mut self, now: Millis) -> SegmentWrite<D::File> {
+    pub fn plan_write(&mut self, now: Millis) -> SegmentWrite<D::File> {
         assert!(!self.roller.is_pending(), "nothing is appended during a roll");
         let position = self.segments.begin_write(now);
         if Flaw::SyncOvertakesWrite.is_planted() {
@@ -64,7 +64,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Adds the batches of a successful write to the log. This may queue side writes.
-    pub(crate) fn commit_write(&mut self, written: &WrittenBatches) {
+    pub fn commit_write(&mut self, written: &WrittenBatches) {
         self.track_batches(written.batches());
     }
 
@@ -96,22 +96,9 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Rolls the active segment if it is old enough, so that retention and compaction also reach idle logs. Returns
-    /// whether it rolled.
-    ///
-    /// # Errors
-    /// Any disk error.
-    pub fn roll_if_due(&mut self, now: Millis) -> DiskResult<bool> {
-        let due = is_roll_due(&self.segments, now);
-        if due {
-            self.roll(now, false)?;
-        }
-        Ok(due)
-    }
-
     /// Closes the active segment and starts a new one at the log end offset. `is_expired` means that the old segment is
     /// about to be deleted, so its indexes may be left incomplete if the disk is full. Blocks.
-    pub(in crate::log) fn roll(&mut self, now: Millis, is_expired: bool) -> DiskResult<()> {
+    pub(crate) fn roll(&mut self, now: Millis, is_expired: bool) -> DiskResult<()> {
         if self.segments.active().base == self.end() {
             return Ok(());
         }
@@ -126,16 +113,13 @@ impl<D: Disk> Log<D> {
 
     /// Returns the work that creates the next segment's files. A failure to create them is retried while `remedy`
     /// returns true. Call [`Log::finish_roll`] before the next append.
-    pub(crate) fn begin_roll_with(
-        &mut self,
-        remedy: impl Fn(&D, &DiskError) -> bool + Send + 'static,
-    ) -> PendingRoll<D> {
+    pub fn begin_roll_with(&mut self, remedy: impl Fn(&D, &DiskError) -> bool + Send + 'static) -> PendingRoll<D> {
         self.roller.begin(&self.segments, self.unsynced.tail(), remedy)
     }
 
     /// Makes the new segment the active one. Blocks unless the work of [`Log::begin_roll_with`] has run. The rest of
     /// the old segment's indexes is queued as side writes.
-    pub(crate) fn finish_roll(&mut self, now: Millis) -> DiskResult<()> {
+    pub fn finish_roll(&mut self, now: Millis) -> DiskResult<()> {
         // A blocking roll may have finished it already.
         let Some(files) = self.roller.finish()? else { return Ok(()) };
         let closed = self.segments.roll(&mut self.side_writes, files.indexes, files.next, now);
@@ -144,29 +128,29 @@ impl<D: Disk> Log<D> {
     }
 
     /// Queues the checkpoint of the transaction indexes, if the log has seen a transaction.
-    pub(crate) fn queue_txn_checkpoint(&mut self) {
+    pub fn queue_txn_checkpoint(&mut self) {
         self.txn_index.queue_checkpoint(&self.segments, &self.gaps, &mut self.side_writes);
     }
 
     /// Queues the writes of [`Log::rewrite_txn_indexes`].
-    pub(crate) fn queue_txn_indexes(&mut self) {
+    pub fn queue_txn_indexes(&mut self) {
         self.txn_index.queue_rewrite(&self.segments, &self.gaps, &mut self.side_writes);
     }
 
     /// Makes the transaction indexes and their checkpoint match the aborts in memory, durable after the next sync.
-    pub(in crate::log) fn rewrite_txn_indexes(&mut self) -> DiskResult<()> {
+    pub(crate) fn rewrite_txn_indexes(&mut self) -> DiskResult<()> {
         self.queue_txn_indexes();
         self.write_side_files()
     }
 
     /// Performs and commits the queued writes. Blocks.
-    pub(crate) fn write_side_files(&mut self) -> DiskResult<()> {
+    pub fn write_side_files(&mut self) -> DiskResult<()> {
         let Some(writes) = self.side_writes.take(&self.segments) else { return Ok(()) };
         self.commit_side_writes(writes.perform())
     }
 
     /// Records what was written, so that the next sync makes it durable.
-    pub(crate) fn commit_side_writes(&mut self, done: SideResult<D::File>) -> DiskResult<()> {
+    pub fn commit_side_writes(&mut self, done: SideResult<D::File>) -> DiskResult<()> {
         for change in done.changes {
             match change {
                 Change::IndexStored { base, ext, bytes } => self.segments.on_index_stored(base, ext, bytes),

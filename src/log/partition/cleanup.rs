@@ -1,12 +1,12 @@
-//! Applies [retention](crate::log::retain) and [compaction](crate::log::compact) to the parts of a log.
+//! Applies [retention](crate::retain) and [compaction](crate::compact) to the parts of a log.
 
 use super::Log;
-use crate::log::compact::{Compacted, CompactionPlan};
-use crate::log::deferred::DeferredIo;
-use crate::log::disk::{Disk, DiskErrorKind, DiskResult};
-use crate::log::retain::{Sweep, deletable, is_active_deletable};
-use crate::log::roll::is_roll_due;
-use crate::types::{Millis, Offset};
+use crate::compact::{Compacted, CompactionPlan};
+use crate::deferred::DeferredIo;
+use crate::disk::{Disk, DiskErrorKind, DiskResult};
+use crate::retain::{Sweep, deletable, is_active_deletable};
+use crate::roll::is_roll_due;
+use kq_base::types::{Millis, Offset};
 
 /// Retention.
 impl<D: Disk> Log<D> {
@@ -23,7 +23,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// As [`Log::retain`], with a lower limit for deletion by size.
-    pub(crate) fn retain_below(
+    pub fn retain_below(
         &mut self,
         now: Millis,
         clock: Millis,
@@ -49,8 +49,8 @@ impl<D: Disk> Log<D> {
         Ok(Some(self.start()))
     }
 
-    /// Whether [`Log::retain`], or [`Log::roll_if_due`] before compaction, would roll the active segment.
-    pub(crate) fn must_roll_for_cleaning(&mut self, now: Millis, clock: Millis, upto: Offset) -> DiskResult<bool> {
+    /// Whether the active segment must be rolled, so that retention or compaction also reaches an idle log.
+    pub fn must_roll_for_cleaning(&mut self, now: Millis, clock: Millis, upto: Offset) -> DiskResult<bool> {
         if self.config().compact && is_roll_due(&self.segments, now) {
             return Ok(true);
         }
@@ -69,7 +69,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Like [`Log::sweep`], but leaves the files to a worker, and may precede the checkpoint.
-    pub(crate) fn defer_sweep(&mut self, now: Millis, checkpointed_start: Option<Offset>) -> Option<DeferredIo<D>> {
+    pub fn defer_sweep(&mut self, now: Millis, checkpointed_start: Option<Offset>) -> Option<DeferredIo<D>> {
         let mut sweep = self.take_sweep(now)?;
         sweep.precedes_checkpoint = self.segments.damage().is_kept() && checkpointed_start < Some(sweep.below);
         Some(self.deferred.push(&self.segments, move |disk, dir| sweep.run(disk, dir).map(|()| Vec::new())))
@@ -99,7 +99,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// The number of leading segments that a round would cover, or 0 if there is too little to gain.
-    pub(crate) fn segments_to_compact(&mut self, now: Millis, upto: Offset) -> DiskResult<usize> {
+    pub fn segments_to_compact(&mut self, now: Millis, upto: Offset) -> DiskResult<usize> {
         let recovery_point = self.recovery_point();
         self.compactor.segments_to_compact(&mut self.segments, &self.txn_index, recovery_point, now, upto)
     }
@@ -116,7 +116,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Applies a result in memory, and returns the number of bytes freed. `Compactor::defer_swap` changes the files.
-    pub(crate) fn start_swap(&mut self, compacted: Compacted) -> u64 {
+    pub fn start_swap(&mut self, compacted: Compacted) -> u64 {
         let before = self.size_bytes();
         let outputs = if self.compactor.begin_swap(&self.segments, &compacted) {
             self.txn_index.forget_aborts(compacted.removed_aborts());
@@ -129,7 +129,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Runs the remaining steps of the unfinished swap, if there is one, and finishes it. Blocks.
-    pub(crate) fn complete_swap(&mut self) -> DiskResult<()> {
+    pub fn complete_swap(&mut self) -> DiskResult<()> {
         if !self.compactor.has_unfinished_swap() {
             return Ok(());
         }
@@ -141,7 +141,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Ends a swap whose steps have all run. Call [`Log::queue_txn_indexes`] first.
-    pub(crate) fn finish_swap(&mut self) {
+    pub fn finish_swap(&mut self) {
         // `complete_swap` may have overtaken the flusher.
         let Some(end) = self.compactor.finish_swap() else { return };
         let bases = self.segments.finish_swap(end);

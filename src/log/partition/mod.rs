@@ -22,8 +22,7 @@ mod repair;
 mod sync;
 mod truncate;
 
-pub(crate) use truncate::LogSeed;
-pub use truncate::Truncation;
+pub use truncate::{LogSeed, Truncation};
 
 use super::aside::move_away;
 use super::compact::Compactor;
@@ -42,8 +41,8 @@ use super::segments::Segments;
 use super::side_writes::SideWriteQueue;
 use super::txn_index::TxnIndex;
 use super::unsynced::Unsynced;
-use crate::event::LogName;
-use crate::types::{Millis, Offset};
+use kq_base::event::LogName;
+use kq_base::types::{Millis, Offset};
 use std::sync::Arc;
 
 /// One partition's log.
@@ -53,23 +52,23 @@ pub struct Log<D: Disk> {
     /// The leader epochs.
     pub epochs: SavedEpochs,
     /// The change from the active segment to the next.
-    pub(crate) roller: Roller<D>,
+    pub roller: Roller<D>,
     /// The recovery point, and what the next sync must cover.
-    pub(crate) unsynced: Unsynced<D::File>,
+    pub unsynced: Unsynced<D::File>,
     /// The open and aborted transactions.
-    pub(crate) txn_index: TxnIndex,
+    pub txn_index: TxnIndex,
     /// Producer state at recent offsets, which shortens a recovery or a truncation.
-    pub(crate) checkpoints: Checkpoints,
+    pub checkpoints: Checkpoints,
     /// The damage that is missing from the producer state.
-    pub(crate) gaps: ReplayGaps,
+    pub gaps: ReplayGaps,
     /// The progress of compaction.
-    pub(crate) compactor: Compactor,
+    pub compactor: Compactor,
     /// The segments whose files await deletion.
-    pub(crate) deleted: DeletedSegments,
+    pub deleted: DeletedSegments,
     /// The queue of writes to the indexes.
-    pub(crate) side_writes: SideWriteQueue<D::File>,
+    pub side_writes: SideWriteQueue<D::File>,
     /// The queue of other changes to the directory.
-    pub(crate) deferred: DeferredQueue<D>,
+    pub deferred: DeferredQueue<D>,
 }
 
 impl<D: Disk> Log<D> {
@@ -147,7 +146,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// A snapshot for the job that uploads segments.
-    pub(crate) fn export(&self) -> Box<dyn LocalLog> {
+    pub fn export(&self) -> Box<dyn LocalLog> {
         export(&self.segments, self.compactor.cleaned_to())
     }
 

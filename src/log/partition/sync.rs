@@ -1,19 +1,19 @@
 //! Makes a log durable: syncs, the producer state that shortens the next recovery, and closing.
 //!
-//! A sync has three steps. The log hands out its [dirty files](crate::log::unsynced), any thread syncs them, and
+//! A sync has three steps. The log hands out its [dirty files](crate::unsynced), any thread syncs them, and
 //! [`Log::synced`] advances the recovery point. Appends go on meanwhile, and belong to the next sync.
 
 use super::Log;
-use crate::log::deferred::DeferredIo;
-use crate::log::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
-use crate::log::names::{INDEX, LOG, METADATA_FILE, TIME_INDEX, remove_optional, segment_path};
-use crate::log::producer_snapshot::write_snapshot;
-use crate::log::resume::{CHECKPOINT_FILE, LogCheckpoint};
-use crate::log::segment::open_or_create;
-use crate::log::segments::Segments;
-use crate::log::tail::TailAppend;
-use crate::log::unsynced::DirtyFiles;
-use crate::types::Offset;
+use crate::deferred::DeferredIo;
+use crate::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
+use crate::names::{INDEX, LOG, METADATA_FILE, TIME_INDEX, remove_optional, segment_path};
+use crate::producer_snapshot::write_snapshot;
+use crate::resume::{CHECKPOINT_FILE, LogCheckpoint};
+use crate::segment::open_or_create;
+use crate::segments::Segments;
+use crate::tail::TailAppend;
+use crate::unsynced::DirtyFiles;
+use kq_base::types::Offset;
 use std::sync::Weak;
 
 impl<D: Disk> Log<D> {
@@ -37,7 +37,7 @@ impl<D: Disk> Log<D> {
 
     /// Like [`Log::take_dirty`], but a leader epoch checkpoint that is due is staged by the returned work, which must
     /// run first.
-    pub(crate) fn take_dirty_deferred(&mut self) -> (DirtyFiles<D>, Option<DeferredIo<D>>) {
+    pub fn take_dirty_deferred(&mut self) -> (DirtyFiles<D>, Option<DeferredIo<D>>) {
         let mut dirty = self.unsynced.take_for_flusher(&self.segments);
         let Some((staging, staged)) = self.epochs.defer_stage(&self.segments, &mut self.deferred) else {
             return (dirty, None);
@@ -47,7 +47,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Takes the place of [`Log::take_dirty`] if only the active segment has changed, by at most `bytes_max`.
-    pub(crate) fn take_tail(&mut self, bytes_max: u64) -> Option<TailAppend<D::File>> {
+    pub fn take_tail(&mut self, bytes_max: u64) -> Option<TailAppend<D::File>> {
         if self.roller.has_begun() || self.epochs.is_due() {
             return None;
         }
@@ -61,7 +61,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// The recovery point for the checkpoint file, which must not pass a leader epoch that is not written yet.
-    pub(crate) fn recordable_recovery_point(&self) -> Offset {
+    pub fn recordable_recovery_point(&self) -> Offset {
         self.epochs.limit_recovery_point(self.recovery_point())
     }
 
@@ -93,7 +93,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Runs the changes that are still queued, so that none happens after the log is closed, moved or reopened.
-    pub(in crate::log) fn run_deferred(&mut self) -> DiskResult<()> {
+    pub(crate) fn run_deferred(&mut self) -> DiskResult<()> {
         self.checkpoints.finish_write();
         for work in self.deferred.take().iter().filter_map(Weak::upgrade) {
             match work.run() {
@@ -160,7 +160,7 @@ impl<D: Disk> Log<D> {
 
     /// Like [`Log::save_producers`], but leaves the snapshot files to a worker. The caller has written the transaction
     /// checkpoint.
-    pub(crate) fn defer_save_producers(&mut self, offset: Offset, bytes: Vec<u8>) -> DeferredIo<D> {
+    pub fn defer_save_producers(&mut self, offset: Offset, bytes: Vec<u8>) -> DeferredIo<D> {
         if self.gaps.has_state_gap() {
             return self.deferred.push(&self.segments, |_, _| Ok(Vec::new()));
         }
@@ -169,7 +169,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Adds a checkpoint, unless damage has left the producer state incomplete.
-    pub(crate) fn add_checkpoint(&mut self, checkpoint: LogCheckpoint, high_watermark: Offset) {
+    pub fn add_checkpoint(&mut self, checkpoint: LogCheckpoint, high_watermark: Offset) {
         if !self.gaps.needs_replay() {
             self.checkpoints.add(checkpoint, high_watermark, self.unsynced.recovery_point());
         }
@@ -177,19 +177,19 @@ impl<D: Disk> Log<D> {
 
     /// Chooses the checkpoint to store, and returns whether there is a new one. Recovery uses it only if the present
     /// recovery point is recorded too.
-    pub(crate) fn choose_checkpoint(&mut self, high_watermark: Offset) -> bool {
+    pub fn choose_checkpoint(&mut self, high_watermark: Offset) -> bool {
         let synced = self.recordable_recovery_point();
         self.checkpoints.choose(high_watermark, synced)
     }
 
-    pub(in crate::log) fn drop_checkpoints_above(&mut self, end: Offset) -> DiskResult<()> {
+    pub(crate) fn drop_checkpoints_above(&mut self, end: Offset) -> DiskResult<()> {
         if self.checkpoints.drop_above(&self.segments, end) {
             self.remove_checkpoint_file()?;
         }
         Ok(())
     }
 
-    pub(in crate::log) fn remove_checkpoint_file(&mut self) -> DiskResult<()> {
+    pub(crate) fn remove_checkpoint_file(&mut self) -> DiskResult<()> {
         self.unsynced.on_dir_changed();
         remove_optional(self.segments.disk(), &format!("{}/{CHECKPOINT_FILE}", self.segments.dir()))
     }

@@ -6,14 +6,14 @@
 //! end offset.
 
 use super::Log;
-use crate::log::disk::{Disk, DiskFile, DiskResult};
-use crate::log::names::{SNAPSHOT, START, parse_file_name, remove_optional, segment_path};
-use crate::log::producer_snapshot::remove_snapshots_above;
-use crate::log::stray;
-use crate::log::txn_index::invalidate_txn_checkpoint;
-use crate::record::producer::Producers;
+use crate::disk::{Disk, DiskFile, DiskResult};
+use crate::names::{SNAPSHOT, START, parse_file_name, remove_optional, segment_path};
+use crate::producer_snapshot::remove_snapshots_above;
 use crate::removal::Cause;
-use crate::types::{Epoch, Millis, Offset};
+use crate::stray;
+use crate::txn_index::invalidate_txn_checkpoint;
+use kq_base::record::producer::Producers;
+use kq_base::types::{Epoch, Millis, Offset};
 
 /// The extent of a truncation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +59,7 @@ impl<D: Disk> Log<D> {
     ///
     /// The log is emptied first, then the state is stored, and only then does the log move to its new start. A crash
     /// leaves the old records with their own state, an empty log below the new start, or the complete result.
-    pub(crate) fn restart_with(&mut self, seed: &LogSeed, now: Millis) -> DiskResult<()> {
+    pub fn restart_with(&mut self, seed: &LogSeed, now: Millis) -> DiskResult<()> {
         self.apply_truncation(Truncation::All(self.start().min(seed.start)), now)?;
         let snapshot = self.segments.disk().create(&segment_path(self.segments.dir(), seed.start, SNAPSHOT))?;
         snapshot.write_at(&[&seed.producers], 0)?;
@@ -79,7 +79,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Sets the records from offset `from` on aside, before a truncation. Returns a warning, unless there are none.
-    pub(crate) fn set_aside_tail(&mut self, from: Offset, cause: Cause, now: Millis) -> DiskResult<Option<String>> {
+    pub fn set_aside_tail(&mut self, from: Offset, cause: Cause, now: Millis) -> DiskResult<Option<String>> {
         let offsets = from.max(self.start())..self.end();
         if offsets.is_empty() {
             return Ok(None);
@@ -89,7 +89,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Sets all records aside, before the log starts again at `new_start`.
-    pub(crate) fn set_aside_all(&mut self, new_start: Offset, cause: Cause, now: Millis) -> DiskResult<Option<String>> {
+    pub fn set_aside_all(&mut self, new_start: Offset, cause: Cause, now: Millis) -> DiskResult<Option<String>> {
         self.complete_swap()?;
         self.run_deferred()?;
         // This brings the file of leader epochs up to date.
@@ -116,7 +116,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Drops all batches and all producer state, and starts the log at `start`.
-    pub(in crate::log) fn restart_at(&mut self, start: Offset, now: Millis) -> DiskResult<()> {
+    pub(crate) fn restart_at(&mut self, start: Offset, now: Millis) -> DiskResult<()> {
         self.replace_segments(start, now)?;
         self.drop_checkpoints_above(-1)?;
         remove_snapshots_above(&self.segments, -1)

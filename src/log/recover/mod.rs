@@ -21,10 +21,10 @@ use super::resume::StoredCheckpoint;
 use super::scanner::{BatchScanner, HEADER_SCAN_BYTES};
 use super::segment::{Segment, create_segment, open_optional, remove_segment};
 use super::segments::{RecoveryScan, Segments};
-use crate::event::LogName;
-use crate::record::producer::Producers;
 use crate::removal::Cause;
-use crate::types::{Epoch, Millis, Offset};
+use kq_base::event::LogName;
+use kq_base::record::producer::Producers;
+use kq_base::types::{Epoch, Millis, Offset};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
@@ -71,7 +71,7 @@ pub struct Recovered {
 
 /// What a broker's recovery does beyond [`Log::open`].
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Checks {
+pub struct Checks {
     /// A checkpoint has the log start offset.
     pub is_start_recorded: bool,
     /// Every batch is needed, so all are validated, and the log ends at the first damage.
@@ -114,7 +114,7 @@ impl<D: Disk> Log<D> {
     ///
     /// With `suspects`, the segments to check besides those with known damage, damage that is known or lies below the
     /// recovery point is kept if batches follow it.
-    pub(crate) fn open_with_damaged_regions(
+    pub fn open_with_damaged_regions(
         disk: D,
         name: &LogName,
         config: Arc<LogConfig>,

@@ -1,23 +1,23 @@
-//! Rebuilds producer state from a snapshot or a [checkpoint](crate::log::resume) and the batches after it, and the
-//! aborted transactions from the [transaction index](crate::log::txn_index).
+//! Rebuilds producer state from a snapshot or a [checkpoint](crate::resume) and the batches after it, and the
+//! aborted transactions from the [transaction index](crate::txn_index).
 
 use super::LogLoader;
-use crate::log::damage::ReplayGaps;
-use crate::log::disk::{Disk, DiskErrorKind, DiskResult};
-use crate::log::names::{
+use crate::damage::ReplayGaps;
+use crate::disk::{Disk, DiskErrorKind, DiskResult};
+use crate::names::{
     SNAPSHOT, TXN_CHECKPOINT_FILE, TXN_INDEX, is_txn_file, read_optional, remove_optional, segment_path,
 };
-use crate::log::partition::Log;
-use crate::log::producer_snapshot::{SNAPSHOT_BYTES_MAX, list_snapshots, snapshot_offsets};
-use crate::log::resume::Checkpoints;
-use crate::log::scanner::{BatchScanner, HEADER_SCAN_BYTES};
-use crate::log::segment::open_optional;
-use crate::log::segments::Segments;
-use crate::log::txn_index::read_txn_indexes;
-use crate::record::batch;
-use crate::record::producer::Producers;
-use crate::record::transactions::{AbortedTxn, Transactions};
-use crate::types::{Offset, promotion_offset};
+use crate::partition::Log;
+use crate::producer_snapshot::{SNAPSHOT_BYTES_MAX, list_snapshots, snapshot_offsets};
+use crate::resume::Checkpoints;
+use crate::scanner::{BatchScanner, HEADER_SCAN_BYTES};
+use crate::segment::open_optional;
+use crate::segments::Segments;
+use crate::txn_index::read_txn_indexes;
+use kq_base::record::batch;
+use kq_base::record::producer::Producers;
+use kq_base::record::transactions::{AbortedTxn, Transactions};
+use kq_base::types::{Offset, promotion_offset};
 use std::ops::Range;
 
 /// How far before a producer snapshot replay starts after a crash, to cover batches that clients may retry.
@@ -255,7 +255,7 @@ fn scan_aborts<D: Disk>(
                 && head.base_offset >= start
                 && let Some((header, batch)) = walk.header_and_control_batch(at, &head)?
             {
-                is_suspect |= head.is_control() && crate::record::check(batch).is_err();
+                is_suspect |= head.is_control() && kq_base::record::check(batch).is_err();
                 transactions.apply(&header, batch, head.base_offset);
             }
         }

@@ -4,24 +4,24 @@
 //! fingerprint of the bytes at which a recovery resumes, and counts only while they are the same.
 
 use super::{LogCheckpoint, epoch_before};
-use crate::log::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
-use crate::log::index::{OffsetIndex, TimeIndex};
-use crate::log::names::{INDEX, LOG, TIME_INDEX, read_optional, remove_optional};
-use crate::log::producer_snapshot::SNAPSHOT_BYTES_MAX;
-use crate::log::scanner::{BatchScanner, HEADER_SCAN_BYTES};
-use crate::log::segment::Segment;
-use crate::record::crc::crc32c;
-use crate::types::{Epoch, Millis, Offset};
-use crate::wire::{Reader, Writer};
+use crate::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
+use crate::index::{OffsetIndex, TimeIndex};
+use crate::names::{INDEX, LOG, TIME_INDEX, read_optional, remove_optional};
+use crate::producer_snapshot::SNAPSHOT_BYTES_MAX;
+use crate::scanner::{BatchScanner, HEADER_SCAN_BYTES};
+use crate::segment::Segment;
+use kq_base::record::crc::crc32c;
+use kq_base::types::{Epoch, Millis, Offset};
+use kq_base::wire::{Reader, Writer};
 use std::sync::Arc;
 
-pub(in crate::log) const CHECKPOINT_FILE: &str = ".kq_checkpoint";
+pub(crate) const CHECKPOINT_FILE: &str = ".kq_checkpoint";
 
 const VERSION: i16 = 0;
 const CRC_AT: usize = 2;
 const CRC_FROM: usize = 6;
 
-pub(in crate::log) struct StoredCheckpoint {
+pub(crate) struct StoredCheckpoint {
     pub checkpoint: Arc<LogCheckpoint>,
     /// The leader epoch of the last record that it covers.
     pub epoch: Epoch,
@@ -32,7 +32,7 @@ pub(in crate::log) struct StoredCheckpoint {
 
 impl StoredCheckpoint {
     /// Syncs the indexes, and replaces the file. The old one stays valid, so the rename need not be durable.
-    pub fn write_synced<D: Disk>(self, disk: &D, dir: &str) -> DiskResult<()> {
+    pub(crate) fn write_synced<D: Disk>(self, disk: &D, dir: &str) -> DiskResult<()> {
         for (ext, bytes) in self.stored_index_bytes() {
             if bytes > 0 {
                 self.segment.open_file(disk, dir, ext)?.sync().map_err(DiskError::unsynced)?;
@@ -42,7 +42,7 @@ impl StoredCheckpoint {
     }
 
     /// Replaces the file, whose checksum shows whether it has reached the disk.
-    pub fn write<D: Disk>(self, disk: &D, dir: &str) -> DiskResult<()> {
+    pub(crate) fn write<D: Disk>(self, disk: &D, dir: &str) -> DiskResult<()> {
         self.replace_file(disk, dir, |_| Ok(()))
     }
 
@@ -59,7 +59,7 @@ impl StoredCheckpoint {
     }
 
     /// Returns `None`, and removes the file, unless it matches the log.
-    pub fn read<D: Disk>(disk: &D, dir: &str, now: Millis) -> DiskResult<Option<StoredCheckpoint>> {
+    pub(crate) fn read<D: Disk>(disk: &D, dir: &str, now: Millis) -> DiskResult<Option<StoredCheckpoint>> {
         let path = format!("{dir}/{CHECKPOINT_FILE}");
         let Some(bytes) = read_optional(disk, &path, SNAPSHOT_BYTES_MAX)? else { return Ok(None) };
         if let Some((stored, expected)) = StoredCheckpoint::decode(&bytes, now) {
@@ -73,7 +73,7 @@ impl StoredCheckpoint {
     }
 
     /// Whether the records that it covers are synced, and still have the leader epoch that they had then.
-    pub fn is_usable(&self, recovery_point: Offset, epochs: &[(Epoch, Offset)]) -> bool {
+    pub(crate) fn is_usable(&self, recovery_point: Offset, epochs: &[(Epoch, Offset)]) -> bool {
         self.checkpoint.offset <= recovery_point && self.epoch == epoch_before(epochs, self.checkpoint.offset)
     }
 

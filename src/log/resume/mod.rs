@@ -14,7 +14,7 @@ use super::epochs::SavedEpochs;
 use super::segment::Segment;
 use super::segments::Segments;
 use super::txn_index::TxnIndex;
-use crate::types::{Epoch, Offset};
+use kq_base::types::{Epoch, Offset};
 use std::sync::{Arc, Weak};
 
 /// The most checkpoints that a log keeps while its followers lag.
@@ -26,15 +26,15 @@ const STATE_BYTES_PER_INTERVAL: usize = 16 << 10;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogCheckpoint {
     pub offset: Offset,
-    /// See [`Producers::encode_whole`](crate::record::producer::Producers::encode_whole).
+    /// See [`Producers::encode_whole`](kq_base::record::producer::Producers::encode_whole).
     pub producers: Vec<u8>,
 }
 
 /// Stores a checkpoint. It may run on any thread.
-pub(crate) type CheckpointWrite = Arc<Deferred<DiskResult<()>>>;
+pub type CheckpointWrite = Arc<Deferred<DiskResult<()>>>;
 
 #[derive(Default)]
-pub(crate) struct Checkpoints {
+pub struct Checkpoints {
     /// Oldest first. The last ones may be ahead of the log, while their batches are being written.
     recent: Vec<Arc<LogCheckpoint>>,
     high_watermark: Offset,
@@ -60,17 +60,17 @@ impl Checkpoints {
         }
     }
 
-    pub(crate) fn has_chosen(&self) -> bool {
+    pub fn has_chosen(&self) -> bool {
         self.chosen.is_some()
     }
 
     /// The offset of the stored checkpoint.
-    pub(crate) fn stored_offset(&self) -> Option<Offset> {
+    pub fn stored_offset(&self) -> Option<Offset> {
         self.stored.as_ref().map(|it| it.offset)
     }
 
     /// Whether the active segment has grown by `interval_bytes` since this last returned true.
-    pub(crate) fn request_if_due<D: Disk>(&mut self, segments: &Segments<D>, interval_bytes: u64) -> bool {
+    pub fn request_if_due<D: Disk>(&mut self, segments: &Segments<D>, interval_bytes: u64) -> bool {
         let Segment { base, size, .. } = *segments.active();
         let (last_base, last_size) = self.requested_at;
         let grown = if base == last_base { size.saturating_sub(last_size) } else { size };
@@ -103,7 +103,7 @@ impl Checkpoints {
     }
 
     /// The work that stores the chosen checkpoint. A log has one such write at a time.
-    pub(crate) fn defer_store<D: Disk>(
+    pub fn defer_store<D: Disk>(
         &mut self,
         segments: &Segments<D>,
         epochs: &SavedEpochs,
@@ -122,7 +122,7 @@ impl Checkpoints {
 
     /// The work that stores a checkpoint of a log that is about to be closed. It must run once all files of the log are
     /// synced, and syncs nothing itself.
-    pub(crate) fn defer_store_last<D: Disk>(
+    pub fn defer_store_last<D: Disk>(
         &mut self,
         segments: &Segments<D>,
         epochs: &SavedEpochs,
@@ -159,7 +159,7 @@ impl Checkpoints {
     }
 
     /// Lets the last checkpoint be chosen again, because its write has failed.
-    pub(crate) fn on_write_failed(&mut self) {
+    pub fn on_write_failed(&mut self) {
         self.has_write_failed = true;
     }
 

@@ -1,7 +1,7 @@
 //! Remembers which parts of a log's files were recently found in the page cache, so that most reads need no probe.
 
 use super::read_positions::READ_POSITIONS_MAX;
-use crate::types::{Millis, Offset};
+use kq_base::types::{Millis, Offset};
 use std::ops::Range;
 
 /// How long a probe is trusted. A page that is evicted sooner costs a blocking read.

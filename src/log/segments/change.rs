@@ -4,17 +4,17 @@
 //! read positions, which tells every snapshot that it is outdated.
 
 use super::{Indexer, Segments};
-use crate::log::compact::Output;
-use crate::log::config::LogConfig;
-use crate::log::disk::{Disk, DiskFile, DiskResult};
-use crate::log::scanner::BatchSummary;
-use crate::log::segment::{Segment, create_segment, remove_segment};
-use crate::log::side_writes::{IndexFile, SideWriteQueue};
-use crate::types::{Millis, Offset};
+use crate::compact::Output;
+use crate::config::LogConfig;
+use crate::disk::{Disk, DiskFile, DiskResult};
+use crate::scanner::BatchSummary;
+use crate::segment::{Segment, create_segment, remove_segment};
+use crate::side_writes::{IndexFile, SideWriteQueue};
+use kq_base::types::{Millis, Offset};
 use std::sync::Arc;
 
 /// Where a truncation cuts the log.
-pub(in crate::log) struct TruncationPoint<F> {
+pub(crate) struct TruncationPoint<F> {
     /// The new log end offset.
     pub end: Offset,
     /// The segment that becomes the active one: its place in the list, its file, and the part that remains.
@@ -30,7 +30,7 @@ impl<D: Disk> Segments<D> {
     }
 
     /// Returns the position in the active segment at which the write starts.
-    pub(in crate::log) fn begin_write(&mut self, now: Millis) -> u32 {
+    pub(crate) fn begin_write(&mut self, now: Millis) -> u32 {
         self.active_mut().last_write = Some(now);
         let Segment { base, size, .. } = *self.active();
         self.read_positions.copies.begin_write(base, size);
@@ -39,7 +39,7 @@ impl<D: Disk> Segments<D> {
 
     /// Adds a batch that has been written to the active segment. Returns true if the indexes should be flushed.
     #[inline]
-    pub(in crate::log) fn commit_batch(&mut self, head: &BatchSummary) -> bool {
+    pub(crate) fn commit_batch(&mut self, head: &BatchSummary) -> bool {
         assert_eq!(head.base_offset, self.end, "the log has changed during a write");
         let Segment { base, size, .. } = *self.active();
         self.read_positions.recent.push(base, size, head);
@@ -52,7 +52,7 @@ impl<D: Disk> Segments<D> {
 
     /// Closes the active segment, and queues the rest of its `indexes`. A new segment at the log end offset takes its
     /// place, with the file `next`. Returns the old segment's file.
-    pub(in crate::log) fn roll(
+    pub(crate) fn roll(
         &mut self,
         queue: &mut SideWriteQueue<D::File>,
         indexes: [D::File; 2],
@@ -69,14 +69,14 @@ impl<D: Disk> Segments<D> {
     }
 
     /// Advances the log start offset to `start` for DeleteRecords and returns the resulting offset. Checkpoint it
-    /// before responding. The next [`Log::retain`](crate::log::Log::retain) removes the segments.
+    /// before responding. The next [`Log::retain`](crate::Log::retain) removes the segments.
     pub fn trim(&mut self, start: Offset) -> Offset {
         self.start = self.start.max(start.min(self.end));
         self.start
     }
 
     /// Removes the first `count` segments from the list, and advances the log start offset. Their files stay.
-    pub(in crate::log) fn remove_oldest(&mut self, count: usize) {
+    pub(crate) fn remove_oldest(&mut self, count: usize) {
         assert!(count < self.list.len(), "the active segment is rolled before it is removed");
         for segment in self.list.drain(..count) {
             self.size_bytes -= u64::from(segment.size);
@@ -86,7 +86,7 @@ impl<D: Disk> Segments<D> {
     }
 
     /// Replaces the sources of a compaction with its outputs, whose files have temporary names until `finish_swap`.
-    pub(in crate::log) fn begin_swap(&mut self, outputs: Vec<Output>) {
+    pub(crate) fn begin_swap(&mut self, outputs: Vec<Output>) {
         let mut bases = Vec::new();
         let mut end = 0;
         for Output { covers, mut segment } in outputs {
@@ -106,7 +106,7 @@ impl<D: Disk> Segments<D> {
     }
 
     /// Notes that the new segments, which end at `end`, have their final names. Returns their base offsets.
-    pub(in crate::log) fn finish_swap(&mut self, end: Offset) -> Vec<Offset> {
+    pub(crate) fn finish_swap(&mut self, end: Offset) -> Vec<Offset> {
         self.list.iter_mut().for_each(|segment| segment.is_staged = false);
         self.forget_files_below(end);
         self.staged.take().expect("a swap begins before it finishes")
@@ -121,7 +121,7 @@ impl<D: Disk> Segments<D> {
     }
 
     /// Finds the last batch that ends below `to`, and drops the damaged regions after it. Changes no batch.
-    pub(in crate::log) fn plan_truncation(&mut self, to: Offset) -> DiskResult<TruncationPoint<D::File>> {
+    pub(crate) fn plan_truncation(&mut self, to: Offset) -> DiskResult<TruncationPoint<D::File>> {
         assert!((self.start..self.end).contains(&to), "a partial truncation cuts within the log");
         let i = self.floor(to);
         let file = self.file(self.list[i].base)?;
@@ -139,7 +139,7 @@ impl<D: Disk> Segments<D> {
     }
 
     /// Cuts the files, and returns the rewritten indexes, unsynced. Call `forget_truncated` afterwards.
-    pub(in crate::log) fn truncate(&mut self, point: TruncationPoint<D::File>) -> DiskResult<[D::File; 2]> {
+    pub(crate) fn truncate(&mut self, point: TruncationPoint<D::File>) -> DiskResult<[D::File; 2]> {
         let TruncationPoint { end, i, file, mut segment } = point;
         for removed in self.list.drain(i + 1..) {
             remove_segment(&self.disk, &self.dir, removed.base)?;
@@ -154,7 +154,7 @@ impl<D: Disk> Segments<D> {
     }
 
     /// Durably replaces all segments with an empty one at `start`.
-    pub(in crate::log) fn replace_all(&mut self, start: Offset, now: Millis) -> DiskResult<()> {
+    pub(crate) fn replace_all(&mut self, start: Offset, now: Millis) -> DiskResult<()> {
         let active = create_segment(&self.disk, &self.dir, start, &self.config)?;
         self.disk.sync_dir(&self.dir)?;
         for segment in std::mem::take(&mut self.list) {
@@ -174,7 +174,7 @@ impl<D: Disk> Segments<D> {
     }
 
     /// Drops the read positions and the open files that a truncation has made invalid.
-    pub(in crate::log) fn forget_truncated(&mut self) {
+    pub(crate) fn forget_truncated(&mut self) {
         self.read_positions.clear();
         let active = self.active().base;
         self.open_files.close_from(active);

@@ -4,19 +4,19 @@
 //! whole segment of the log itself, with [`DamageMut`](super::damage::DamageMut).
 
 use super::{Indexer, LogSnapshot, Segments};
-use crate::log::damage::{Boundary, DamagedRegion, FileBuffer, Part, Verifier};
-use crate::log::disk::{Disk, DiskErrorKind, DiskResult};
-use crate::log::index::{read_offset_entry, read_time_entry};
-use crate::log::names::{INDEX, LOG, TIME_INDEX};
-use crate::log::scanner::{BatchSummary, SCAN_BYTES};
-use crate::log::segment::Segment;
-use crate::log::side_writes::{IndexFile, SideWriteQueue};
-use crate::types::{Epoch, Offset};
+use crate::damage::{Boundary, DamagedRegion, FileBuffer, Part, Verifier};
+use crate::disk::{Disk, DiskErrorKind, DiskResult};
+use crate::index::{read_offset_entry, read_time_entry};
+use crate::names::{INDEX, LOG, TIME_INDEX};
+use crate::scanner::{BatchSummary, SCAN_BYTES};
+use crate::segment::Segment;
+use crate::side_writes::{IndexFile, SideWriteQueue};
+use kq_base::types::{Epoch, Offset};
 use std::ops::Range;
 
 /// Where a check continues. It is valid while the [layout](Segments::layout_version) is the same.
 #[derive(Clone, Copy)]
-pub(crate) struct SegmentCursor {
+pub struct SegmentCursor {
     at: Boundary,
     indexes: Indexes,
 }
@@ -29,7 +29,7 @@ enum Indexes {
     Unchecked,
 }
 
-pub(crate) struct CheckStep {
+pub struct CheckStep {
     /// What is left to check. A step stays in the segment of the first offset.
     pub offsets: Range<Offset>,
     pub cursor: Option<SegmentCursor>,
@@ -38,7 +38,7 @@ pub(crate) struct CheckStep {
     pub rebuilds_indexes: bool,
 }
 
-pub(crate) struct Checked {
+pub struct Checked {
     pub next: Offset,
     pub cursor: Option<SegmentCursor>,
     pub bytes: u64,
@@ -48,7 +48,7 @@ pub(crate) struct Checked {
 
 impl<D: Disk> LogSnapshot<D> {
     /// Checks the next part of a segment. Damage counts only if a second read finds it too.
-    pub(crate) fn check_step(&mut self, step: &CheckStep, epochs: &[(Epoch, Offset)]) -> DiskResult<Checked> {
+    pub fn check_step(&mut self, step: &CheckStep, epochs: &[(Epoch, Offset)]) -> DiskResult<Checked> {
         let first = match self.check_once(step, epochs) {
             Ok(checked) if checked.regions.is_empty() => return Ok(checked),
             Ok(checked) => checked,
@@ -137,7 +137,7 @@ impl<D: Disk> LogSnapshot<D> {
     }
 
     /// The intact batches that overlap `offsets`, up to the first damage. Fails if that comes first.
-    pub(crate) fn read_verified(
+    pub fn read_verified(
         &mut self,
         offsets: &Range<Offset>,
         bytes_max: u32,
@@ -221,7 +221,7 @@ impl<D: Disk> LogSnapshot<D> {
 impl<D: Disk> Segments<D> {
     /// Takes over the indexes that a check has rebuilt, queues their writes, and returns their base offset. While the
     /// log `is_writing`, the indexes of its last two segments are left for a later check.
-    pub(crate) fn adopt_rebuilt(
+    pub fn adopt_rebuilt(
         &mut self,
         queue: &mut SideWriteQueue<D::File>,
         checked: &mut Checked,

@@ -4,10 +4,10 @@
 //! [read positions](super::read_positions). A miss reads the file.
 
 use super::Segments;
-use crate::collections::resize_with_zeros;
-use crate::log::append::AppendBatch;
-use crate::log::disk::Disk;
-use crate::types::Offset;
+use crate::append::AppendBatch;
+use crate::disk::Disk;
+use kq_base::collections::resize_with_zeros;
+use kq_base::types::Offset;
 use std::collections::VecDeque;
 use std::ops::Range;
 
@@ -19,7 +19,7 @@ const WRITES_MAX: usize = 16;
 
 /// Positions in the ring only grow, so a copy that has been overwritten is never found.
 #[derive(Default)]
-pub(crate) struct CopyRing {
+pub struct CopyRing {
     /// The buffer grows to [`RING_BYTES`] as it is used.
     bytes: Vec<u8>,
     valid: Range<u64>,
@@ -71,7 +71,7 @@ pub(super) struct CopiedWrites {
 
 impl CopiedWrites {
     /// Call this before each write. It forgets a write that has failed, and those before a gap.
-    pub fn begin_write(&mut self, base: Offset, position: u32) {
+    pub(crate) fn begin_write(&mut self, base: Offset, position: u32) {
         if self.base != base || self.writes.back().is_some_and(|last| last.positions.end != position) {
             self.base = base;
             self.writes.clear();
@@ -89,7 +89,7 @@ impl CopiedWrites {
 /// The copies of one log.
 impl CopyRing {
     /// Copies the batches of the write at `position` in the active segment, if it is a small one.
-    pub(crate) fn add_write<'a, D: Disk>(
+    pub fn add_write<'a, D: Disk>(
         &mut self,
         segments: &mut Segments<D>,
         position: u32,
@@ -116,7 +116,7 @@ impl CopyRing {
     }
 
     /// The bytes from the batch with `offset` to the log's end, if the ring has them all.
-    pub(crate) fn bytes_from<D: Disk>(&self, segments: &Segments<D>, offset: Offset) -> Option<u64> {
+    pub fn bytes_from<D: Disk>(&self, segments: &Segments<D>, offset: Offset) -> Option<u64> {
         let segment = segments.active();
         let positions = segments.read_positions.recent.position(segment, offset)?..segment.size;
         segments.read_positions.copies.covering(self, segment.base, &positions)?;
@@ -124,7 +124,7 @@ impl CopyRing {
     }
 
     /// A part of the segment `base` that has been written, if the ring has it.
-    pub(crate) fn read<D: Disk>(&self, segments: &Segments<D>, base: Offset, positions: Range<u32>) -> Option<Vec<u8>> {
+    pub fn read<D: Disk>(&self, segments: &Segments<D>, base: Offset, positions: Range<u32>) -> Option<Vec<u8>> {
         let copies = &segments.read_positions.copies;
         let first = copies.covering(self, base, &positions)?;
         let mut bytes = Vec::with_capacity(positions.len());

@@ -1,33 +1,33 @@
-//! [`DamageMut`]: finds the [damage](crate::log::damage) in a log's segments, and records its repair.
+//! [`DamageMut`]: finds the [damage](crate::damage) in a log's segments, and records its repair.
 //!
 //! Every change to the known damage goes through this type, because it affects the segments too: a new region may
 //! invalidate the cached read positions, and a repair may lengthen a segment that was cut short.
 
 use super::Segments;
 use super::check::verifier_of;
-use crate::log::damage::{DamagedRegion, FileBuffer, Part};
-use crate::log::disk::{Disk, DiskResult};
-use crate::log::epochs::read_epochs;
-use crate::log::scanner::SCAN_BYTES;
-use crate::log::segment::{LastBatches, Segment};
-use crate::types::Offset;
+use crate::damage::{DamagedRegion, FileBuffer, Part};
+use crate::disk::{Disk, DiskResult};
+use crate::epochs::read_epochs;
+use crate::scanner::SCAN_BYTES;
+use crate::segment::{LastBatches, Segment};
+use kq_base::types::Offset;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// From [`Segments::damage_mut`].
-pub(crate) struct DamageMut<'a, D: Disk> {
+pub struct DamageMut<'a, D: Disk> {
     pub(super) segments: &'a mut Segments<D>,
 }
 
 impl<D: Disk> DamageMut<'_, D> {
     /// From now on, damage is kept for a repair instead of ending the log.
-    pub(crate) fn keep(&mut self) {
+    pub fn keep(&mut self) {
         self.segments.damage.keep();
     }
 
     /// Finds the damage in the segments that the file of damaged regions names, and in `suspects`. `end` is the log end
     /// offset, if known. Blocks.
-    pub(in crate::log) fn load(
+    pub(crate) fn load(
         &mut self,
         mut suspects: BTreeSet<Offset>,
         end: Option<Offset>,
@@ -50,7 +50,7 @@ impl<D: Disk> DamageMut<'_, D> {
 
     /// Checks all of segment `i`, and records the damage that `is_damage` accepts. If the log's `end` is unknown,
     /// damage that nothing follows is not recorded. Returns whether there are new damaged regions. Blocks.
-    pub(in crate::log) fn check_segment(
+    pub(crate) fn check_segment(
         &mut self,
         i: usize,
         end: Option<Offset>,
@@ -80,7 +80,7 @@ impl<D: Disk> DamageMut<'_, D> {
     }
 
     /// Returns false if the region overlaps another, or its segment is gone.
-    pub(crate) fn add_region(&mut self, region: DamagedRegion) -> bool {
+    pub fn add_region(&mut self, region: DamagedRegion) -> bool {
         let is_added = region.segment >= self.segments.list[0].base && self.segments.damage.add(region);
         if is_added {
             // The cached positions may come from a damaged header.
@@ -90,7 +90,7 @@ impl<D: Disk> DamageMut<'_, D> {
     }
 
     /// Makes the part of a damaged region readable that has been overwritten, up to this position and offset.
-    pub(crate) fn commit_repair(&mut self, region: &DamagedRegion, (position, offset): (u64, Offset), is_moving: bool) {
+    pub fn commit_repair(&mut self, region: &DamagedRegion, (position, offset): (u64, Offset), is_moving: bool) {
         let segments = &mut *self.segments;
         if !segments.damage.shrink(region, position, offset, is_moving) {
             return;
@@ -107,13 +107,13 @@ impl<D: Disk> DamageMut<'_, D> {
     }
 
     /// Drops the regions of deleted segments, and those that end after `end`.
-    pub(in crate::log) fn prune(&mut self, end: Offset) {
+    pub(crate) fn prune(&mut self, end: Offset) {
         let first_base = self.segments.list[0].base;
         self.segments.damage.prune(first_base, end);
     }
 
     /// The new text of the file of damaged regions, if they have changed.
-    pub(in crate::log) fn take_text(&mut self) -> Option<String> {
+    pub(crate) fn take_text(&mut self) -> Option<String> {
         let end = self.segments.end;
         self.prune(end);
         self.segments.damage.take_text()

@@ -5,21 +5,21 @@
 //! delete theirs.
 
 use super::Segments;
-use crate::log::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
-use crate::log::names::{INDEX, LOG, segment_path};
-use crate::log::scanner::{BatchScanner, HEADER_SCAN_BYTES};
-use crate::log::segment::{LastBatches, Segment};
-use crate::planted::Flaw;
-use crate::types::{Millis, Offset};
+use crate::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
+use crate::names::{INDEX, LOG, segment_path};
+use crate::scanner::{BatchScanner, HEADER_SCAN_BYTES};
+use crate::segment::{LastBatches, Segment};
+use kq_base::simulation::Flaw;
+use kq_base::types::{Millis, Offset};
 
 /// Builds the indexes of segment `i`, from their files or from its batches. Blocks.
-pub(in crate::log) struct Indexer<'a, D: Disk> {
+pub(crate) struct Indexer<'a, D: Disk> {
     segments: &'a mut Segments<D>,
     i: usize,
 }
 
 impl<'a, D: Disk> Indexer<'a, D> {
-    pub(in crate::log) fn new(segments: &'a mut Segments<D>, i: usize) -> Self {
+    pub(crate) fn new(segments: &'a mut Segments<D>, i: usize) -> Self {
         Indexer { segments, i }
     }
 
@@ -64,7 +64,7 @@ impl<'a, D: Disk> Indexer<'a, D> {
     }
 
     /// Like [`Indexer::index_batches`], but keeps the index entries below `to`, and reads only the batches after them.
-    pub(in crate::log) fn index_up_to(&mut self, to: Offset) -> DiskResult<(Segment, Offset)> {
+    pub(crate) fn index_up_to(&mut self, to: Offset) -> DiskResult<(Segment, Offset)> {
         let loaded = self.segments.ensure_indexed(self.i);
         let segments = &*self.segments;
         let rewound = loaded.and_then(|()| segments.list[self.i].rewound(&segments.disk, &segments.dir, to));
@@ -120,12 +120,12 @@ impl<'a, D: Disk> Indexer<'a, D> {
 
 impl<D: Disk> Segments<D> {
     /// Loads a closed segment's indexes, rebuilding them if they are missing or corrupt.
-    pub(in crate::log) fn ensure_indexed(&mut self, i: usize) -> DiskResult<()> {
+    pub(crate) fn ensure_indexed(&mut self, i: usize) -> DiskResult<()> {
         if self.list[i].indexed { Ok(()) } else { Indexer::new(self, i).load() }
     }
 
     /// The last missing offset of a gap that has not been reported yet.
-    pub(crate) fn take_new_gap(&mut self) -> Option<Offset> {
+    pub fn take_new_gap(&mut self) -> Option<Offset> {
         let i = self.list.iter().position(|segment| segment.last_batches == LastBatches::Missing)?;
         self.list[i].last_batches = LastBatches::Unindexed;
         if self.must_reach_next_segment(i) { Some(self.end_of(i) - 1) } else { None }
@@ -133,7 +133,7 @@ impl<D: Disk> Segments<D> {
 
     /// The time from which the indexed segment `i` ages. A record without a timestamp is as old as the segment's last
     /// write; after a restart that is the file's modification time.
-    pub(in crate::log) fn newest_time(&mut self, i: usize, now: Millis) -> DiskResult<Millis> {
+    pub(crate) fn newest_time(&mut self, i: usize, now: Millis) -> DiskResult<Millis> {
         let segment = &self.list[i];
         let stamped = segment.max.map(|(timestamp, _)| timestamp);
         if let Some(timestamp) = stamped
@@ -150,7 +150,7 @@ impl<D: Disk> Segments<D> {
     }
 
     /// Notes that the index file with the extension `ext` now has `bytes` of entries.
-    pub(in crate::log) fn on_index_stored(&mut self, base: Offset, ext: &str, bytes: u64) {
+    pub(crate) fn on_index_stored(&mut self, base: Offset, ext: &str, bytes: u64) {
         let Ok(i) = self.list.binary_search_by_key(&base, |segment| segment.base) else { return };
         match ext {
             INDEX => self.list[i].offsets.on_stored(bytes),
@@ -159,14 +159,14 @@ impl<D: Disk> Segments<D> {
     }
 
     /// Seals the active segment and writes its buffered index entries. Returns the files written. Blocks.
-    pub(in crate::log) fn flush_active_indexes(&mut self) -> DiskResult<Vec<D::File>> {
+    pub(crate) fn flush_active_indexes(&mut self) -> DiskResult<Vec<D::File>> {
         let last = self.list.len() - 1;
         self.list[last].seal();
         self.list[last].flush_indexes(&self.disk, &self.dir)
     }
 
     /// Like `flush_active_indexes`, but returns every index file that must be synced before a clean shutdown.
-    pub(in crate::log) fn finish_active_indexes(&mut self) -> DiskResult<Vec<D::File>> {
+    pub(crate) fn finish_active_indexes(&mut self) -> DiskResult<Vec<D::File>> {
         if self.active().offsets.stored_bytes() == 0 {
             return self.flush_active_indexes();
         }

@@ -31,22 +31,22 @@ mod scan;
 mod snapshot;
 mod time_lookup;
 
-pub(crate) use check::{CheckStep, Checked, SegmentCursor};
-pub(crate) use copies::CopyRing;
+pub use check::{CheckStep, Checked, SegmentCursor};
+pub use copies::CopyRing;
 pub(super) use indexes::Indexer;
 pub(super) use scan::RecoveryScan;
-pub(crate) use snapshot::LogSnapshot;
+pub use snapshot::LogSnapshot;
 pub(super) use time_lookup::DECODED_BYTES_MAX;
-pub(crate) use time_lookup::TimeLookup;
+pub use time_lookup::TimeLookup;
 
 use super::config::LogConfig;
 use super::damage::Damage;
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskResult};
 use super::names::{LOG, segment_path};
 use super::segment::{Segment, open_segment_file};
-use crate::event::LogName;
-use crate::types::{FileRange, Offset};
 use damage::DamageMut;
+use kq_base::event::LogName;
+use kq_base::types::{FileRange, Offset};
 use open_files::OpenFiles;
 use read_positions::ReadPositionCache;
 use std::ops::Range;
@@ -135,11 +135,11 @@ impl<D: Disk> Segments<D> {
         self.size_bytes
     }
 
-    pub(crate) fn damage(&self) -> &Damage {
+    pub fn damage(&self) -> &Damage {
         &self.damage
     }
 
-    pub(crate) fn damage_mut(&mut self) -> DamageMut<'_, D> {
+    pub fn damage_mut(&mut self) -> DamageMut<'_, D> {
         DamageMut { segments: self }
     }
 
@@ -166,12 +166,12 @@ impl<D: Disk> Segments<D> {
     }
 
     /// The offset at which the closed segments end.
-    pub(crate) fn closed_end(&self) -> Offset {
+    pub fn closed_end(&self) -> Offset {
         self.active().base
     }
 
     /// Where the next write goes in the active segment.
-    pub(crate) fn write_position(&self) -> u32 {
+    pub fn write_position(&self) -> u32 {
         self.active().size
     }
 
@@ -186,13 +186,13 @@ impl<D: Disk> Segments<D> {
     }
 
     /// The offsets of the segments that hold `offsets`.
-    pub(crate) fn whole_segments(&self, offsets: &Range<Offset>) -> Range<Offset> {
+    pub fn whole_segments(&self, offsets: &Range<Offset>) -> Range<Offset> {
         let last = self.floor(offsets.end.saturating_sub(1).max(offsets.start));
         self.list[self.floor(offsets.start)].base..self.end_of(last)
     }
 
     /// Changes whenever positions in the segments may become invalid.
-    pub(crate) fn layout_version(&self) -> u32 {
+    pub fn layout_version(&self) -> u32 {
         self.read_positions.version()
     }
 
@@ -216,7 +216,7 @@ impl<D: Disk> Segments<D> {
     }
 
     /// Fails if any of these offsets is known to be damaged.
-    pub(crate) fn check_readable(&self, offsets: Range<Offset>) -> DiskResult<()> {
+    pub fn check_readable(&self, offsets: Range<Offset>) -> DiskResult<()> {
         let Some(region) = self.damage.first_overlap(offsets) else { return Ok(()) };
         let offsets = &region.offsets;
         Err(self.corruption_error(&format!("offsets {} to {} are damaged", offsets.start, offsets.end - 1)))

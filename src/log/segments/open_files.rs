@@ -1,6 +1,6 @@
 //! [`OpenFiles`]: the few closed segments of a log whose files are kept open for reading.
 
-use crate::types::Offset;
+use kq_base::types::Offset;
 
 const OPEN_SEGMENTS_MAX: usize = 4;
 
@@ -9,11 +9,11 @@ const OPEN_SEGMENTS_MAX: usize = 4;
 pub(super) struct OpenFiles<F>(Vec<(Offset, F)>);
 
 impl<F: Clone> OpenFiles<F> {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         OpenFiles(Vec::new())
     }
 
-    pub fn get(&mut self, base: Offset) -> Option<F> {
+    pub(crate) fn get(&mut self, base: Offset) -> Option<F> {
         let at = self.0.iter().position(|(open, _)| *open == base)?;
         let entry = self.0.remove(at);
         let file = entry.1.clone();
@@ -21,22 +21,22 @@ impl<F: Clone> OpenFiles<F> {
         Some(file)
     }
 
-    pub fn insert(&mut self, base: Offset, file: F) {
+    pub(crate) fn insert(&mut self, base: Offset, file: F) {
         if self.0.len() >= OPEN_SEGMENTS_MAX {
             self.0.remove(0);
         }
         self.0.push((base, file));
     }
 
-    pub fn close_below(&mut self, base: Offset) {
+    pub(crate) fn close_below(&mut self, base: Offset) {
         self.0.retain(|(open, _)| *open >= base);
     }
 
-    pub fn close_from(&mut self, base: Offset) {
+    pub(crate) fn close_from(&mut self, base: Offset) {
         self.0.retain(|(open, _)| *open < base);
     }
 
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.0.clear();
     }
 }

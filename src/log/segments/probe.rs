@@ -6,16 +6,16 @@
 
 use super::Segments;
 use super::read::WALKED_BYTES_MAX;
-use crate::event::Read;
-use crate::log::disk::{Disk, DiskFile, DiskResult};
-use crate::log::index::read_offset_entry;
-use crate::log::names::{INDEX, LOG};
-use crate::types::{Millis, Offset};
+use crate::disk::{Disk, DiskFile, DiskResult};
+use crate::index::read_offset_entry;
+use crate::names::{INDEX, LOG};
+use kq_base::event::Read;
+use kq_base::types::{Millis, Offset};
 
 impl<D: Disk> Segments<D> {
     /// If `read` can be located and sent without waiting for the disk, returns its approximate length. The margin is
     /// half of `ahead_bytes`, so that one prefetch serves several reads.
-    pub(crate) fn probe(&mut self, now: Millis, read: &Read, ahead_bytes: u64) -> Option<u64> {
+    pub fn probe(&mut self, now: Millis, read: &Read, ahead_bytes: u64) -> Option<u64> {
         if read.offset >= read.upto.min(self.end) {
             return Some(0);
         }

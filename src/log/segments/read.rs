@@ -1,11 +1,11 @@
 //! Locates the batches for a fetch. A read returns whole batches from one segment, and decodes no records.
 
 use super::Segments;
-use crate::collections::resize_with_zeros;
-use crate::event::Read;
-use crate::log::disk::{Disk, DiskFile, DiskResult};
-use crate::log::scanner::{BatchScanner, BatchSummary, HEADER_BYTES, HEADER_SCAN_BYTES};
-use crate::types::{FileRange, Offset};
+use crate::disk::{Disk, DiskFile, DiskResult};
+use crate::scanner::{BatchScanner, BatchSummary, HEADER_BYTES, HEADER_SCAN_BYTES};
+use kq_base::collections::resize_with_zeros;
+use kq_base::event::Read;
+use kq_base::types::{FileRange, Offset};
 
 /// Maximum number of empty batches that one read skips, which bounds how long it blocks other requests.
 const SKIPPED_MAX: usize = 1_000;
@@ -63,7 +63,7 @@ impl<D: Disk> Segments<D> {
 
     /// Fast path of [`Segments::locate`] for a sequential read of at most `bytes_max` from the page cache. Reads the
     /// batches into `buffer` and parses their headers there. On `None`, fall back to [`Segments::locate`].
-    pub(crate) fn load(&mut self, bytes_max: u32, read: &Read, buffer: &mut Vec<u8>) -> DiskResult<Option<FileRange>> {
+    pub fn load(&mut self, bytes_max: u32, read: &Read, buffer: &mut Vec<u8>) -> DiskResult<Option<FileRange>> {
         let upto = read.upto.min(self.end);
         let segment = &self.list[self.floor(read.offset)];
         let base = segment.base;
@@ -127,13 +127,13 @@ impl<D: Disk> Segments<D> {
     }
 
     /// Position and header of the first batch of a segment that ends at or after `offset`.
-    pub(in crate::log) fn first_batch(&mut self, i: usize, offset: Offset) -> DiskResult<Option<(u64, BatchSummary)>> {
+    pub(crate) fn first_batch(&mut self, i: usize, offset: Offset) -> DiskResult<Option<(u64, BatchSummary)>> {
         self.look_for_batch(i, offset).map(|(found, _)| found)
     }
 
     /// Like `first_batch`, but also returns where the scan stopped. Stopping early without a batch indicates
     /// corruption.
-    pub(in crate::log) fn look_for_batch(
+    pub(crate) fn look_for_batch(
         &mut self,
         i: usize,
         offset: Offset,

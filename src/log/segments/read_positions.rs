@@ -4,7 +4,7 @@ use super::cached_ranges::CachedRanges;
 use super::copies::CopiedWrites;
 use super::recent_batches::RecentBatches;
 use super::snapshot::VerifiedRanges;
-use crate::types::Offset;
+use kq_base::types::Offset;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 

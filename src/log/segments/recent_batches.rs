@@ -1,8 +1,8 @@
 //! The positions of a log's most recently appended batches, so that reads near its end are located without I/O.
 
-use crate::log::scanner::BatchSummary;
-use crate::log::segment::Segment;
-use crate::types::Offset;
+use crate::scanner::BatchSummary;
+use crate::segment::Segment;
+use kq_base::types::Offset;
 use std::collections::VecDeque;
 
 /// The number of batches that even a small log keeps.

@@ -1,36 +1,36 @@
-//! What [recovery](crate::log::recover) does to the segments: after a crash, it validates the batches and cuts the log
+//! What [recovery](crate::recover) does to the segments: after a crash, it validates the batches and cuts the log
 //! at the first invalid one.
 
 use super::{Indexer, Segments};
-use crate::log::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
-use crate::log::epochs::{note_epoch, read_epochs};
-use crate::log::names::{LOG, segment_path};
-use crate::log::recover::{Checks, Recovered};
-use crate::log::scanner::{BatchScanner, HEADER_BYTES, HEADER_SCAN_BYTES, SCAN_BYTES};
-use crate::log::segment::{SEGMENT_BYTES_MAX, Segment, remove_segment};
-use crate::log::stray::set_aside_cut;
-use crate::record::batch;
-use crate::types::{Epoch, Millis, Offset};
+use crate::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
+use crate::epochs::{note_epoch, read_epochs};
+use crate::names::{LOG, segment_path};
+use crate::recover::{Checks, Recovered};
+use crate::scanner::{BatchScanner, HEADER_BYTES, HEADER_SCAN_BYTES, SCAN_BYTES};
+use crate::segment::{SEGMENT_BYTES_MAX, Segment, remove_segment};
+use crate::stray::set_aside_cut;
+use kq_base::record::batch;
+use kq_base::types::{Epoch, Millis, Offset};
 
 /// Validates a log from its recovery point on, and truncates it at the first invalid batch. It does not sync.
-pub(in crate::log) struct RecoveryScan<'a, D: Disk> {
+pub(crate) struct RecoveryScan<'a, D: Disk> {
     segments: &'a mut Segments<D>,
     has_transactions: bool,
 }
 
 impl<'a, D: Disk> RecoveryScan<'a, D> {
-    pub(in crate::log) fn new(segments: &'a mut Segments<D>) -> Self {
+    pub(crate) fn new(segments: &'a mut Segments<D>) -> Self {
         RecoveryScan { segments, has_transactions: false }
     }
 
     /// Whether a scanned batch was transactional. The crash may have taken every other trace of the log's first
     /// transactions.
-    pub(in crate::log) fn has_transactions(&self) -> bool {
+    pub(crate) fn has_transactions(&self) -> bool {
         self.has_transactions
     }
 
     /// `checkpointed` is the part of a segment that needs no scan. Returns the files to sync.
-    pub(in crate::log) fn run(
+    pub(crate) fn run(
         &mut self,
         recovery_point: Offset,
         mut checkpointed: Option<Segment>,
@@ -198,13 +198,13 @@ impl<'a, D: Disk> RecoveryScan<'a, D> {
 
 impl<D: Disk> Segments<D> {
     /// Sets the checkpointed log start offset, and the log end offset unless a scan has to find it.
-    pub(in crate::log) fn restore_offsets(&mut self, log_start: Offset, end: Option<Offset>) {
+    pub(crate) fn restore_offsets(&mut self, log_start: Offset, end: Option<Offset>) {
         self.start = self.start.max(log_start);
         self.end = end.unwrap_or(self.end);
     }
 
     /// Reads the active segment's first timestamp when the log is opened. If that fails, its age counts from now.
-    pub(in crate::log) fn load_first_timestamp(&mut self) {
+    pub(crate) fn load_first_timestamp(&mut self) {
         let segment = self.active();
         if segment.first_timestamp.is_none() && segment.size > 0 {
             let first = BatchScanner::new(&self.active_file, 0, u64::from(segment.size), HEADER_BYTES).next();
@@ -214,7 +214,7 @@ impl<D: Disk> Segments<D> {
     }
 
     /// Notes that the batches so far come from an earlier process, once recovery is complete.
-    pub(in crate::log) fn on_recovered(&mut self) {
+    pub(crate) fn on_recovered(&mut self) {
         assert!(self.start <= self.end, "recovery empties a log that ends below its start offset");
         self.inherited_end = if self.damage.is_kept() { self.end } else { 0 };
     }

@@ -7,15 +7,15 @@
 //! are first served. Fetch responses are sent from the file, so nothing else would notice damage before the scrub does.
 
 use super::{CheckStep, Segments};
-use crate::event::{LogName, Read};
-use crate::log::damage::DamagedRegion;
-use crate::log::disk::{Disk, DiskFile, DiskResult};
-use crate::log::names::INDEX;
-use crate::log::retain::unindexed_for_cleanup;
-use crate::log::scanner::{BatchScanner, SCAN_BYTES};
-use crate::log::side_writes::{IndexFile, SideWriteQueue};
-use crate::record::batch::check;
-use crate::types::{Millis, Offset};
+use crate::damage::DamagedRegion;
+use crate::disk::{Disk, DiskFile, DiskResult};
+use crate::names::INDEX;
+use crate::retain::unindexed_for_cleanup;
+use crate::scanner::{BatchScanner, SCAN_BYTES};
+use crate::side_writes::{IndexFile, SideWriteQueue};
+use kq_base::event::{LogName, Read};
+use kq_base::record::batch::check;
+use kq_base::types::{Millis, Offset};
 use std::ops::Range;
 
 /// The number of readers of one log whose progress is remembered.
@@ -24,7 +24,7 @@ const RANGES_MAX: usize = 16;
 const STEP_BYTES: u64 = 1 << 20;
 
 /// A read-only copy of a log.
-pub(crate) struct LogSnapshot<D: Disk> {
+pub struct LogSnapshot<D: Disk> {
     pub segments: Segments<D>,
     /// The damage that prefetching has found.
     found: Vec<DamagedRegion>,
@@ -36,7 +36,7 @@ pub(super) struct VerifiedRanges(Vec<(Offset, Range<u64>)>);
 
 impl VerifiedRanges {
     /// Where the verified bytes from `position` on end.
-    pub fn end(&self, segment: Offset, position: u64) -> u64 {
+    pub(crate) fn end(&self, segment: Offset, position: u64) -> u64 {
         let found = self.0.iter().filter(|(base, range)| *base == segment && range.contains(&position));
         found.map(|(_, range)| range.end).max().unwrap_or(position)
     }
@@ -55,22 +55,22 @@ impl VerifiedRanges {
 }
 
 impl<D: Disk> LogSnapshot<D> {
-    pub(crate) fn name(&self) -> &LogName {
+    pub fn name(&self) -> &LogName {
         &self.segments.name
     }
 
     /// The log start offset when the snapshot was taken.
-    pub(crate) fn start(&self) -> Offset {
+    pub fn start(&self) -> Offset {
         self.segments.start
     }
 
     /// The log end offset when the snapshot was taken.
-    pub(crate) fn end(&self) -> Offset {
+    pub fn end(&self) -> Offset {
         self.segments.end
     }
 
     /// Loads the indexes that retention and compaction need at `clock`. Blocks.
-    pub(crate) fn index_for_cleanup(&mut self, clock: Millis) -> DiskResult<()> {
+    pub fn index_for_cleanup(&mut self, clock: Millis) -> DiskResult<()> {
         while let Some(i) = unindexed_for_cleanup(&self.segments, clock) {
             self.segments.ensure_indexed(i)?;
         }
@@ -78,7 +78,7 @@ impl<D: Disk> LogSnapshot<D> {
     }
 
     /// Loads the indexes and batches of `read`, and `ahead_bytes` after them, into the page cache. Blocks.
-    pub(crate) fn prefetch(&mut self, read: &Read, ahead_bytes: u64) -> DiskResult<()> {
+    pub fn prefetch(&mut self, read: &Read, ahead_bytes: u64) -> DiskResult<()> {
         if read.offset >= self.segments.end {
             return Ok(());
         }
@@ -152,7 +152,7 @@ impl<D: Disk> LogSnapshot<D> {
 
 impl<D: Disk> Segments<D> {
     /// A copy of the log from the segment of offset `from` on.
-    pub(crate) fn snapshot(&self, from: Offset) -> LogSnapshot<D> {
+    pub fn snapshot(&self, from: Offset) -> LogSnapshot<D> {
         let list = self.list[self.floor(from)..].to_vec();
         let segments = Segments {
             open_files: self.open_files.clone(),
@@ -167,17 +167,17 @@ impl<D: Disk> Segments<D> {
     }
 
     /// Whether segments were replaced or truncated since `snapshot` was taken, which invalidates its results.
-    pub(crate) fn was_rewritten_since(&self, snapshot: &LogSnapshot<D>) -> bool {
+    pub fn was_rewritten_since(&self, snapshot: &LogSnapshot<D>) -> bool {
         self.read_positions.version() != snapshot.segments.read_positions.version()
     }
 
     /// Whether these are the segments of a snapshot whose log has been rewritten since. Any thread may ask.
-    pub(in crate::log) fn is_outdated(&self) -> bool {
+    pub(crate) fn is_outdated(&self) -> bool {
         self.read_positions.is_outdated()
     }
 
     /// Takes over the indexes that `snapshot` has loaded, and queues the writes of those that it has rebuilt.
-    pub(crate) fn adopt_indexes(&mut self, queue: &mut SideWriteQueue<D::File>, snapshot: &LogSnapshot<D>) {
+    pub fn adopt_indexes(&mut self, queue: &mut SideWriteQueue<D::File>, snapshot: &LogSnapshot<D>) {
         if self.was_rewritten_since(snapshot) {
             return;
         }
@@ -199,7 +199,7 @@ impl<D: Disk> Segments<D> {
     }
 
     /// Takes over what `snapshot` has verified. Returns the offsets of the damage that is new.
-    pub(crate) fn adopt_verified(&mut self, snapshot: &LogSnapshot<D>) -> Vec<Range<Offset>> {
+    pub fn adopt_verified(&mut self, snapshot: &LogSnapshot<D>) -> Vec<Range<Offset>> {
         if self.was_rewritten_since(snapshot) {
             return Vec::new();
         }

@@ -2,23 +2,23 @@
 //! are decoded.
 
 use super::Segments;
-use crate::log::disk::{Disk, DiskResult};
-use crate::log::scanner::{BatchScanner, HEADER_SCAN_BYTES};
-use crate::log::segment::Segment;
-use crate::record::records;
-use crate::types::{Millis, Offset};
+use crate::disk::{Disk, DiskResult};
+use crate::scanner::{BatchScanner, HEADER_SCAN_BYTES};
+use crate::segment::Segment;
+use kq_base::record::records;
+use kq_base::types::{Millis, Offset};
 
 /// Maximum decompressed size of a batch in a timestamp lookup.
-pub(in crate::log) const DECODED_BYTES_MAX: usize = 256 << 20;
+pub(crate) const DECODED_BYTES_MAX: usize = 256 << 20;
 
 /// A search from the log start offset up to `upto` (exclusive). It blocks.
-pub(crate) struct TimeLookup<'a, D: Disk> {
+pub struct TimeLookup<'a, D: Disk> {
     segments: &'a mut Segments<D>,
     upto: Offset,
 }
 
 impl<'a, D: Disk> TimeLookup<'a, D> {
-    pub(crate) fn new(segments: &'a mut Segments<D>, upto: Offset) -> Self {
+    pub fn new(segments: &'a mut Segments<D>, upto: Offset) -> Self {
         TimeLookup { segments, upto }
     }
 
@@ -26,7 +26,7 @@ impl<'a, D: Disk> TimeLookup<'a, D> {
     ///
     /// # Errors
     /// Any disk error or a corrupt batch.
-    pub(crate) fn find_time(&mut self, timestamp: Millis) -> DiskResult<Option<(Offset, Millis)>> {
+    pub fn find_time(&mut self, timestamp: Millis) -> DiskResult<Option<(Offset, Millis)>> {
         for i in self.segments.floor(self.segments.start)..self.segments.list.len() {
             if self.segments.list[i].base >= self.upto {
                 break;
@@ -71,7 +71,7 @@ impl<'a, D: Disk> TimeLookup<'a, D> {
     ///
     /// # Errors
     /// Any disk error or a corrupt batch.
-    pub(crate) fn max_timestamp(&mut self) -> DiskResult<Option<(Offset, Millis)>> {
+    pub fn max_timestamp(&mut self) -> DiskResult<Option<(Offset, Millis)>> {
         let mut best: Option<Millis> = None;
         for i in self.segments.floor(self.segments.start)..self.segments.list.len() {
             if self.segments.list[i].base >= self.upto {

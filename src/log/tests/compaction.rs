@@ -2,8 +2,8 @@
 //! step of the swap loses nothing.
 
 use super::*;
-use crate::event::Tombstones;
-use crate::record::decode;
+use kq_base::event::Tombstones;
+use kq_base::record::decode;
 use std::collections::BTreeMap;
 
 type Latest = BTreeMap<String, (Offset, String)>;
@@ -38,11 +38,11 @@ fn latest<'a>(batches: impl Iterator<Item = &'a [u8]>) -> Latest {
 
 fn latest_in_log(model: &mut Model) -> Latest {
     let content = model.log.segments.read_all().unwrap();
-    let mut batches = crate::record::batches(&content);
+    let mut batches = kq_base::record::batches(&content);
     let all: Vec<&[u8]> = batches.by_ref().map(|batch| batch.unwrap().1).collect();
     assert_eq!(batches.rest(), b"");
     for batch in &all {
-        crate::record::check(batch).unwrap();
+        kq_base::record::check(batch).unwrap();
     }
     latest(all.into_iter())
 }
@@ -200,7 +200,7 @@ fn close_segment(model: &mut Model) {
 fn values_of(model: &mut Model, key: &str) -> Vec<Option<String>> {
     let content = model.log.segments.read_all().unwrap();
     let mut values = Vec::new();
-    for batch in crate::record::batches(&content) {
+    for batch in kq_base::record::batches(&content) {
         for record in &decode(batch.unwrap().1, 1 << 20).unwrap() {
             let record = record.unwrap();
             if record.key == Some(key.as_bytes()) {
@@ -273,7 +273,7 @@ fn rule_25_retries_are_detected_as_duplicates_after_compaction_and_a_crash() {
         producer.batches.iter().map(|sent| (sent.last_sequence, sent.last_offset)).collect();
     assert_eq!(known, [(2, 2), (3, 3), (4, 4), (5, 5), (6, 6)]);
     let content = model.log.segments.read_all().unwrap();
-    let of_producer = crate::record::batches(&content).flatten().filter(|batch| batch.0.producer_id == 5).count();
+    let of_producer = kq_base::record::batches(&content).flatten().filter(|batch| batch.0.producer_id == 5).count();
     assert_eq!(of_producer, 5, "older batches are removed");
 }
 

@@ -1,9 +1,9 @@
 //! Crashes at every sync of a workload, with unsynced data kept, lost, torn or reordered.
 
 use super::*;
-use crate::log::DiskErrorKind;
-use crate::log::checkpoint::{LOG_STARTS, Offsets, RECOVERY_POINTS, read_offsets, write_offsets};
-use crate::record::producer::Producers;
+use crate::DiskErrorKind;
+use crate::checkpoint::{LOG_STARTS, Offsets, RECOVERY_POINTS, read_offsets, write_offsets};
+use kq_base::record::producer::Producers;
 
 struct Workload {
     model: Model,

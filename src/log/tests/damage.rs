@@ -1,7 +1,7 @@
 //! Corrupt, truncated, missing and unrelated files: recovery keeps the valid data and reports the rest.
 
 use super::*;
-use crate::log::recover::exists;
+use crate::recover::exists;
 
 /// Three closed segments and an active one, all synced.
 fn four_segments() -> Model {
@@ -229,7 +229,7 @@ fn a_torn_file_forces_a_scan_after_a_clean_shutdown() {
 #[test]
 fn a_corrupt_producer_snapshot_is_skipped() {
     let mut model = Model::new(small());
-    let mut producers = crate::record::producer::Producers::new();
+    let mut producers = kq_base::record::producer::Producers::new();
     for sequence in 0..30 {
         let mut builder = Builder::new(Codec::None, None);
         builder.push(5, None, Some(b"v"), &[]);
@@ -282,7 +282,7 @@ fn leftover_files_do_not_affect_recovery() {
     let mut model = four_segments();
     let end = model.log.end();
     for name in ["00000000000000000000.log.cleaned", "00000000000000000003.log.deleted", "x.tmp", "notes", "1.log"] {
-        use crate::log::Disk;
+        use crate::Disk;
         model.disk.create(&format!("{DIR}/{name}")).unwrap();
     }
     assert_eq!(model.reopen(model.disk.kill(), scan()).end, end);
@@ -297,17 +297,17 @@ fn leftover_files_do_not_affect_recovery() {
 #[test]
 fn rule_17_a_partition_directory_records_its_topic_id() {
     let model = Model::new(small());
-    assert_eq!(crate::log::topic_id_of(&model.disk, DIR).unwrap(), Some(name().topic_id));
+    assert_eq!(crate::topic_id_of(&model.disk, DIR).unwrap(), Some(name().topic_id));
     assert_eq!(
         model.disk.image()[&format!("{DIR}/partition.metadata")],
         b"version: 0\ntopic_id: GWWRBfA4S5qG1yQbCgT5sg\n"
     );
     assert!(exists(&model.disk, &name()).unwrap());
-    assert_eq!(crate::log::parse_dir_name("a-b-12"), Some(("a-b", 12)));
-    assert_eq!(crate::log::parse_dir_name("a-01"), None);
+    assert_eq!(crate::parse_dir_name("a-b-12"), Some(("a-b", 12)));
+    assert_eq!(crate::parse_dir_name("a-01"), None);
     let disk = model.disk.clone();
     let deleted = model.log.delete().unwrap();
     assert_eq!(deleted, "topic-0.19659105f0384b9a86d7241b0a04f9b2-delete");
-    assert!(crate::log::is_deleted_dir(&deleted) && crate::log::parse_dir_name(&deleted).is_none());
+    assert!(crate::is_deleted_dir(&deleted) && crate::parse_dir_name(&deleted).is_none());
     assert!(!exists(&disk, &name()).unwrap());
 }

@@ -1,7 +1,7 @@
 //! Checks lookups by offset and timestamp against a linear scan.
 
 use super::*;
-use crate::record::decode;
+use kq_base::record::decode;
 use proptest::prelude::*;
 
 /// The offset and timestamp of every record from the log start offset up to `upto` (exclusive).
@@ -112,17 +112,18 @@ fn an_oversized_batch_is_returned_only_if_one_batch_is_required() {
 
 #[test]
 fn segments_roll_by_size_time_and_index() {
-    let config = LogConfig { segment_bytes: 400, segment_ms: 100, ..LogConfig::default() };
+    let config = LogConfig { segment_bytes: 400, segment_ms: 100, compact: true, ..LogConfig::default() };
     let mut model = Model::new(config);
     let at = |t| batch_of(&[(t, None, Some("v"))]);
     assert!(!model.append(&[at(1000)]).unwrap());
     assert!(!model.append(&[at(1100)]).unwrap());
     assert!(model.append(&[at(1101)]).unwrap(), "by record timestamp");
     model.now = 90;
-    assert!(!model.log.roll_if_due(model.now).unwrap());
+    assert!(!model.log.must_roll_for_cleaning(model.now, 0, 0).unwrap());
     model.now = 101;
-    assert!(model.log.roll_if_due(model.now).unwrap(), "by the clock, without appends");
-    assert!(!model.log.roll_if_due(model.now).unwrap(), "an empty segment is not closed");
+    assert!(model.log.must_roll_for_cleaning(model.now, 0, 0).unwrap(), "by the clock, without appends");
+    model.log.roll(model.now, false).unwrap();
+    assert!(!model.log.must_roll_for_cleaning(model.now, 0, 0).unwrap(), "an empty segment is not closed");
     let long = "x".repeat(250);
     assert!(!model.append(&[batch_of(&[(1000, None, Some(&long))])]).unwrap());
     assert!(model.append(&[batch_of(&[(1000, None, Some(&long))])]).unwrap(), "by size");

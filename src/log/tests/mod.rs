@@ -14,11 +14,11 @@ mod truncation;
 
 use super::memory::MemoryDisk;
 use super::{AppendBatch, DiskResult, Log, LogConfig, Opening, Recovered, TimeLookup, exists};
-use crate::event::{LogName, Read};
-use crate::log::DiskFile;
-use crate::record::{BatchHeader, Builder, Codec};
+use crate::DiskFile;
 use crate::rng::Rng;
-use crate::types::{LogId, Millis, Offset, TopicId};
+use kq_base::event::{LogName, Read};
+use kq_base::record::{BatchHeader, Builder, Codec};
+use kq_base::types::{LogId, Millis, Offset, TopicId};
 use std::sync::Arc;
 
 /// The test log's directory.
@@ -60,7 +60,7 @@ impl Model {
         let mut patched = Vec::new();
         for bytes in batches {
             let mut bytes = bytes.clone();
-            crate::record::batch::patch(&mut bytes, next, 7);
+            kq_base::record::batch::patch(&mut bytes, next, 7);
             patched.push((next, bytes));
             next = BatchHeader::peek(&patched.last().unwrap().1).unwrap().next_offset();
         }

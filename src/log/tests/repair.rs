@@ -2,8 +2,8 @@
 
 use super::transactions::{abort, commit, data};
 use super::*;
-use crate::log::producer_snapshot::list_snapshots;
-use crate::log::{CheckStep, Repair};
+use crate::producer_snapshot::list_snapshots;
+use crate::{CheckStep, Repair};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -39,7 +39,7 @@ fn open_with_start(model: &mut Model, name: &LogName, opening: Opening, is_recor
         opening,
         0,
         suspects,
-        crate::log::Checks { is_start_recorded: is_recorded, ..Default::default() },
+        crate::Checks { is_start_recorded: is_recorded, ..Default::default() },
     )
     .unwrap();
     model.log = log;

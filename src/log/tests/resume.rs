@@ -2,11 +2,11 @@
 
 use super::transactions::{abort, commit, data};
 use super::*;
-use crate::log::names::{INDEX, LOG, TIME_INDEX, replace_file, segment_path};
-use crate::log::resume::CHECKPOINT_FILE;
-use crate::log::{Checks, LogCheckpoint, Truncation};
-use crate::record::producer::{Producer, Producers};
-use crate::types::ProducerId;
+use crate::names::{INDEX, LOG, TIME_INDEX, replace_file, segment_path};
+use crate::resume::CHECKPOINT_FILE;
+use crate::{Checks, LogCheckpoint, Truncation};
+use kq_base::record::producer::{Producer, Producers};
+use kq_base::types::ProducerId;
 use std::collections::BTreeSet;
 
 /// Inside a transaction that is aborted later, and late enough for the index files to have entries.

@@ -1,8 +1,8 @@
 //! A log that starts again after remote records.
 
 use super::*;
-use crate::log::LogSeed;
-use crate::record::producer::{Producers, SequenceCheck};
+use crate::LogSeed;
+use kq_base::record::producer::{Producers, SequenceCheck};
 
 #[test]
 fn a_crash_at_any_step_leaves_the_new_start_only_with_its_producers_and_epochs() {

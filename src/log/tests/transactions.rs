@@ -2,11 +2,11 @@
 //! consumer gets.
 
 use super::*;
-use crate::event::Tombstones;
-use crate::log::{Transfer, Truncation};
-use crate::record::producer::Producers;
-use crate::record::{Marker, batches};
-use crate::types::ProducerId;
+use crate::{Transfer, Truncation};
+use kq_base::event::Tombstones;
+use kq_base::record::producer::Producers;
+use kq_base::record::{Marker, batches};
+use kq_base::types::ProducerId;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A log, and the producer state that the broker keeps beside it.

@@ -1,7 +1,7 @@
 //! Copies a log to another directory during appends.
 
 use super::*;
-use crate::log::{Disk, Transfer};
+use crate::{Disk, Transfer};
 
 fn more(model: &mut Model, chance: &mut Rng) {
     for _ in 0..3 + chance.below(20) {
@@ -50,7 +50,7 @@ fn an_incomplete_copy_is_removed_at_startup() {
     let mut copy = Transfer::begin(model.disk.clone(), target.clone(), &name()).unwrap();
     copy.catch_up().unwrap();
     let left = target.list("").unwrap();
-    assert!(left.len() == 1 && crate::log::is_deleted_dir(&left[0]), "{left:?}");
+    assert!(left.len() == 1 && crate::is_deleted_dir(&left[0]), "{left:?}");
     copy.abandon().unwrap();
     assert_eq!(target.list("").unwrap(), [""; 0]);
 }

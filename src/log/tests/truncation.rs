@@ -2,10 +2,10 @@
 //! that includes everything below the truncation offset, and never data that was truncated and overwritten.
 
 use super::*;
-use crate::log::Truncation;
-use crate::log::checkpoint::{Offsets, RECOVERY_POINTS, read_offsets, write_offsets};
-use crate::record::producer::Producers;
-use crate::types::Epoch;
+use crate::Truncation;
+use crate::checkpoint::{Offsets, RECOVERY_POINTS, read_offsets, write_offsets};
+use kq_base::record::producer::Producers;
+use kq_base::types::Epoch;
 
 /// A follower's workload: appends with increasing leader epochs, and truncations.
 struct FollowerWorkload {

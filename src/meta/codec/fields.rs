@@ -13,7 +13,7 @@
 //!
 //! A row is hidden while it lacks a required field, so a member that is added to a released row must not be required.
 
-use crate::types::{Offset, Uuid};
+use kq_base::types::{Offset, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -21,7 +21,7 @@ use std::ops::Range;
 pub(crate) type Parsed<T> = Result<T, &'static str>;
 
 /// A value or a key that is stored as text.
-pub(crate) trait Text: Clone {
+pub trait Text: Clone {
     /// Describes a valid text in an error message.
     const EXPECTED: &'static str;
 
@@ -30,7 +30,7 @@ pub(crate) trait Text: Clone {
 }
 
 /// The type of a row's member.
-pub(crate) trait Member {
+pub trait Member {
     /// Sets or removes one stored field.
     type Change;
 
@@ -49,7 +49,7 @@ pub(crate) trait Member {
 }
 
 /// A struct that [`row!`] has declared.
-pub(crate) trait Row: Default + PartialEq {
+pub trait Row: Default + PartialEq {
     /// Sets or removes one stored field.
     type Field: PartialEq;
 
@@ -74,20 +74,20 @@ macro_rules! row {
     ) => {
         $(#[$row_doc])*
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
-        pub(crate) struct $Row {
+        pub struct $Row {
             $($(#[$doc])* pub $member: $Type,)*
         }
 
         /// Sets or removes one field of a row.
         #[derive(Clone, Debug, PartialEq, Eq)]
-        pub(crate) enum $Field {
-            $($($Variant(<$Type as $crate::meta::codec::fields::Member>::Change),)?)*
+        pub enum $Field {
+            $($($Variant(<$Type as $crate::codec::fields::Member>::Change),)?)*
             /// The name and the value of a newer release's field.
             Unknown((String, Option<String>)),
         }
 
         const _: () = {
-            use $crate::meta::codec::fields::{Member, Parsed, Row};
+            use $crate::codec::fields::{Member, Parsed, Row};
             type UnknownFields = ::std::collections::BTreeMap<String, String>;
 
             impl Row for $Row {

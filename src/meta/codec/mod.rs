@@ -16,12 +16,12 @@ use super::record::{
 };
 use super::tables::{CODES, TableRecord};
 use super::{MetadataRecord, SecurityChange};
-use crate::config::excerpt;
-use crate::record::builder::Builder;
-use crate::record::compress::Codec;
-use crate::record::{batch, records};
-use crate::types::Millis;
-use crate::wire::{Message, Reader, Writer};
+use kq_base::record::builder::Builder;
+use kq_base::record::compress::Codec;
+use kq_base::record::{batch, records};
+use kq_base::types::Millis;
+use kq_base::wire::{Message, Reader, Writer};
+use kq_config::excerpt;
 
 /// Maximum decoded size of a metadata batch.
 const BATCH_BYTES_MAX: usize = 256 << 20;
@@ -144,7 +144,7 @@ impl MetadataRecord {
 
     fn decode(bytes: &[u8]) -> Result<MetadataRecord, BadRecord> {
         let mut r = Reader::new(bytes);
-        let bad = |e: crate::wire::WireError| BadRecord::new(e.to_string());
+        let bad = |e: kq_base::wire::WireError| BadRecord::new(e.to_string());
         let frame = r.uvarint().map_err(bad)?;
         let key = r.uvarint().map_err(bad)?;
         let version = r.uvarint().map_err(bad)?;

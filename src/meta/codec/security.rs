@@ -8,14 +8,14 @@
 //! | -4, initial user | User | Mechanism | Empty |
 
 use super::fields::Text;
-use crate::config::security::Mechanism;
-use crate::meta::record::ConfigRecord;
-use crate::meta::{SCRAM_MECHANISMS, SecurityChange};
-use crate::security::acl::{Acl, Operation, PatternType, Permission, ResourceKind};
-use crate::security::quota_config::{CLIENT_ID, IP, QuotaEntity, QuotaKind, USER};
-use crate::security::sasl::scram::ScramCredential;
+use crate::record::ConfigRecord;
+use crate::{SCRAM_MECHANISMS, SecurityChange};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use kq_config::security::Mechanism;
+use kq_security::acl::{Acl, Operation, PatternType, Permission, ResourceKind};
+use kq_security::quota_config::{CLIENT_ID, IP, QuotaEntity, QuotaKind, USER};
+use kq_security::sasl::scram::ScramCredential;
 
 const ACL: i8 = -1;
 const QUOTA: i8 = -2;

@@ -1,15 +1,15 @@
 //! The stored form of every kind of record, and what an image makes of it.
 
 use super::{decode_records, encode_records, has_secret_value, stored_field};
-use crate::config::BrokerSettings;
-use crate::meta::backup::{RestoredTopic, TopicBackup};
-use crate::meta::backup_state::GracePeriod;
-use crate::meta::kind::Kind;
-use crate::meta::mirror::{Mirror, Promotion, State};
-use crate::meta::record::PartitionChangeRecord;
-use crate::meta::tables::{CODES, Table};
-use crate::meta::{Image, MetadataRecord, Registration, ResourceType};
-use crate::types::Uuid;
+use crate::backup::{RestoredTopic, TopicBackup};
+use crate::backup_state::GracePeriod;
+use crate::kind::Kind;
+use crate::mirror::{Mirror, Promotion, State};
+use crate::record::PartitionChangeRecord;
+use crate::tables::{CODES, Table};
+use crate::{Image, MetadataRecord, Registration, ResourceType};
+use kq_base::types::Uuid;
+use kq_config::BrokerSettings;
 
 const ID: Uuid = Uuid([1; 16]);
 

@@ -7,14 +7,13 @@ use super::ControllerContext;
 use super::command::{IsrChange, PartitionState, Reply};
 use super::elect::{ElectionMode, PartitionChangeBuilder};
 use super::replication_policy::ReplicationPolicy;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::meta::MetadataRecord;
-use crate::meta::commit_set::commit_set_record;
-use crate::meta::image::{Image, PartitionImage, TopicImage};
-use crate::meta::isr_intent::{IsrIntent, IsrOutcome, UNCHECKED_BROKER_EPOCH};
-use crate::meta::record::PartitionChangeRecord;
-use crate::types::{NodeId, Partition, TopicId};
+use crate::MetadataRecord;
+use crate::commit_set::commit_set_record;
+use crate::image::{Image, PartitionImage, TopicImage};
+use crate::isr_intent::{IsrIntent, IsrOutcome, UNCHECKED_BROKER_EPOCH};
+use crate::record::PartitionChangeRecord;
+use kq_base::event::Level;
+use kq_base::types::{ErrorCode, NodeId, Partition, TopicId};
 use std::collections::BTreeSet;
 
 pub(super) fn decide_alter(
@@ -98,7 +97,7 @@ fn change_isr(
     }
     let are_eligible = part.isr.iter().all(|(id, epoch)| may_be_in_sync(cx, *id, *epoch, partition));
     let policy = ReplicationPolicy::of(cx, &topic.name);
-    let min_isr = partition.effective_min_isr(policy.min_isr_for(crate::meta::NO_LEADER));
+    let min_isr = partition.effective_min_isr(policy.min_isr_for(crate::NO_LEADER));
     if !are_eligible
         || cx.elections().adds_stalled_replica(cx, &part, partition)
         || cx.elections().adds_lagging_replica(&part, partition, min_isr)

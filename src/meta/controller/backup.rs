@@ -8,16 +8,15 @@ use super::limits::ReplicaBudget;
 use super::producer_ids::PRODUCER_ID_RANGE;
 use super::security::decide_security;
 use super::topics::decide_one_topic;
-use crate::collections::CollectMap;
-use crate::error::ErrorCode;
-use crate::meta::MetadataRecord;
-use crate::meta::backup::{RestoredTopic, RestoredTopicField, RestoredTopicRow, TopicBackup};
-use crate::meta::backup_state::{BackupField, GracePeriod, set};
-use crate::meta::image::{Image, Overrides, ResourceType, TopicImage};
-use crate::meta::rows::TableRow;
-use crate::meta::security::SecurityChange;
-use crate::record::transactions::Cut;
-use crate::types::{Epoch, ProducerId, TopicId};
+use crate::MetadataRecord;
+use crate::backup::{RestoredTopic, RestoredTopicField, RestoredTopicRow, TopicBackup};
+use crate::backup_state::{BackupField, GracePeriod, set};
+use crate::image::{Image, Overrides, ResourceType, TopicImage};
+use crate::rows::TableRow;
+use crate::security::SecurityChange;
+use kq_base::collections::CollectMap;
+use kq_base::record::transactions::Cut;
+use kq_base::types::{Epoch, ErrorCode, ProducerId, TopicId};
 
 /// A restored partition's leader epoch is this far above its manifest's, because clients and stale replicas may know
 /// later epochs than the bucket.
@@ -27,7 +26,7 @@ type Decision = Result<(Vec<MetadataRecord>, Reply), Refusal>;
 
 /// A topic to restore.
 #[derive(Clone, Debug)]
-pub(crate) struct Restore {
+pub struct Restore {
     pub source: TopicBackup,
     pub name: String,
     pub origin: RestoredTopic,
@@ -39,7 +38,7 @@ pub(crate) struct Restore {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum RestoreMethod {
+pub enum RestoreMethod {
     /// The topic keeps its id and its objects. Holds the leader epoch of each manifest.
     InPlace(Vec<Epoch>),
     /// The records are copied to a new topic. The source's objects are deleted after that and the grace period.
@@ -50,7 +49,7 @@ pub(crate) enum RestoreMethod {
 
 /// Creates the backup id if there is none. Always writes a record, so its commit proves that this node was still
 /// the controller after everything that it did before.
-pub(crate) fn decide_backup_write(cx: &mut ControllerContext) -> Decision {
+pub fn decide_backup_write(cx: &mut ControllerContext) -> Decision {
     let writes = cx.image().backup_writes().unwrap_or(0) + 1;
     let mut records =
         vec![set(BackupField::Writes(Some(writes))), set(BackupField::ReportsTo(Some((cx.node(), writes))))];
@@ -72,7 +71,7 @@ pub(super) fn records_of_deletion(cx: &ControllerContext, topic: &TopicImage) ->
 }
 
 /// Ends the grace period of a deleted topic, unless it has been restored since the caller read its row.
-pub(crate) fn decide_purge(image: &Image, topic: &TopicBackup) -> Decision {
+pub fn decide_purge(image: &Image, topic: &TopicBackup) -> Decision {
     let stored = TopicBackup::find(image, topic.id);
     if stored.map(|stored| TopicBackup { waited_ms: topic.waited_ms, ..stored }).as_ref() != Some(topic)
         || RestoredTopic::is_copying_from(image, topic.id)
@@ -83,14 +82,14 @@ pub(crate) fn decide_purge(image: &Image, topic: &TopicBackup) -> Decision {
 }
 
 /// Forgets a deleted topic that has no objects left.
-pub(crate) fn decide_purged(image: &Image, id: TopicId) -> (Vec<MetadataRecord>, Reply) {
+pub fn decide_purged(image: &Image, id: TopicId) -> (Vec<MetadataRecord>, Reply) {
     let is_purging = TopicBackup::find(image, id).is_some_and(|topic| topic.is_purging);
     let records = is_purging.then(|| image.tables().remote_topics.delete(id));
     (records.unwrap_or_default(), Reply::Done)
 }
 
 /// Records that a restored topic has its own backup. A source with gaps stays, because its objects may return.
-pub(crate) fn decide_copied(image: &Image, id: TopicId, has_gaps: bool) -> (Vec<MetadataRecord>, Reply) {
+pub fn decide_copied(image: &Image, id: TopicId, has_gaps: bool) -> (Vec<MetadataRecord>, Reply) {
     let mut records = Vec::new();
     let origin = RestoredTopic::find(image, id).filter(|_| has_gaps);
     if let Some(source) = origin.and_then(|origin| TopicBackup::find(image, origin.source)) {
@@ -101,7 +100,7 @@ pub(crate) fn decide_copied(image: &Image, id: TopicId, has_gaps: bool) -> (Vec<
 }
 
 /// Creates a restored topic, with as many of its replicas as there are brokers.
-pub(crate) fn decide_restore(cx: &mut ControllerContext, restore: Restore, dry_run: DryRun) -> Decision {
+pub fn decide_restore(cx: &mut ControllerContext, restore: Restore, dry_run: DryRun) -> Decision {
     let Restore { source, name, origin, method, cuts, next_producer_id } = restore;
     if TopicBackup::find(cx.image(), source.id).is_some_and(|deleted| deleted.is_purging) {
         let message = "The topic's grace period has ended, and its records are being deleted.";
@@ -167,7 +166,7 @@ fn restored_configs(cx: &ControllerContext, source: &TopicBackup) -> Overrides {
 }
 
 /// Sets the configs that have no value yet.
-pub(crate) fn decide_restore_configs(
+pub fn decide_restore_configs(
     cx: &mut ControllerContext,
     configs: Vec<(ResourceType, String, Overrides)>,
 ) -> (Vec<MetadataRecord>, Reply) {
@@ -181,20 +180,20 @@ pub(crate) fn decide_restore_configs(
 }
 
 /// Adds the ACLs, quotas and credentials that do not exist yet.
-pub(crate) fn decide_restore_security(image: &Image, mut changes: Vec<SecurityChange>) -> Decision {
+pub fn decide_restore_security(image: &Image, mut changes: Vec<SecurityChange>) -> Decision {
     changes.retain(|change| !image.security().contains(change));
     Ok((decide_security(image, changes)?, Reply::Done))
 }
 
 /// Drops the records of rows that do not exist.
-pub(crate) fn only_for_existing_rows(image: &Image, mut records: Vec<MetadataRecord>) -> Vec<MetadataRecord> {
+pub fn only_for_existing_rows(image: &Image, mut records: Vec<MetadataRecord>) -> Vec<MetadataRecord> {
     let tables = image.tables();
     records.retain(|record| matches!(record, MetadataRecord::Table(r) if tables.has_row_of(r)));
     records
 }
 
 /// Ends a recovery, with the settings and topics of the bucket's metadata if that is `newer`.
-pub(crate) fn merge_backup(cx: &ControllerContext, newer: Option<&Image>) -> Vec<MetadataRecord> {
+pub fn merge_backup(cx: &ControllerContext, newer: Option<&Image>) -> Vec<MetadataRecord> {
     let mut records = Vec::new();
     for topic in newer.into_iter().flat_map(TopicBackup::all) {
         if let Some(live) = cx.image().topic_by_id(topic.id) {

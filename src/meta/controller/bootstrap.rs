@@ -4,20 +4,20 @@
 //! Every activation offers them again. The metadata shows which are recorded already, so each is written only once.
 
 use super::ControllerContext;
-use crate::config::security::{InitialUser, Mechanism};
-use crate::event::Level;
-use crate::meta::decoy_key::decoy_key_record;
-use crate::meta::feature::level_records;
-use crate::meta::security::{InitialCredential, SCRAM_USER_BYTES_MAX, SecurityChange};
-use crate::meta::{InitialFeatures, MetadataRecord};
-use crate::security::sasl::scram::{self, ScramCredential, salted_password};
+use crate::decoy_key::decoy_key_record;
+use crate::feature::level_records;
+use crate::security::{InitialCredential, SCRAM_USER_BYTES_MAX, SecurityChange};
+use crate::{InitialFeatures, MetadataRecord};
 use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use kq_base::event::Level;
+use kq_config::security::{InitialUser, Mechanism};
+use kq_security::sasl::scram::{self, ScramCredential, salted_password};
 use std::fmt;
 
 #[derive(Debug, Default)]
-pub(crate) struct Bootstrap {
+pub struct Bootstrap {
     entropy: Entropy,
     features: InitialFeatures,
     /// Initial users in addition to those of `sasl.scram.initial.users`.

@@ -1,10 +1,9 @@
 //! Controller commands and replies.
 
-use crate::error::ErrorCode;
-use crate::event::DisconnectReason;
-use crate::meta::MetadataRecord;
-use crate::meta::image::ResourceType;
-use crate::types::{Epoch, NodeId, Offset, Partition, ProducerId, TopicId, Uuid};
+use crate::MetadataRecord;
+use crate::image::ResourceType;
+use kq_base::event::DisconnectReason;
+use kq_base::types::{Epoch, ErrorCode, NodeId, Offset, Partition, ProducerId, TopicId, Uuid};
 use std::collections::BTreeMap;
 
 /// A topic to create.
@@ -84,7 +83,7 @@ pub type LogEnds = BTreeMap<(TopicId, Partition), (Epoch, Offset)>;
 pub struct DirectoryAssignment {
     pub topic: TopicId,
     pub partition: Partition,
-    /// The log directory; see [`directory`](crate::meta::directory).
+    /// The log directory; see [`directory`](crate::directory).
     pub directory: Uuid,
 }
 
@@ -173,7 +172,7 @@ pub struct OngoingReassignment {
 }
 
 /// A selection of partitions by topic name and index. `None` selects all partitions.
-pub type PartitionSelection = Option<Vec<(String, Partition)>>;
+pub(crate) type PartitionSelection = Option<Vec<(String, Partition)>>;
 
 /// A committed batch: records to publish, and replies keyed by command token.
 pub(crate) type CommittedBatch = (Vec<MetadataRecord>, Vec<(u64, Reply)>);

@@ -1,19 +1,18 @@
-//! Applies the changes of [commit sets](crate::meta::commit_set) that leaders propose, and keeps the sets away from nodes
+//! Applies the changes of [commit sets](crate::commit_set) that leaders propose, and keeps the sets away from nodes
 //! that would ignore them.
 
 use super::ControllerContext;
 use super::command::{ConfigChange, Refusal};
 use super::elect::PartitionChangeBuilder;
 use super::replication_policy::{ReplicationPolicy, has_own_unclean_elections};
-use crate::config::CommitRule;
-use crate::error::ErrorCode;
-use crate::meta::MetadataRecord;
-use crate::meta::commit_set::{COMMIT_SETS_FEATURE, CommitSetChange, FinalEnds, voters_support_record};
-use crate::types::NodeId;
+use crate::MetadataRecord;
+use crate::commit_set::{COMMIT_SETS_FEATURE, CommitSetChange, FinalEnds, voters_support_record};
+use kq_base::types::{ErrorCode, NodeId};
+use kq_config::CommitRule;
 
 /// Whether all voters of the quorum support commit sets. Any of them may become the controller.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum VoterSupport {
+pub enum VoterSupport {
     #[default]
     Complete,
     /// This voter has not been in contact.

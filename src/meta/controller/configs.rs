@@ -6,9 +6,9 @@ use super::commit_sets::check_commit_rule_change;
 use super::limits::check_config_size;
 use super::mirror::settings::{RETENTION, own_setting_records};
 use super::replication_policy::{ReplicationPolicy, check_flush_change, fence_page_cache_followers};
-use crate::config::key::declared;
-use crate::meta::image::{Image, ResourceType};
-use crate::meta::{MetadataRecord, NO_LEADER};
+use crate::image::{Image, ResourceType};
+use crate::{MetadataRecord, NO_LEADER};
+use kq_config::declared;
 
 const MIN_INSYNC_REPLICAS: &str = declared!(Topic, "min.insync.replicas");
 const UNCLEAN_LEADER_ELECTION_ENABLE: &str = declared!(Topic, "unclean.leader.election.enable");

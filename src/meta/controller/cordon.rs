@@ -3,14 +3,14 @@
 //! A broker registers each entry of its `log.dirs` as a feature, at level 1 if its file cordons the directory. With that the
 //! controller validates the dynamic setting and applies it in the same step, so no heartbeat has to be waited for.
 
-use crate::config::BrokerSettings;
-use crate::config::cordon::{CORDONED_LOG_DIRS, covers};
-use crate::meta::image::{BrokerImage, Image, ResourceType};
+use crate::image::{BrokerImage, Image, ResourceType};
+use kq_config::BrokerSettings;
+use kq_config::cordon::{CORDONED_LOG_DIRS, covers};
 
 const PREFIX: &str = "kq.log.dir:";
 
 /// The features that a broker uses to register its log directories.
-pub(crate) fn log_dir_features(file: &BrokerSettings) -> impl Iterator<Item = (String, i16, i16)> {
+pub fn log_dir_features(file: &BrokerSettings) -> impl Iterator<Item = (String, i16, i16)> {
     file.log_dirs.iter().map(|dir| {
         let level = i16::from(file.is_cordoned(dir));
         (format!("{PREFIX}{dir}"), level, level)
@@ -18,7 +18,7 @@ pub(crate) fn log_dir_features(file: &BrokerSettings) -> impl Iterator<Item = (S
 }
 
 /// A broker's log directories, each with whether it is cordoned. Empty for a broker of release 0.1.0.
-pub(crate) fn registered_log_dirs<'a>(image: &Image, broker: &'a BrokerImage) -> Vec<(&'a str, bool)> {
+pub fn registered_log_dirs<'a>(image: &Image, broker: &'a BrokerImage) -> Vec<(&'a str, bool)> {
     let dynamic = image.overrides(ResourceType::Broker, &broker.id.to_string()).get(CORDONED_LOG_DIRS);
     let dirs = broker.features.iter().filter_map(|(name, _, level)| Some((name.strip_prefix(PREFIX)?, *level)));
     dirs.map(|(dir, level)| (dir, dynamic.map_or(level == 1, |value| covers(value, dir)))).collect()

@@ -8,13 +8,12 @@ use super::ControllerContext;
 use super::command::{DirectoryAssignment, Reply};
 use super::elect::{self, ElectionMode, PartitionChangeBuilder};
 use super::replication_policy::ReplicationPolicy;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::meta::directory::UNASSIGNED;
-use crate::meta::healing::DirReport;
-use crate::meta::image::{BrokerImage, Image, PartitionImage};
-use crate::meta::{MetadataRecord, NO_LEADER};
-use crate::types::{NodeId, Uuid};
+use crate::directory::UNASSIGNED;
+use crate::healing::DirReport;
+use crate::image::{BrokerImage, Image, PartitionImage};
+use crate::{MetadataRecord, NO_LEADER};
+use kq_base::event::Level;
+use kq_base::types::{ErrorCode, NodeId, Uuid};
 
 /// The directory of a new replica if the broker has only one, and `UNASSIGNED` otherwise.
 pub(super) fn only_directory(image: &Image, id: NodeId) -> Uuid {

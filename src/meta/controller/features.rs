@@ -2,12 +2,10 @@
 
 use super::ControllerContext;
 use super::command::{DryRun, FeatureUpdate, LevelChange, Refusal, Registration, Reply};
-use crate::error::ErrorCode;
-use crate::meta::feature::{
-    Feature, SHARE, STREAMS, TRANSACTION, equals_highest_level, level_records, unsupported_reason,
-};
-use crate::meta::first_use::NOT_A_DOWNGRADE;
-use crate::meta::{Image, MetadataRecord};
+use crate::feature::{Feature, SHARE, STREAMS, TRANSACTION, equals_highest_level, level_records, unsupported_reason};
+use crate::first_use::NOT_A_DOWNGRADE;
+use crate::{Image, MetadataRecord};
+use kq_base::types::ErrorCode;
 
 pub(super) fn decide_features(
     cx: &ControllerContext,

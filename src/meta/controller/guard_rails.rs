@@ -1,13 +1,13 @@
-//! The controller's checks of new topics and of registrations against the [guard rails](crate::meta::guard_rails).
+//! The controller's checks of new topics and of registrations against the [guard rails](crate::guard_rails).
 
 use super::ControllerContext;
 use super::command::{NewTopic, Refusal, Registration};
-use crate::collections::CollectMap;
-use crate::config::guard_rails::is_protected;
-use crate::event::Level;
-use crate::log_message::LogMessage;
-use crate::meta::guard_rails::violation;
-use crate::meta::{MetadataRecord, Overrides, ResourceType};
+use crate::guard_rails::violation;
+use crate::{MetadataRecord, Overrides, ResourceType};
+use kq_base::collections::CollectMap;
+use kq_base::event::Level;
+use kq_base::monitoring::log_message::LogMessage;
+use kq_config::guard_rails::is_protected;
 
 /// Checks a client's new topic. What is invalid anyway passes, so that it gets Kafka's error.
 pub(super) fn check_new_topic(cx: &ControllerContext, topic: &NewTopic) -> Result<(), Refusal> {

@@ -1,13 +1,13 @@
-//! Completes the [handovers](crate::meta::handover) that leaders offer, and ends those that other changes overtake.
+//! Completes the [handovers](crate::handover) that leaders offer, and ends those that other changes overtake.
 
 use super::ControllerContext;
 use super::elect::{ElectionMode, PartitionChangeBuilder};
 use super::replication_policy::ReplicationPolicy;
-use crate::collections::CollectMap;
-use crate::meta::handover::{Offer, OfferKind, successor_record};
-use crate::meta::record::PartitionChangeRecord;
-use crate::meta::{Image, LEADER_UNCHANGED, MetadataRecord};
-use crate::types::{NodeId, Partition, TopicId};
+use crate::handover::{Offer, OfferKind, successor_record};
+use crate::record::PartitionChangeRecord;
+use crate::{Image, LEADER_UNCHANGED, MetadataRecord};
+use kq_base::collections::CollectMap;
+use kq_base::types::{NodeId, Partition, TopicId};
 use std::collections::BTreeMap;
 
 /// The offers of a broker that is shutting down. Its other partitions have only committed records acknowledged.

@@ -1,11 +1,11 @@
-//! Adds the [history](crate::meta::topic_history) of a topic to every decision that deletes it, moves a replica, or
+//! Adds the [history](crate::topic_history) of a topic to every decision that deletes it, moves a replica, or
 //! elects a leader whose log may be incomplete.
 
 use super::ControllerContext;
-use crate::meta::rows::TableRow;
-use crate::meta::topic_history::{ShortenedStart, TopicHistory, TopicHistoryField};
-use crate::meta::{Image, MetadataRecord};
-use crate::types::NodeId;
+use crate::rows::TableRow;
+use crate::topic_history::{ShortenedStart, TopicHistory, TopicHistoryField};
+use crate::{Image, MetadataRecord};
+use kq_base::types::NodeId;
 
 /// The number of deleted topics that are remembered. A directory of an earlier one stays until an operator discards it.
 const DELETED_TOPICS_MAX: usize = 10_000;

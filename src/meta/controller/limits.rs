@@ -4,10 +4,9 @@
 use super::ControllerContext;
 use super::command::{ConfigChange, Refusal};
 use super::topics::Placement;
-use crate::error::ErrorCode;
-use crate::meta::image::{Image, Overrides};
-use crate::placement::load::{BrokerLoad, BrokerLoads};
-use crate::types::NodeId;
+use crate::image::{Image, Overrides};
+use kq_base::types::{ErrorCode, NodeId};
+use kq_placement::load::{BrokerLoad, BrokerLoads};
 use std::collections::BTreeMap;
 
 /// Maximum size of the config changes in one request, which form a single metadata log entry.
@@ -23,7 +22,7 @@ pub(super) struct ReplicaBudget {
 
 impl ReplicaBudget {
     /// What a broker holds, with the partitions of this command.
-    pub fn load(&self, image: &Image, id: NodeId) -> BrokerLoad {
+    pub(crate) fn load(&self, image: &Image, id: NodeId) -> BrokerLoad {
         let held = image.loads().of(id);
         let reserved = self.reserved.of(id);
         BrokerLoad { replicas: held.replicas + reserved.replicas, leaders: held.leaders + reserved.leaders }
@@ -33,7 +32,7 @@ impl ReplicaBudget {
     ///
     /// # Errors
     /// POLICY_VIOLATION if a broker would exceed its limit. Nothing is reserved in that case.
-    pub fn reserve(&mut self, cx: &ControllerContext, new: &[Placement]) -> Result<(), Refusal> {
+    pub(crate) fn reserve(&mut self, cx: &ControllerContext, new: &[Placement]) -> Result<(), Refusal> {
         let each = cx.settings().max_partitions_per_log_dir;
         let image = cx.image();
         let each = usize::try_from(each).unwrap_or(usize::MAX);

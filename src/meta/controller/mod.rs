@@ -25,27 +25,27 @@
 //! files in `state_machine` reach the context's fields. All others read it, and change it through its few transitions.
 
 mod alter;
-pub(crate) mod backup;
+pub mod backup;
 mod bootstrap;
 mod command;
 mod commit_sets;
 mod configs;
-pub(crate) mod cordon;
+pub mod cordon;
 mod dirs;
 mod elect;
 mod features;
 mod guard_rails;
 mod handover;
-pub(crate) mod heal;
+pub mod heal;
 mod history;
 mod limits;
-pub(crate) mod mirror;
+pub mod mirror;
 mod observer;
 mod place;
 mod producer_ids;
 mod reassignment;
 mod replication_policy;
-pub(crate) mod security;
+pub mod security;
 mod seeds;
 mod sessions;
 mod state_machine;
@@ -57,16 +57,13 @@ mod uncommitted;
 #[cfg(test)]
 mod tests;
 
-pub use crate::random::splitmix;
 pub use command::{
     Command, ConfigChange, Created, DirectoryAssignment, DryRun, Election, FactorChange, FeatureUpdate, Heartbeat,
-    IsrChange, LevelChange, LogEnds, MorePartitions, NewTopic, OngoingReassignment, PartitionResult,
-    PartitionSelection, PartitionState, Reassignment, Refusal, Registration, Reply,
+    IsrChange, LevelChange, LogEnds, MorePartitions, NewTopic, PartitionResult, PartitionState, Reassignment, Refusal,
+    Registration, Reply,
 };
-pub(crate) use commit_sets::VoterSupport;
+pub use commit_sets::VoterSupport;
 pub use producer_ids::PRODUCER_ID_BLOCK;
-pub use replication_policy::static_config_features;
-pub(crate) use replication_policy::{registered_min_isr, selects_page_cache, static_min_isr};
-pub use state_machine::Controller;
-pub(crate) use state_machine::{ControllerContext, set_demoted};
+pub use replication_policy::{registered_min_isr, selects_page_cache, static_config_features, static_min_isr};
+pub use state_machine::{Controller, ControllerContext, set_demoted};
 pub use topics::{TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name};

@@ -1,14 +1,14 @@
-//! Describes the brokers to the [placement policy](crate::placement), for new partitions.
+//! Describes the brokers to the [placement policy](kq_placement), for new partitions.
 
 use super::ControllerContext;
 use super::cordon::is_fully_cordoned;
 use super::limits::ReplicaBudget;
-use crate::collections::CollectMap;
-use crate::config::DiskLimit;
-use crate::meta::healing::DirReport;
-use crate::meta::{BrokerImage, directory};
-use crate::placement::{Capacity, Space, UsableBroker, Usage};
-use crate::types::NodeId;
+use crate::healing::DirReport;
+use crate::{BrokerImage, directory};
+use kq_base::collections::CollectMap;
+use kq_base::types::NodeId;
+use kq_config::DiskLimit;
+use kq_placement::{Capacity, Space, UsableBroker, Usage};
 use std::collections::BTreeMap;
 
 pub(super) fn usage_of(dir: &DirReport) -> Option<Usage> {

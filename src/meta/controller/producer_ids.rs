@@ -3,8 +3,8 @@
 
 use super::ControllerContext;
 use super::command::Reply;
-use crate::meta::MetadataRecord;
-use crate::types::{NodeId, ProducerId};
+use crate::MetadataRecord;
+use kq_base::types::{NodeId, ProducerId};
 
 /// Number of producer ids in a block allocated to a broker.
 pub const PRODUCER_ID_BLOCK: i64 = 1000;

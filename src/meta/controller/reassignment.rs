@@ -10,11 +10,10 @@ use super::elect::{self, ElectionMode, PartitionChangeBuilder};
 use super::limits::ReplicaBudget;
 use super::replication_policy::ReplicationPolicy;
 use super::topics::{check_not_cordoned, check_replicas};
-use crate::error::ErrorCode;
-use crate::meta::MetadataRecord;
-use crate::meta::guard_rails::violation;
-use crate::meta::image::PartitionImage;
-use crate::types::{NodeId, Partition};
+use crate::MetadataRecord;
+use crate::guard_rails::violation;
+use crate::image::PartitionImage;
+use kq_base::types::{ErrorCode, NodeId, Partition};
 use std::collections::BTreeSet;
 
 pub(super) fn decide_reassign(

@@ -9,13 +9,11 @@ use super::ControllerContext;
 use super::command::{ConfigChange, Refusal, Registration};
 use super::elect::{BrokerLogs, LeaderRanks};
 use super::guard_rails::pin_retention;
-use crate::config::key::declared;
-use crate::config::{BrokerSettings, TopicSettings};
-use crate::error::ErrorCode;
-use crate::meta::image::{BrokerImage, Image, ResourceType, TopicImage};
-use crate::meta::retention_defaults::{is_retention_feature, registered_retention};
-use crate::meta::{MetadataRecord, NO_LEADER};
-use crate::types::NodeId;
+use crate::image::{BrokerImage, Image, ResourceType, TopicImage};
+use crate::retention_defaults::{is_retention_feature, registered_retention};
+use crate::{MetadataRecord, NO_LEADER};
+use kq_base::types::{ErrorCode, NodeId};
+use kq_config::{BrokerSettings, TopicSettings, declared};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -38,7 +36,7 @@ pub fn static_config_features(file: &BrokerSettings) -> [(String, i16, i16); 2] 
 }
 
 /// The `min.insync.replicas` that a broker with this file registers.
-pub(crate) fn registered_min_isr(file: &BrokerSettings) -> usize {
+pub fn registered_min_isr(file: &BrokerSettings) -> usize {
     file.topic.min_insync_replicas.clamp(0, i16::MAX.into()) as usize
 }
 
@@ -52,12 +50,12 @@ fn feature_level(features: &Features, feature: &str) -> Option<usize> {
 }
 
 /// The `min.insync.replicas` in a broker's config file.
-pub(crate) fn static_min_isr(broker: &BrokerImage) -> Option<usize> {
+pub fn static_min_isr(broker: &BrokerImage) -> Option<usize> {
     feature_level(&broker.features, MIN_ISR_FEATURE)
 }
 
 /// Whether a broker's config file puts its replicas of a topic in page-cache mode.
-pub(crate) fn selects_page_cache(image: &Image, topic: &str, broker: &BrokerImage) -> bool {
+pub fn selects_page_cache(image: &Image, topic: &str, broker: &BrokerImage) -> bool {
     feature_level(&broker.features, FLUSH_BEFORE_ACK_FEATURE) == Some(0) && is_static(image, topic, &FLUSH)
 }
 
@@ -83,7 +81,7 @@ pub(super) struct ReplicationPolicy {
 }
 
 impl ReplicationPolicy {
-    pub fn of(cx: &ControllerContext, topic: &str) -> ReplicationPolicy {
+    pub(crate) fn of(cx: &ControllerContext, topic: &str) -> ReplicationPolicy {
         let settings = topic_settings(cx, topic);
         let by_file = |names: &[&str]| is_static(cx.image(), topic, names);
         let in_sync = |broker: &BrokerImage| Some((broker.id, static_min_isr(broker)?));
@@ -101,7 +99,7 @@ impl ReplicationPolicy {
 
     /// The minimum ISR size that this leader needs to acknowledge writes. For `NO_LEADER`, the maximum over all
     /// brokers.
-    pub fn min_isr_for(&self, leader: NodeId) -> usize {
+    pub(crate) fn min_isr_for(&self, leader: NodeId) -> usize {
         let configured = self
             .static_min_isr
             .iter()
@@ -111,7 +109,7 @@ impl ReplicationPolicy {
     }
 
     /// Whether the broker's previous incarnation flushed records before acknowledging them.
-    pub fn flushed_before_ack(&self, before: &BrokerImage) -> bool {
+    pub(crate) fn flushed_before_ack(&self, before: &BrokerImage) -> bool {
         match feature_level(&before.features, FLUSH_BEFORE_ACK_FEATURE).filter(|_| self.flush_is_static) {
             Some(level) => level == 1,
             None => self.settings.flush_messages == FLUSH_EVERY_MESSAGE,

@@ -3,14 +3,14 @@
 //! A broker registers the protocol of each listener that is not plaintext as a feature.
 
 use super::command::{Refusal, Registration};
-use crate::config::BrokerSettings;
-use crate::config::listener::SecurityProtocol;
-use crate::error::ErrorCode;
-use crate::meta::security::SecurityChange;
-use crate::meta::{Image, MetadataRecord};
+use crate::security::SecurityChange;
+use crate::{Image, MetadataRecord};
+use kq_base::types::ErrorCode;
+use kq_config::BrokerSettings;
+use kq_config::listener::SecurityProtocol;
 
 /// Maximum number of changes in one request, as in Kafka.
-pub(crate) const SECURITY_CHANGES_MAX: usize = 10_000;
+pub const SECURITY_CHANGES_MAX: usize = 10_000;
 /// Maximum size of the changes in one request, which form a single metadata log entry.
 const CHANGE_BYTES_MAX: usize = 8 << 20;
 /// Maximum total number of ACLs, quotas and credentials, which every node keeps in memory.
@@ -23,7 +23,7 @@ const PROTOCOL_FEATURE_PREFIX: &str = "kq.listener.protocol:";
 type Features = [(String, i16, i16)];
 
 /// The features with which a broker registers its listeners' protocols.
-pub(crate) fn security_features(file: &BrokerSettings) -> impl Iterator<Item = (String, i16, i16)> {
+pub fn security_features(file: &BrokerSettings) -> impl Iterator<Item = (String, i16, i16)> {
     file.listeners.iter().filter_map(|listener| {
         let id = match listener.protocol {
             SecurityProtocol::Plaintext => return None,

@@ -1,9 +1,9 @@
 //! [`Seeds`]: the controller's pseudo-random choices. Their results are written to records, so replay needs no seed.
 
-use crate::meta::Image;
-use crate::placement::{UsableBroker, place_new};
-use crate::random::splitmix;
-use crate::types::{NodeId, Uuid};
+use crate::Image;
+use kq_base::simulation::splitmix;
+use kq_base::types::{NodeId, Uuid};
+use kq_placement::{UsableBroker, place_new};
 
 #[derive(Debug)]
 pub(super) struct Seeds {
@@ -13,17 +13,17 @@ pub(super) struct Seeds {
 }
 
 impl Seeds {
-    pub fn new(seed: [u64; 2]) -> Seeds {
+    pub(crate) fn new(seed: [u64; 2]) -> Seeds {
         Seeds { ids: seed, placement: seed[0].rotate_left(29) ^ seed[1] }
     }
 
     /// The current seed of the ids. It is not secret, because topic ids reveal it.
-    pub fn id_seed(&self) -> [u64; 2] {
+    pub(crate) fn id_seed(&self) -> [u64; 2] {
         self.ids
     }
 
     /// A random (version 4) id that no topic has and that does not begin with a dash, as in Kafka.
-    pub fn new_id(&mut self, image: &Image) -> Uuid {
+    pub(crate) fn new_id(&mut self, image: &Image) -> Uuid {
         loop {
             let mut id = Uuid::ZERO;
             for (half, bytes) in id.0.chunks_mut(8).enumerate() {
@@ -38,7 +38,7 @@ impl Seeds {
     }
 
     /// Chooses the replicas of new partitions among `brokers`, leader first.
-    pub fn place(
+    pub(crate) fn place(
         &mut self,
         brokers: Vec<UsableBroker>,
         partitions: usize,

@@ -7,11 +7,11 @@
 
 use super::ControllerContext;
 use super::handover::StopOffers;
-use crate::collections::SmallMap;
-use crate::config::BrokerSettings;
-use crate::event::DisconnectReason;
-use crate::meta::{BrokerImage, Image, MetadataRecord};
-use crate::types::{Millis, NodeId, Offset};
+use crate::{BrokerImage, Image, MetadataRecord};
+use kq_base::collections::SmallMap;
+use kq_base::event::DisconnectReason;
+use kq_base::types::{Millis, NodeId, Offset};
+use kq_config::BrokerSettings;
 
 /// How long a broker has to reconnect after losing its connection before it is fenced.
 const RECONNECT_GRACE_MS: i64 = 500;
@@ -81,31 +81,31 @@ impl Session {
 
 impl BrokerSessions {
     /// Inherits a session for each broker of `image`, which is the metadata committed below `end`.
-    pub fn activate(&mut self, image: &Image, now: Millis, end: Offset) {
+    pub(crate) fn activate(&mut self, image: &Image, now: Millis, end: Offset) {
         let inherited =
             |broker: &BrokerImage| Session { confirmed: false, ..Session::new(broker.epoch, now, Some(end)) };
         self.sessions = image.brokers().map(|broker| (broker.id, inherited(broker))).collect();
     }
 
-    pub fn set_elected_at_startup(&mut self, is_starting: bool) {
+    pub(crate) fn set_elected_at_startup(&mut self, is_starting: bool) {
         self.elected_at_startup = is_starting;
     }
 
-    pub fn deactivate(&mut self) {
+    pub(crate) fn deactivate(&mut self) {
         self.sessions.clear();
         self.stop_offers.clear();
     }
 
-    pub fn register(&mut self, now: Millis, id: NodeId, epoch: i64) {
+    pub(crate) fn register(&mut self, now: Millis, id: NodeId, epoch: i64) {
         self.sessions.insert(id, Session::new(epoch, now, None));
     }
 
-    pub fn unregister(&mut self, id: NodeId) {
+    pub(crate) fn unregister(&mut self, id: NodeId) {
         self.sessions.remove(&id);
     }
 
     /// Renews a broker's session. Returns whether the broker has replayed the record that last fenced it.
-    pub fn on_heartbeat(&mut self, image: &Image, now: Millis, broker: &BrokerImage, caught_up: Offset) -> bool {
+    pub(crate) fn on_heartbeat(&mut self, image: &Image, now: Millis, broker: &BrokerImage, caught_up: Offset) -> bool {
         let new_session = || Session { caught_up, ..Session::new(broker.epoch, now, Some(0)) };
         let session = self.sessions.get_or_insert_with(broker.id, new_session);
         if broker.fenced {
@@ -125,7 +125,7 @@ impl BrokerSessions {
     }
 
     /// Records that the broker's connection was lost, or that connecting to it was refused.
-    pub fn on_disconnect(&mut self, image: &Image, now: Millis, id: NodeId, reason: DisconnectReason) {
+    pub(crate) fn on_disconnect(&mut self, image: &Image, now: Millis, id: NodeId, reason: DisconnectReason) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
         // Repeated reports do not extend the deadline.
         session.reconnect_deadline.get_or_insert(now.saturating_add(RECONNECT_GRACE_MS));
@@ -134,14 +134,14 @@ impl BrokerSessions {
     }
 
     /// Keeps a broker from being unfenced until it has replayed its new fencing record.
-    pub fn on_fenced(&mut self, id: NodeId) {
+    pub(crate) fn on_fenced(&mut self, id: NodeId) {
         if let Some(session) = self.sessions.get_mut(&id) {
             session.fenced_below = None;
         }
     }
 
     /// Records the end offset of a committed batch: a broker that reaches `end` has seen `record`.
-    pub fn on_record_committed(&mut self, record: &MetadataRecord, end: Offset) {
+    pub(crate) fn on_record_committed(&mut self, record: &MetadataRecord, end: Offset) {
         let (id, epoch) = match record {
             MetadataRecord::RegisterBroker(r) if r.fenced => (r.broker_id, r.broker_epoch),
             MetadataRecord::BrokerChange(r) if r.in_controlled_shutdown > 0 || r.fenced > 0 => {
@@ -157,7 +157,7 @@ impl BrokerSessions {
     }
 
     /// Keeps the last `ms` from counting towards any expiry.
-    pub fn extend(&mut self, now: Millis, ms: Millis) {
+    pub(crate) fn extend(&mut self, now: Millis, ms: Millis) {
         for session in self.sessions.values_mut() {
             session.last_contact = session.last_contact.saturating_add(ms).min(now);
             if let Some(at) = &mut session.reconnect_deadline {
@@ -168,7 +168,7 @@ impl BrokerSessions {
 
     /// Restarts all timeouts, and returns true, if `deadline` passed so long ago that this process must have been paused.
     /// The brokers may have been paused along with it, or their heartbeats may still be unread.
-    pub fn restart_if_paused(&mut self, now: Millis, deadline: Millis) -> bool {
+    pub(crate) fn restart_if_paused(&mut self, now: Millis, deadline: Millis) -> bool {
         if now.saturating_sub(deadline) <= PAUSE_THRESHOLD_MS {
             return false;
         }
@@ -179,21 +179,21 @@ impl BrokerSessions {
         true
     }
 
-    pub fn set_stop_offers(&mut self, id: NodeId, offers: StopOffers) {
+    pub(crate) fn set_stop_offers(&mut self, id: NodeId, offers: StopOffers) {
         self.stop_offers.insert(id, offers);
     }
 
-    pub fn take_stop_offers(&mut self, id: NodeId) -> StopOffers {
+    pub(crate) fn take_stop_offers(&mut self, id: NodeId) -> StopOffers {
         self.stop_offers.remove(&id).unwrap_or_default()
     }
 
     /// When the next session expires.
-    pub fn deadline(&self, cx: &ControllerContext) -> Option<Millis> {
+    pub(crate) fn deadline(&self, cx: &ControllerContext) -> Option<Millis> {
         self.expirable(cx).map(|(_, session)| session.expires_at(cx.settings())).min()
     }
 
     /// The unfenced brokers whose sessions have expired.
-    pub fn expired(&self, cx: &ControllerContext) -> Vec<ExpiredSession> {
+    pub(crate) fn expired(&self, cx: &ControllerContext) -> Vec<ExpiredSession> {
         let now = cx.now();
         let mut expired = Vec::new();
         for (id, session) in self.expirable(cx).filter(|(_, session)| session.expires_at(cx.settings()) <= now) {
@@ -209,7 +209,7 @@ impl BrokerSessions {
 
     /// Whether a session has just timed out, and no other broker sends heartbeats either. The fault is then more likely
     /// this node's.
-    pub fn is_isolated(&self, cx: &ControllerContext, now: Millis) -> bool {
+    pub(crate) fn is_isolated(&self, cx: &ControllerContext, now: Millis) -> bool {
         let timeout_ms = cx.settings().cluster.broker_session_timeout_ms;
         let others = self.unfenced(cx.image()).filter(|(id, _)| *id != cx.node());
         let ages_ms: Vec<Millis> = others.map(|(_, session)| now.saturating_sub(session.last_contact)).collect();
@@ -219,41 +219,41 @@ impl BrokerSessions {
     }
 
     /// Whether a broker other than `node` has made contact since this controller took over.
-    pub fn has_contact_besides(&self, node: NodeId) -> bool {
+    pub(crate) fn has_contact_besides(&self, node: NodeId) -> bool {
         self.sessions.iter().any(|(id, session)| *id != node && session.confirmed)
     }
 
     /// Whether the broker has recently sent a heartbeat to this controller.
-    pub fn has_recent_heartbeat(&self, cx: &ControllerContext, id: NodeId) -> bool {
+    pub(crate) fn has_recent_heartbeat(&self, cx: &ControllerContext, id: NodeId) -> bool {
         self.sessions.get(&id).is_some_and(|session| {
             session.confirmed && session.reconnect_deadline.is_none() && session.expires_at(cx.settings()) > cx.now()
         })
     }
 
     /// The brokers other than `except` that are unfenced and send heartbeats.
-    pub fn available_brokers(&self, cx: &ControllerContext, except: NodeId) -> Vec<NodeId> {
+    pub(crate) fn available_brokers(&self, cx: &ControllerContext, except: NodeId) -> Vec<NodeId> {
         let others = self.sessions.keys().copied().filter(|id| *id != except);
         others.filter(|id| self.has_recent_heartbeat(cx, *id) && cx.is_active_broker(*id)).collect()
     }
 
     /// Whether broker `id` has sent a heartbeat since broker `other` began to serve.
-    pub fn has_outlived_start_of(&self, id: NodeId, other: NodeId) -> bool {
+    pub(crate) fn has_outlived_start_of(&self, id: NodeId, other: NodeId) -> bool {
         let sessions = self.sessions.get(&id).zip(self.sessions.get(&other));
         sessions.is_some_and(|(own, other)| own.confirmed && own.last_contact > other.serving_since)
     }
 
     /// Whether a broker has been unfenced under this controller for at least `ms`.
-    pub fn has_served_for(&self, now: Millis, id: NodeId, ms: Millis) -> bool {
+    pub(crate) fn has_served_for(&self, now: Millis, id: NodeId, ms: Millis) -> bool {
         self.sessions.get(&id).is_some_and(|session| now - session.serving_since >= ms)
     }
 
     /// For how long each broker has been unfenced under this controller.
-    pub fn serving_ms(&self, now: Millis) -> Vec<(NodeId, Millis)> {
+    pub(crate) fn serving_ms(&self, now: Millis) -> Vec<(NodeId, Millis)> {
         self.sessions.iter().map(|(id, session)| (*id, now.saturating_sub(session.serving_since))).collect()
     }
 
     /// Whether every active broker has replayed the controlled shutdown of `stopping`, and so knows the new leaders.
-    pub fn have_all_seen_shutdown(&self, image: &Image, stopping: NodeId) -> bool {
+    pub(crate) fn have_all_seen_shutdown(&self, image: &Image, stopping: NodeId) -> bool {
         let Some(below) = self.sessions.get(&stopping).and_then(|session| session.stopping_below) else { return false };
         let serves = |id: NodeId| image.broker(id).is_some_and(BrokerImage::is_active);
         self.unfenced(image).all(|(id, session)| !serves(id) || session.caught_up >= below)

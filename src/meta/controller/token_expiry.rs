@@ -2,10 +2,10 @@
 //! themselves.
 
 use super::ControllerContext;
-use crate::event::Level;
-use crate::log_message::LogMessage;
-use crate::meta::delegation_token::DelegationToken;
-use crate::types::Millis;
+use crate::delegation_token::DelegationToken;
+use kq_base::event::Level;
+use kq_base::monitoring::log_message::LogMessage;
+use kq_base::types::Millis;
 
 /// Maximum number of tokens that one metadata log entry deletes, as in Kafka.
 const REMOVALS_MAX: usize = 1_000;
@@ -19,17 +19,17 @@ pub(super) struct TokenExpiry {
 
 impl TokenExpiry {
     /// Schedules a check at once. A cluster that neither has nor issues tokens gets no timer.
-    pub fn activate(&mut self, cx: &ControllerContext, now: Millis) {
+    pub(crate) fn activate(&mut self, cx: &ControllerContext, now: Millis) {
         let has_tokens = cx.image().tables().delegation_tokens.count() > 0;
         self.check_at = (has_tokens || cx.settings().tokens.is_some()).then_some(now);
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.check_at
     }
 
     /// Deletes tokens that have expired by `wall_clock`, and schedules the next check.
-    pub fn remove_expired(&mut self, cx: &mut ControllerContext, now: Millis, wall_clock: Millis) {
+    pub(crate) fn remove_expired(&mut self, cx: &mut ControllerContext, now: Millis, wall_clock: Millis) {
         let image = cx.image();
         let expired = DelegationToken::all(image).filter(|token| token.is_expired(wall_clock));
         let removals: Vec<_> = expired.take(REMOVALS_MAX).map(|token| token.removal(image)).collect();

@@ -1,10 +1,10 @@
-//! Records the [use of topics](crate::meta::topic_usage) that brokers report, and the gaps that their failures leave.
+//! Records the [use of topics](crate::topic_usage) that brokers report, and the gaps that their failures leave.
 
 use super::ControllerContext;
-use crate::meta::rows::TableRow;
-use crate::meta::topic_usage::{TopicUsage, TopicUsageField, USAGE_FEATURE};
-use crate::meta::{Image, MetadataRecord, TopicImage};
-use crate::types::{NodeId, TopicId};
+use crate::rows::TableRow;
+use crate::topic_usage::{TopicUsage, TopicUsageField, USAGE_FEATURE};
+use crate::{Image, MetadataRecord, TopicImage};
+use kq_base::types::{NodeId, TopicId};
 
 /// Records the use of the topics that a broker reports, and starts to track those that have no row yet.
 pub(super) fn record_usage(cx: &mut ControllerContext, used: &[TopicId]) {

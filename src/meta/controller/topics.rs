@@ -8,15 +8,14 @@ use super::dirs::only_directory;
 use super::guard_rails::check_new_topic;
 use super::limits::ReplicaBudget;
 use super::place::choose_replicas;
-use crate::collections::SharedSort;
-use crate::config::{TopicSettings, check_length};
-use crate::error::ErrorCode;
-use crate::meta::MetadataRecord;
-use crate::meta::backup::check_tiering;
-use crate::meta::guard_rails::violation;
-use crate::meta::image::{Image, Overrides, PartitionImage, ResourceType};
-use crate::meta::mirror::read_only_message;
-use crate::types::{NodeId, Partition, TopicId};
+use crate::MetadataRecord;
+use crate::backup::check_tiering;
+use crate::guard_rails::violation;
+use crate::image::{Image, Overrides, PartitionImage, ResourceType};
+use crate::mirror::read_only_message;
+use kq_base::collections::SharedSort;
+use kq_base::types::{ErrorCode, NodeId, Partition, TopicId};
+use kq_config::{TopicSettings, check_length};
 use std::collections::BTreeSet;
 
 /// Maximum number of partitions in a topic. It is above what one file system directory can practically hold.
@@ -66,7 +65,7 @@ pub(super) fn decide_one_topic(
     budget: &mut ReplicaBudget,
     records: &mut Vec<MetadataRecord>,
 ) -> Result<Created, Refusal> {
-    if topic.name == crate::meta::METADATA_TOPIC {
+    if topic.name == crate::METADATA_TOPIC {
         let message = format!("Creation of internal topic {} is prohibited.", topic.name);
         return Err(Refusal::new(ErrorCode::InvalidRequest, message));
     }
@@ -404,7 +403,7 @@ pub fn check_topic_name(name: &str) -> Result<(), Refusal> {
             "'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
         ));
     }
-    if name == crate::meta::METADATA_TOPIC {
+    if name == crate::METADATA_TOPIC {
         return refuse(format!("'{name}' is reserved for the metadata log"));
     }
     Ok(())

@@ -1,13 +1,13 @@
 //! ACLs, SCRAM credentials, quotas and group settings in one form, and the rules by which they follow a source.
 
 use super::MirroredAcls;
-use crate::config::excerpt;
-use crate::meta::codec::fields::Text;
-use crate::meta::record::ConfigRecord;
-use crate::meta::{Image, ResourceType, SecurityChange};
+use crate::codec::fields::Text;
+use crate::record::ConfigRecord;
+use crate::{Image, ResourceType, SecurityChange};
 use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use kq_config::excerpt;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A longer key does not fit into the name of a row's field.
@@ -16,7 +16,7 @@ const KEY_BYTES_MAX: usize = 32_000;
 /// The discriminant is the resource type of the kind's stored records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(i8)]
-pub(crate) enum EntryKind {
+pub enum EntryKind {
     Acl = -1,
     Quota = -2,
     User = -3,
@@ -56,7 +56,7 @@ impl EntryKind {
 
 /// The names of an entry's stored record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct EntryKey {
+pub struct EntryKey {
     pub kind: EntryKind,
     pub resource: String,
     pub name: String,
@@ -99,7 +99,7 @@ impl EntryKey {
     }
 
     /// The change that sets or deletes the entry. `None` for a group setting.
-    pub fn security_change(&self, value: Option<&str>) -> Option<SecurityChange> {
+    pub(crate) fn security_change(&self, value: Option<&str>) -> Option<SecurityChange> {
         SecurityChange::decode(&ConfigRecord {
             resource_type: self.kind as i8,
             resource_name: self.resource.as_str().into(),
@@ -126,10 +126,10 @@ impl Text for EntryKey {
 }
 
 /// Entries with their stored values, which for credentials are secret.
-pub(crate) type Entries = BTreeMap<EntryKey, String>;
+pub type Entries = BTreeMap<EntryKey, String>;
 
 /// The entry that a change sets.
-pub(crate) fn entry_of(change: SecurityChange) -> Option<(EntryKey, String)> {
+pub fn entry_of(change: SecurityChange) -> Option<(EntryKey, String)> {
     let record = change.encode();
     let kind = EntryKind::from_code(record.resource_type)?;
     let key = EntryKey { kind, resource: record.resource_name.to_string(), name: record.name.to_string() };
@@ -138,7 +138,7 @@ pub(crate) fn entry_of(change: SecurityChange) -> Option<(EntryKey, String)> {
 
 /// A source's entries of one kind.
 #[derive(Debug, Default)]
-pub(crate) struct Listing {
+pub struct Listing {
     pub entries: Entries,
     /// The resources whose entries are unknown, and so stay as they are.
     pub unread: BTreeSet<String>,
@@ -152,7 +152,7 @@ pub(crate) struct Listing {
 
 /// What the source last had for a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Base {
+pub struct Base {
     pub fingerprint: String,
     /// The mirror has created or adopted the entry here.
     pub is_copy: bool,
@@ -171,12 +171,12 @@ impl Versions<'_> {
     }
 
     /// Whether this cluster has created, changed or deleted the entry itself.
-    pub fn is_own(&self) -> bool {
+    pub(crate) fn is_own(&self) -> bool {
         !self.is_base(self.here.as_deref()) || self.base.is_some_and(|base| !base.is_copy)
     }
 
     /// Whether this cluster gets the source's version. A revocation also reaches entries for which this is false.
-    pub fn takes_source(&self, kind: EntryKind, is_merge: bool) -> bool {
+    pub(crate) fn takes_source(&self, kind: EntryKind, is_merge: bool) -> bool {
         if is_merge {
             !self.is_base(self.source.as_deref()) && (self.source.is_none() || self.is_base(self.here.as_deref()))
         } else {
@@ -185,7 +185,7 @@ impl Versions<'_> {
         }
     }
 
-    pub fn next_base(&self, takes_source: bool) -> Option<Base> {
+    pub(crate) fn next_base(&self, takes_source: bool) -> Option<Base> {
         // A merge has to find the deletions and changes that this cluster's own entry has not followed.
         if !takes_source && self.here.is_some() && (self.source.is_none() || self.is_base(self.here.as_deref())) {
             return self.base.cloned();
@@ -210,7 +210,7 @@ impl MirroredAcls {
         bases
     }
 
-    pub fn set_base(&mut self, key: &EntryKey, base: Option<Base>) {
+    pub(crate) fn set_base(&mut self, key: &EntryKey, base: Option<Base>) {
         self.seen.remove(key);
         self.copied.remove(key);
         if let Some(SecurityChange::RemoveAcl(acl)) = key.security_change(None) {

@@ -2,9 +2,9 @@
 
 use super::entries::{EntryKey, EntryKind};
 use super::{Mirror, MirrorSettings, MirroredAcls, State};
-use crate::collections::CollectMap;
-use crate::meta::{Image, MetadataRecord};
-use crate::types::TopicId;
+use crate::{Image, MetadataRecord};
+use kq_base::collections::CollectMap;
+use kq_base::types::TopicId;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum size of the names of the entries that are listed. They are part of the decision that stops a mirror.
@@ -18,7 +18,7 @@ impl Mirror {
 
 impl Image {
     /// The topics that the mirror `name` has not carried, apart from those that were created since it has stopped.
-    pub(crate) fn standby_topics(&self, name: &str, mirror: &Mirror) -> BTreeMap<String, TopicId> {
+    pub fn standby_topics(&self, name: &str, mirror: &Mirror) -> BTreeMap<String, TopicId> {
         let listed = &self.tables().mirrored_acls.get_or_default(name).standby_topics;
         let settings = MirrorSettings::read(&mirror.settings).ok();
         let is_excluded = |topic: &str| settings.as_ref().is_some_and(|settings| !settings.topics.matches(topic));
@@ -33,7 +33,7 @@ impl Image {
 
     /// The ACLs, users, quotas and group settings that were this cluster's own when the mirror `name` stopped, or that
     /// only another mirror has carried.
-    pub(crate) fn standby_entries(&self, name: &str) -> BTreeSet<EntryKey> {
+    pub fn standby_entries(&self, name: &str) -> BTreeSet<EntryKey> {
         let rows = &self.tables().mirrored_acls;
         let own = rows.get_or_default(name);
         let mut entries = own.standby_entries.clone();

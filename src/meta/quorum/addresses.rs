@@ -8,7 +8,7 @@ use super::{Peer, Quorum, Voter};
 
 impl Quorum {
     /// The voters whose own address differs from the one in the local log, each with its own.
-    pub(crate) fn moved_voters(&self) -> &[Voter] {
+    pub fn moved_voters(&self) -> &[Voter] {
         &self.moved
     }
 

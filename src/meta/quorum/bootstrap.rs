@@ -15,10 +15,10 @@ use super::message::HelloResponse;
 use super::store::{Base, Store, conf};
 use super::voters::{Voter, initial_peer_id, node_of};
 use super::{Peer, Quorum, QuorumConfig, raft_node};
-use crate::collections::SmallMap;
-use crate::config::VOTERS_MAX;
-use crate::event::{DisconnectReason, Level};
-use crate::types::{Millis, NodeId};
+use kq_base::collections::SmallMap;
+use kq_base::event::{DisconnectReason, Level};
+use kq_base::types::{Millis, NodeId};
+use kq_config::VOTERS_MAX;
 use raft::eraftpb::HardState;
 use std::collections::BTreeSet;
 
@@ -37,7 +37,7 @@ pub(super) struct Bootstrap {
 }
 
 impl Bootstrap {
-    pub fn new(now: Millis) -> Bootstrap {
+    pub(crate) fn new(now: Millis) -> Bootstrap {
         Bootstrap { since: now, others: SmallMap::new(), closed: BTreeSet::new(), error_logged: false }
     }
 }
@@ -45,7 +45,7 @@ impl Bootstrap {
 impl Quorum {
     /// Reports a sign that `node` does not lead. A new leader does not know the observers, so one that follows `node`
     /// announces itself to all voters, until a leader sends to it.
-    pub(crate) fn doubt_leader(&mut self, node: NodeId) {
+    pub fn doubt_leader(&mut self, node: NodeId) {
         self.is_leader_doubted |= !self.votes() && self.leader() == Some(node);
     }
 
@@ -93,7 +93,7 @@ impl Quorum {
 
     /// Keeps this node from forming a cluster, because its directories show that one exists. Returns whether it might
     /// have formed one otherwise.
-    pub(crate) fn join_only(&mut self) -> bool {
+    pub fn join_only(&mut self) -> bool {
         self.bootstrap.take().is_some()
     }
 

@@ -3,9 +3,9 @@
 
 use super::voters::initial_peer_id;
 use super::{Peer, Quorum, node_of};
-use crate::event::DisconnectReason;
-use crate::meta::splitmix;
-use crate::types::NodeId;
+use kq_base::event::DisconnectReason;
+use kq_base::simulation::splitmix;
+use kq_base::types::NodeId;
 use raft::StateRole;
 use raft::eraftpb::{Message, MessageType};
 

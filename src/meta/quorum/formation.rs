@@ -10,8 +10,8 @@
 use super::message::{BadMessage, Codec, check};
 use super::voters::Voter;
 use super::{Index, Quorum, Term, node_of};
-use crate::meta::splitmix;
-use crate::types::Uuid;
+use kq_base::simulation::splitmix;
+use kq_base::types::Uuid;
 use raft::eraftpb::{Message, MessageType};
 
 /// Number of low bits of a term that count elections.
@@ -27,7 +27,7 @@ pub(crate) fn formation_of(term: Term) -> u64 {
 }
 
 /// The number of a term within its formation. Clients see it as the quorum's leader epoch.
-pub(crate) fn epoch_of(term: Term) -> u64 {
+pub fn epoch_of(term: Term) -> u64 {
     term & ((1 << EPOCH_BITS) - 1)
 }
 
@@ -48,18 +48,18 @@ pub(super) fn recovered_term(term: Term, mut seed: u64) -> Term {
 
 impl Quorum {
     /// The formation that this node belongs to, once it has a committed entry.
-    pub(crate) fn formation(&self) -> Option<u64> {
+    pub fn formation(&self) -> Option<u64> {
         let raft = &self.node.raft;
         (raft.raft_log.committed > 0).then(|| formation_of(raft.term))
     }
 
     /// Whether this node is still to learn its cluster id from the log. A cluster of formation 0 keeps the placeholder.
-    pub(crate) fn awaits_cluster_id(&self) -> bool {
+    pub fn awaits_cluster_id(&self) -> bool {
         self.has_placeholder_id && self.formation() != Some(0)
     }
 
     /// Sets the cluster id, and the placeholder that initial voters use until they learn it. They may be the same.
-    pub(crate) fn set_cluster_id(&mut self, id: Uuid, placeholder: Option<Uuid>, is_placeholder: bool) {
+    pub fn set_cluster_id(&mut self, id: Uuid, placeholder: Option<Uuid>, is_placeholder: bool) {
         self.codec = Codec::new(id);
         self.placeholder_id = placeholder;
         self.has_placeholder_id = is_placeholder;

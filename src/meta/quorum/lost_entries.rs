@@ -2,7 +2,7 @@
 //! same term, so the node asks for them. The sooner it has them back, the sooner a majority has every committed entry.
 
 use super::Quorum;
-use crate::event::Level;
+use kq_base::event::Level;
 use raft::eraftpb::{Message, MessageType};
 
 /// Marks a rejection that withdraws earlier acknowledgements. Leaders of earlier releases ignore it as a stale one.
@@ -10,7 +10,7 @@ const WITHDRAWAL: &[u8] = b"lost entries";
 
 impl Quorum {
     /// Whether this process has found that its Raft log lacked entries which it had acknowledged.
-    pub(crate) fn has_lost_entries(&self) -> bool {
+    pub fn has_lost_entries(&self) -> bool {
         self.has_lost_entries
     }
 

@@ -12,8 +12,8 @@
 
 use super::voters::{self, Peer, VOTERS_MAX, Voter, put_address, take_address, take_uuid};
 use super::{Index, Term, node_of};
-use crate::types::Uuid;
-use crate::wire::{Reader, WireError, Writer};
+use kq_base::types::Uuid;
+use kq_base::wire::{Reader, WireError, Writer};
 use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
 use std::fmt;
@@ -52,7 +52,7 @@ pub(super) enum QuorumMessage {
 }
 
 impl QuorumMessage {
-    pub fn sender(&self) -> Peer {
+    pub(crate) fn sender(&self) -> Peer {
         match self {
             QuorumMessage::Raft(message) | QuorumMessage::Offer { message, .. } => message.from,
             QuorumMessage::FetchChunk(at) | QuorumMessage::Chunk { at, .. } => at.from,
@@ -104,14 +104,14 @@ pub(super) struct Codec {
 }
 
 impl Codec {
-    pub fn new(cluster: Uuid) -> Codec {
+    pub(crate) fn new(cluster: Uuid) -> Codec {
         let mut half = [0; 8];
         half.copy_from_slice(&cluster.0[..8]);
         Codec { cluster: i64::from_be_bytes(half) }
     }
 
     /// The codec that a message was encoded with.
-    pub fn of(bytes: &[u8]) -> Option<Codec> {
+    pub(crate) fn of(bytes: &[u8]) -> Option<Codec> {
         Some(Codec { cluster: i64::from_be_bytes(*bytes.get(1..)?.first_chunk()?) })
     }
 
@@ -127,30 +127,30 @@ impl Codec {
         w.into_bytes()
     }
 
-    pub fn raft(self, message: &Message) -> Vec<u8> {
+    pub(crate) fn raft(self, message: &Message) -> Vec<u8> {
         Codec::with_message(self.begin(RAFT), message)
     }
 
-    pub fn offer(self, size: usize, message: &Message) -> Vec<u8> {
+    pub(crate) fn offer(self, size: usize, message: &Message) -> Vec<u8> {
         let mut w = self.begin(OFFER);
         w.i64(size as i64);
         Codec::with_message(w, message)
     }
 
-    pub fn fetch_chunk(self, position: ChunkPosition) -> Vec<u8> {
+    pub(crate) fn fetch_chunk(self, position: ChunkPosition) -> Vec<u8> {
         let mut w = self.begin(FETCH_CHUNK);
         put_position(&mut w, position);
         w.into_bytes()
     }
 
-    pub fn chunk(self, position: ChunkPosition, data: &[u8]) -> Vec<u8> {
+    pub(crate) fn chunk(self, position: ChunkPosition, data: &[u8]) -> Vec<u8> {
         let mut w = self.begin(CHUNK);
         put_position(&mut w, position);
         w.put(data);
         w.into_bytes()
     }
 
-    pub fn hello(self, hello: &Hello) -> Vec<u8> {
+    pub(crate) fn hello(self, hello: &Hello) -> Vec<u8> {
         let mut w = self.begin(HELLO);
         w.i64(hello.peer as i64);
         w.put(&hello.directory.0);
@@ -159,7 +159,7 @@ impl Codec {
         w.into_bytes()
     }
 
-    pub fn hello_response(self, known: &HelloResponse) -> Vec<u8> {
+    pub(crate) fn hello_response(self, known: &HelloResponse) -> Vec<u8> {
         let mut w = self.begin(HELLO_RESPONSE);
         w.i64(known.to as i64);
         w.i64(known.peer as i64);
@@ -170,7 +170,7 @@ impl Codec {
         w.into_bytes()
     }
 
-    pub fn decode(self, bytes: &[u8]) -> Result<QuorumMessage, BadMessage> {
+    pub(crate) fn decode(self, bytes: &[u8]) -> Result<QuorumMessage, BadMessage> {
         let bad = |e: WireError| BadMessage::new(e.to_string());
         let mut r = Reader::new(bytes);
         let kind = r.i8().map_err(bad)?;

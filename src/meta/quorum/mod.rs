@@ -35,18 +35,20 @@ mod voters;
 
 pub use message::BadMessage;
 pub use raft_log::{JournalRecord, has_zookeeper_marker, zookeeper_marker};
-pub use ready::{Entry, NodeProgress, NotLeader, QuorumConfig, QuorumStatus, Ready, Restored, SnapshotData, Write};
+pub(crate) use ready::NotLeader;
+pub use ready::{Entry, NodeProgress, QuorumConfig, QuorumStatus, Ready, Restored, SnapshotData, Write};
 pub use reconfiguration::VoterChangeError;
 pub use voters::{Peer, Voter, node_of};
 
-pub(crate) use formation::{epoch_of, formation_of};
+pub use formation::epoch_of;
+pub(crate) use formation::formation_of;
 pub(crate) use raft_log::{read_zookeeper_markers, zookeeper_marker_with};
 pub(crate) use recovery::StoredRaftLog;
 
 use super::record::BadRecord;
-use crate::event::Level;
-use crate::types::{Millis, NodeId, Uuid};
 use bootstrap::Bootstrap;
+use kq_base::event::Level;
+use kq_base::types::{Millis, NodeId, Uuid};
 use message::{Codec, QuorumMessage};
 use open::raft_node;
 use raft::eraftpb::{ConfChange, ConfChangeType, EntryType, Message, MessageType, Snapshot};
@@ -147,7 +149,7 @@ impl Quorum {
     }
 
     /// Whether this node's lost Raft log was removed as a voter, and its new one is yet to be added.
-    pub(crate) fn has_vacancy(&self, node: NodeId) -> bool {
+    pub fn has_vacancy(&self, node: NodeId) -> bool {
         self.config.address.is_some() && self.vacancies.contains(node)
     }
 

@@ -6,9 +6,9 @@ use super::message::Codec;
 use super::store::{Store, conf};
 use super::voters::{self, PLACEHOLDER_VOTER, Vacancies, initial_peer_id, new_peer_id};
 use super::{BadRecord, Index, Peer, Quorum, QuorumConfig, Restored, SnapshotData, Voter, entry, node_of, raft_log};
-use crate::event::Level;
-use crate::meta::splitmix;
-use crate::types::Millis;
+use kq_base::event::Level;
+use kq_base::simulation::splitmix;
+use kq_base::types::Millis;
 use raft::{Config, RawNode};
 use std::collections::{BTreeMap, VecDeque};
 

@@ -24,12 +24,12 @@
 use super::store::Base;
 use super::voters::{self, Peer, Voter, initial_peer_id};
 use super::{Index, Term};
-use crate::meta::record::BadRecord;
-use crate::record::builder::Builder;
-use crate::record::compress::Codec;
-use crate::record::{batch, records};
-use crate::types::{Millis, NodeId};
-use crate::wire::{Reader, WireError, Writer};
+use crate::record::BadRecord;
+use kq_base::record::builder::Builder;
+use kq_base::record::compress::Codec;
+use kq_base::record::{batch, records};
+use kq_base::types::{Millis, NodeId};
+use kq_base::wire::{Reader, WireError, Writer};
 use raft::eraftpb::{Entry, EntryType, HardState};
 
 /// Maximum size of a Raft log batch. Batches are not compressed.

@@ -1,7 +1,7 @@
 //! The quorum's configuration and output types.
 
 use super::{Index, Peer, Term};
-use crate::types::{Millis, NodeId, Uuid};
+use kq_base::types::{Millis, NodeId, Uuid};
 
 /// Startup parameters of a quorum node.
 #[derive(Clone, Debug, Default)]

@@ -10,8 +10,8 @@
 use super::message::Hello;
 use super::voters::{Voter, add_voter_change, remove_voter_change, vacate_change};
 use super::{NodeProgress, Peer, Quorum, node_of};
-use crate::config::VOTERS_MAX;
-use crate::types::{Millis, NodeId, Uuid};
+use kq_base::types::{Millis, NodeId, Uuid};
+use kq_config::VOTERS_MAX;
 use raft::eraftpb::{ConfChange, ConfChangeType};
 use raft::{Progress, ProgressState, StateRole};
 

@@ -1,12 +1,12 @@
-//! Reads and rewrites the Raft log of a stopped node, to [recover a lost quorum](crate::meta::recovery).
+//! Reads and rewrites the Raft log of a stopped node, to [recover a lost quorum](crate::recovery).
 
 use super::formation::{initial_term, recovered_term};
 use super::store::Base;
 use super::voters::{self, Voter, initial_peer_id, new_peer_id, vacate_change};
 use super::{Index, Term, raft_log};
-use crate::meta::record::BadRecord;
-use crate::meta::splitmix;
-use crate::types::{Millis, NodeId, Uuid};
+use crate::record::BadRecord;
+use kq_base::simulation::splitmix;
+use kq_base::types::{Millis, NodeId, Uuid};
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, EntryType, HardState};
 
@@ -28,7 +28,7 @@ impl StoredRaftLog {
     ///
     /// # Errors
     /// The Raft log is corrupt or has an unknown format.
-    pub fn read(raft_log: &[u8]) -> Result<Option<StoredRaftLog>, BadRecord> {
+    pub(crate) fn read(raft_log: &[u8]) -> Result<Option<StoredRaftLog>, BadRecord> {
         let raft_log::Content { base, entries, .. } = raft_log::decode(raft_log)?;
         let Base { index, term, mut voters, mut data } = base;
         let (term, index) = entries.last().map_or((term, index), |last| (last.term, last.index));
@@ -40,7 +40,7 @@ impl StoredRaftLog {
     }
 
     /// The voters' node ids, with those that wait to become voters again, in order.
-    pub fn voter_ids(&self) -> Vec<NodeId> {
+    pub(crate) fn voter_ids(&self) -> Vec<NodeId> {
         let mut ids: Vec<NodeId> = self.voters.iter().map(Voter::node).chain(self.vacant.iter().copied()).collect();
         ids.sort_unstable();
         ids.dedup();
@@ -48,12 +48,12 @@ impl StoredRaftLog {
     }
 
     /// The node ids of the voters that have their vote now.
-    pub fn active_voter_ids(&self) -> Vec<NodeId> {
+    pub(crate) fn active_voter_ids(&self) -> Vec<NodeId> {
         self.voters.iter().map(Voter::node).collect()
     }
 
     /// A Raft log that holds `data` as its snapshot, in the same position and with the same voters as this one.
-    pub fn compacted(&self, now: Millis, data: Vec<u8>) -> Vec<u8> {
+    pub(crate) fn compacted(&self, now: Millis, data: Vec<u8>) -> Vec<u8> {
         let vacant = self.vacant.iter().map(|node| Voter { peer: new_peer_id(*node, 0), ..Voter::default() });
         let voters = self.voters.iter().cloned().chain(vacant).collect();
         let base = Base { index: self.index, term: self.term, voters, data };
@@ -62,7 +62,14 @@ impl StoredRaftLog {
 
     /// The Raft log of a new formation, with `data` as its state and `node` as its only voter. The other voters of this
     /// Raft log get a vacancy.
-    pub fn recovered(&self, now: Millis, node: NodeId, directory: Uuid, mut seed: u64, data: Vec<u8>) -> Vec<u8> {
+    pub(crate) fn recovered(
+        &self,
+        now: Millis,
+        node: NodeId,
+        directory: Uuid,
+        mut seed: u64,
+        data: Vec<u8>,
+    ) -> Vec<u8> {
         let term = recovered_term(self.term, splitmix(&mut seed));
         let voter = Voter { peer: new_peer_id(node, splitmix(&mut seed)), directory, ..Voter::default() };
         let base = Base { index: self.index + 1, term, voters: vec![voter], data };
@@ -80,7 +87,7 @@ impl StoredRaftLog {
     }
 
     /// The Raft log of a new cluster before its first election, with `node` as its only voter.
-    pub fn founding(now: Millis, node: NodeId, seed: u64) -> Vec<u8> {
+    pub(crate) fn founding(now: Millis, node: NodeId, seed: u64) -> Vec<u8> {
         let peer = initial_peer_id(node);
         let base = Base { voters: vec![Voter { peer, ..Voter::default() }], ..Base::default() };
         let hard = HardState { term: initial_term(seed), ..HardState::default() };
@@ -88,7 +95,7 @@ impl StoredRaftLog {
     }
 
     /// A Raft log without entries for `node`, which never forms a cluster and waits for the quorum of `voter`.
-    pub fn rejoining(now: Millis, node: NodeId, voter: NodeId, mut seed: u64) -> Vec<u8> {
+    pub(crate) fn rejoining(now: Millis, node: NodeId, voter: NodeId, mut seed: u64) -> Vec<u8> {
         let base = Base { voters: vec![Voter { peer: new_peer_id(voter, 0), ..Voter::default() }], ..Base::default() };
         raft_log::encode(now, Some((new_peer_id(node, splitmix(&mut seed)), &base)), &[], &HardState::default())
     }

@@ -5,7 +5,7 @@
 
 use super::ready::entry;
 use super::{Index, Quorum, Ready};
-use crate::types::Millis;
+use kq_base::types::Millis;
 use raft::eraftpb::EntryType;
 
 #[derive(Debug, Default)]
@@ -18,12 +18,12 @@ pub(super) struct UnsyncedDelivery {
 
 impl Quorum {
     /// Delivers committed entries that are not on the local disk, once a write has taken this long.
-    pub(crate) fn deliver_unsynced_after(&mut self, ms: Millis) {
+    pub fn deliver_unsynced_after(&mut self, ms: Millis) {
         self.unsynced_delivery.after_ms = Some(ms);
     }
 
     /// Whether the metadata cannot advance until a write ends: that of a new term, a snapshot or a change of the voters.
-    pub(crate) fn waits_for_disk(&self) -> bool {
+    pub fn waits_for_disk(&self) -> bool {
         let raft = &self.node.raft;
         let has_majority = !self.votes() || self.voters.len() > 2;
         let is_behind = self.last_delivered() < raft.raft_log.committed || self.is_writing_snapshot();

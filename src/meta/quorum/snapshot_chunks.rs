@@ -3,7 +3,7 @@
 
 use super::message::{BadMessage, ChunkPosition};
 use super::{Index, Peer, Quorum, raft_index_of};
-use crate::types::Millis;
+use kq_base::types::Millis;
 use raft::eraftpb::{Message, Snapshot};
 use raft::{ProgressState, SnapshotStatus, StateRole};
 

@@ -2,13 +2,13 @@
 //! learns of each new leader, which takes no write.
 
 use super::Quorum;
-use crate::event::Level;
+use kq_base::event::Level;
 use raft::StateRole;
 use raft::eraftpb::{Message, MessageType};
 
 impl Quorum {
     /// Reports the state of the Raft log's disk. It is repeated while a stall lasts.
-    pub(crate) fn set_stalled(&mut self, is_stalled: bool) {
+    pub fn set_stalled(&mut self, is_stalled: bool) {
         // A sole voter has no successor.
         self.is_stalled = is_stalled && self.voters.iter().any(|voter| voter.peer != self.peer);
         if !self.is_stalled {

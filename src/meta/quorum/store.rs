@@ -2,7 +2,7 @@
 
 use super::voters::{self, Peer, Voter};
 use super::{Index, Term};
-use crate::wire::{Reader, Writer};
+use kq_base::wire::{Reader, Writer};
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot, SnapshotMetadata};
 use raft::{Error, GetEntriesContext, RaftState, Storage, StorageError};
 
@@ -29,7 +29,7 @@ impl Base {
     }
 
     /// Decodes a snapshot from another node. Returns `None` if it is invalid.
-    pub fn from_snapshot(snapshot: &Snapshot) -> Option<Base> {
+    pub(crate) fn from_snapshot(snapshot: &Snapshot) -> Option<Base> {
         let mut r = Reader::new(&snapshot.data);
         let voters = voters::take(&mut r).ok()?;
         let metadata = snapshot.get_metadata();
@@ -62,24 +62,24 @@ pub(super) struct Store {
 
 impl Store {
     /// `conf` is the configuration after all committed entries are applied.
-    pub fn new(hard: HardState, conf: ConfState, base: Base, entries: Vec<Entry>) -> Self {
+    pub(crate) fn new(hard: HardState, conf: ConfState, base: Base, entries: Vec<Entry>) -> Self {
         Store { hard, conf, base, entries }
     }
 
-    pub fn base(&self) -> &Base {
+    pub(crate) fn base(&self) -> &Base {
         &self.base
     }
 
-    pub fn entries(&self) -> &[Entry] {
+    pub(crate) fn entries(&self) -> &[Entry] {
         &self.entries
     }
 
-    pub fn last(&self) -> Index {
+    pub(crate) fn last(&self) -> Index {
         self.base.index + self.entries.len() as u64
     }
 
     /// Appends entries, replacing existing entries at the same or higher indexes.
-    pub fn append(&mut self, new: &[Entry]) {
+    pub(crate) fn append(&mut self, new: &[Entry]) {
         let Some(first) = new.first() else { return };
         assert!(self.base.index < first.index && first.index <= self.last() + 1, "appended entries must be contiguous");
         self.entries.truncate((first.index - self.base.index - 1) as usize);
@@ -87,13 +87,13 @@ impl Store {
     }
 
     /// Replaces the log with a snapshot.
-    pub fn restart(&mut self, base: Base) {
+    pub(crate) fn restart(&mut self, base: Base) {
         self.entries.clear();
         self.base = base;
     }
 
     /// Replaces the entries up to `index` with a snapshot.
-    pub fn compact(&mut self, index: Index, data: Vec<u8>) {
+    pub(crate) fn compact(&mut self, index: Index, data: Vec<u8>) {
         assert!(self.base.index < index && index <= self.last(), "the snapshot index must be within the log");
         let count = (index - self.base.index) as usize;
         let term = self.entries[count - 1].term;

@@ -3,8 +3,8 @@
 mod formations;
 
 use super::*;
-use crate::meta::{MetadataRecord, encode_records};
-use crate::types::Uuid;
+use crate::{MetadataRecord, encode_records};
+use kq_base::types::Uuid;
 use raft::eraftpb::MessageType;
 
 fn config(node: NodeId, founders: &[NodeId]) -> QuorumConfig {
@@ -108,7 +108,7 @@ fn a_log_of_an_older_version_is_committed() {
     let old = raft_log.clone();
     let (mut q, restored) = open(1, &[1], &raft_log);
     assert_eq!(restored.snapshot, Some(SnapshotData { index: 1, data: old.clone() }));
-    assert_eq!(crate::meta::decode_records(&old), Ok(records.to_vec()));
+    assert_eq!(crate::decode_records(&old), Ok(records.to_vec()));
     q.campaign();
     q.propose(b"new".to_vec()).expect("the node is the leader");
     settle(&mut q, &mut raft_log);

@@ -6,9 +6,9 @@
 
 use super::Index;
 use super::message::BadMessage;
-use crate::collections::SharedSort;
-use crate::types::{NodeId, Uuid};
-use crate::wire::{Reader, WireError, Writer};
+use kq_base::collections::SharedSort;
+use kq_base::types::{NodeId, Uuid};
+use kq_base::wire::{Reader, WireError, Writer};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChange, ConfChangeType, Entry, EntryType};
 use std::collections::BTreeMap;
@@ -126,7 +126,7 @@ pub(super) struct Vacancies(BTreeMap<NodeId, Index>);
 
 impl Vacancies {
     /// Applies all voter changes in `entries`.
-    pub fn apply_all(&mut self, entries: &[Entry]) {
+    pub(crate) fn apply_all(&mut self, entries: &[Entry]) {
         for entry in entries {
             let Ok(Some(change)) = change_in(entry) else { continue };
             let node = node_of(change.node_id).expect("the change was validated");
@@ -137,16 +137,16 @@ impl Vacancies {
         }
     }
 
-    pub fn contains(&self, node: NodeId) -> bool {
+    pub(crate) fn contains(&self, node: NodeId) -> bool {
         self.0.contains_key(&node)
     }
 
-    pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = NodeId> {
         self.0.keys().copied()
     }
 
     /// Whether a snapshot at `index` should wait for a vacancy to be filled.
-    pub fn delays_snapshot(&self, index: Index) -> bool {
+    pub(crate) fn delays_snapshot(&self, index: Index) -> bool {
         self.0.values().any(|since| index < since + VACANCY_ENTRIES_MAX)
     }
 }

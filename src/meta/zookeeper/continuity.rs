@@ -5,7 +5,7 @@
 
 use super::znodes::{self, SnapshotPointer};
 use super::{Index, Purpose, ZkMetadataLog};
-use crate::event::{Level, ZkOp, ZkResponse};
+use kq_base::event::{Level, ZkOp, ZkResponse};
 
 /// The bits of an index above these count the recoveries, as the formation does in a quorum's term.
 const FORMATION_SHIFT: u32 = 40;
@@ -21,7 +21,7 @@ pub(super) fn recovered_index(index: Index) -> Index {
 
 /// A place in the log. The default is the start, which every log contains.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Position {
+pub struct Position {
     pub index: Index,
     /// Distinguishes the chunk from one that took its index after a restore. `None` for a snapshot.
     pub checksum: Option<u64>,
@@ -29,7 +29,7 @@ pub(crate) struct Position {
 
 /// Why the log in ZooKeeper does not continue a node's metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Discontinuity {
+pub enum Discontinuity {
     /// ZooKeeper lacks the chunk at this index, or has another one there.
     Lost(Index),
     /// The metadata was recovered without this node, whose copy may be later than the recovered one.
@@ -74,7 +74,7 @@ impl Position {
 }
 
 impl Discontinuity {
-    pub(crate) fn cause(self) -> String {
+    pub fn cause(self) -> String {
         match self {
             Discontinuity::Lost(index) => format!(
                 "ZooKeeper has lost metadata that this broker has read, up to index {index}: it was emptied or \
@@ -84,7 +84,7 @@ impl Discontinuity {
         }
     }
 
-    pub(crate) fn hint(self) -> &'static str {
+    pub fn hint(self) -> &'static str {
         match self {
             Discontinuity::Lost(_) => {
                 "keep the log directories, which hold a copy; bring back ZooKeeper's latest data, or use kqd \
@@ -97,18 +97,18 @@ impl Discontinuity {
 
 impl ZkMetadataLog {
     /// The furthest position that this node has read.
-    pub(crate) fn position(&self) -> Position {
+    pub fn position(&self) -> Position {
         self.position
     }
 
     /// Records a position that this node has read. A starting node first reads the chunks before its stored position.
-    pub(crate) fn advance_position(&mut self, position: Position) {
+    pub fn advance_position(&mut self, position: Position) {
         if position.index > self.position.index {
             self.position = position;
         }
     }
 
-    pub(crate) fn discontinuity(&self) -> Option<Discontinuity> {
+    pub fn discontinuity(&self) -> Option<Discontinuity> {
         self.discontinuity
     }
 

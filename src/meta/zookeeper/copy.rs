@@ -4,10 +4,10 @@
 //! is big-endian: type i8, previous index i64, index i64, chunk checksum i64 (0 for none), batches of metadata records.
 
 use super::{Index, Position};
-use crate::meta::quorum::{read_zookeeper_markers, zookeeper_marker_with};
-use crate::meta::record::BadRecord;
-use crate::types::Millis;
-use crate::wire::{Reader, Writer};
+use crate::quorum::{read_zookeeper_markers, zookeeper_marker_with};
+use crate::record::BadRecord;
+use kq_base::types::Millis;
+use kq_base::wire::{Reader, Writer};
 
 const SNAPSHOT: i8 = 1;
 const ENTRIES: i8 = 2;
@@ -15,7 +15,7 @@ const REJOIN: i8 = 3;
 
 /// One write to the copy.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum CopyRecord<'a> {
+pub enum CopyRecord<'a> {
     /// The whole metadata.
     Snapshot(&'a [u8]),
     /// The entries that follow index `previous`.
@@ -26,7 +26,7 @@ pub(crate) enum CopyRecord<'a> {
 
 /// The result of all writes.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct LocalCopy {
+pub struct LocalCopy {
     /// The position that ZooKeeper must contain.
     pub position: Position,
     /// The batches that rebuild the metadata at that position.
@@ -35,7 +35,7 @@ pub(crate) struct LocalCopy {
 
 impl<'a> CopyRecord<'a> {
     /// Encodes a batch of one record, which brings the copy to `position`.
-    pub(crate) fn encode(self, now: Millis, position: Position) -> Vec<u8> {
+    pub fn encode(self, now: Millis, position: Position) -> Vec<u8> {
         let (kind, previous, data): (i8, Index, &[u8]) = match self {
             CopyRecord::Snapshot(data) => (SNAPSHOT, 0, data),
             CopyRecord::Entries { previous, data } => (ENTRIES, previous, data),
@@ -72,7 +72,7 @@ impl<'a> CopyRecord<'a> {
 
 impl LocalCopy {
     /// Reads the contents of the local metadata log. Entries after a gap are left out.
-    pub(crate) fn read(content: &[u8]) -> Result<LocalCopy, BadRecord> {
+    pub fn read(content: &[u8]) -> Result<LocalCopy, BadRecord> {
         let mut copy = LocalCopy::default();
         read_zookeeper_markers(content, |value| {
             if let Some((record, position)) = CopyRecord::decode(value) {
@@ -98,7 +98,7 @@ impl LocalCopy {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::meta::quorum::{has_zookeeper_marker, zookeeper_marker};
+    use crate::quorum::{has_zookeeper_marker, zookeeper_marker};
 
     #[test]
     fn a_copy_is_its_last_snapshot_and_the_entries_before_a_gap() {

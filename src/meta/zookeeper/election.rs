@@ -1,9 +1,8 @@
 //! Controller election: acquiring `/controller`, holding it, and detecting its loss.
 
-use super::znodes;
-use super::{Candidacy, Claim, Level, NodeId, Purpose, Term, ZkMetadataLog, ZkResponse, term_of};
-use crate::event::{ZkCreateMode, ZkOp};
-use crate::types::Millis;
+use super::{Candidacy, Claim, Level, NodeId, Purpose, Term, ZkMetadataLog, ZkResponse, term_of, znodes};
+use kq_base::event::{ZkCreateMode, ZkOp};
+use kq_base::types::Millis;
 
 /// The least time between two abstentions without any contact, as a multiple of their duration.
 const ABSTENTION_INTERVAL: Millis = 10;
@@ -50,7 +49,7 @@ impl ZkMetadataLog {
 
     /// Resigns, and leaves the next election to the others for `wait_ms`. Returns false if this node has done so
     /// recently, and no broker has reached it since: the others are then down, or nobody can reach them either.
-    pub(crate) fn abstain(&mut self, now: Millis, wait_ms: Millis, was_reached: bool) -> bool {
+    pub fn abstain(&mut self, now: Millis, wait_ms: Millis, was_reached: bool) -> bool {
         let is_recent = self.abstained_at.is_some_and(|at| now - at < wait_ms * ABSTENTION_INTERVAL);
         if self.active().is_none() || (is_recent && !was_reached) {
             return false;

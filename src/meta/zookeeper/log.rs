@@ -4,10 +4,9 @@
 //! as long as every chunk exists. A node that is too far behind finds the next chunk deleted and loads the snapshot.
 
 use super::continuity::{ContinuityCheck, Discontinuity, Position};
-use super::znodes;
 use super::znodes::LogChunk;
-use super::{Entry, Index, Level, NotLeader, Purpose, Term, ZkMetadataLog, ZkResponse, term_of};
-use crate::event::{ZkCreateMode, ZkOp};
+use super::{Entry, Index, Level, NotLeader, Purpose, Term, ZkMetadataLog, ZkResponse, term_of, znodes};
+use kq_base::event::{ZkCreateMode, ZkOp};
 use std::collections::BTreeMap;
 
 /// A znode holds at most 1 MiB, including overhead.

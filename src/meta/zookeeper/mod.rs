@@ -29,12 +29,12 @@ mod tests;
 pub use znodes::{CLUSTER_ID, Endpoint, broker_address_of, broker_path, cluster_id_node, cluster_id_of};
 
 pub(crate) use continuity::Position;
-pub(crate) use copy::{CopyRecord, LocalCopy};
+pub use copy::{CopyRecord, LocalCopy};
 
 use super::quorum::{self, Entry, Index, NotLeader, QuorumStatus, Ready, SnapshotData, Term};
-use crate::event::{Level, ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
-use crate::types::{Millis, NodeId};
 use continuity::Discontinuity;
+use kq_base::event::{Level, ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
+use kq_base::types::{Millis, NodeId};
 use log::ReadState;
 use snapshot::SnapshotJob;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -237,15 +237,15 @@ impl ZkMetadataLog {
         }
     }
 
-    pub(crate) fn node(&self) -> NodeId {
+    pub fn node(&self) -> NodeId {
         self.config.node
     }
 
-    pub(crate) fn is_connected(&self) -> bool {
+    pub fn is_connected(&self) -> bool {
         self.session.is_some()
     }
 
-    pub(crate) fn expirations(&self) -> u64 {
+    pub fn expirations(&self) -> u64 {
         self.expirations
     }
 

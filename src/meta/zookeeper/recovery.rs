@@ -1,19 +1,19 @@
 //! Writes a stopped broker's copy of the metadata back to a ZooKeeper that has lost it.
 //!
-//! The steps and the recovered records are those of [a quorum's recovery](crate::meta::recovery). The records become
+//! The steps and the recovered records are those of [a quorum's recovery](crate::recovery). The records become
 //! the snapshot of a new formation. A broker drops its copy only once that snapshot is in ZooKeeper.
 
 use super::continuity::{Discontinuity, formation_of, recovered_index};
 use super::snapshot::CHUNK_BYTES_MAX;
 use super::znodes::{self, SnapshotPointer};
 use super::{CopyRecord, Index, LocalCopy, Position};
-use crate::event::{ZkCreateMode, ZkError, ZkOp, ZkRequest, ZkResponse};
-use crate::log::offline::{read_valid_batches, restart_with};
-use crate::log::{Disk, DiskResult};
-use crate::meta::recovery::recovered_records;
-use crate::meta::{Image, MetadataRecord, decode_records, encode_records, local_log};
-use crate::record::batch::check;
-use crate::types::{Millis, NodeId, Uuid};
+use crate::recovery::recovered_records;
+use crate::{Image, MetadataRecord, decode_records, encode_records, local_log};
+use kq_base::event::{ZkCreateMode, ZkError, ZkOp, ZkRequest, ZkResponse};
+use kq_base::record::batch::check;
+use kq_base::types::{Millis, NodeId, Uuid};
+use kq_log::offline::{read_valid_batches, restart_with};
+use kq_log::{Disk, DiskResult};
 
 /// A broker's copy of the metadata.
 pub struct MetadataCopy {

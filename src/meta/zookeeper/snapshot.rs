@@ -3,10 +3,9 @@
 //! The chunks are written first, then the pointer to the latest snapshot, and then old znodes are deleted. A crash in
 //! between never exposes a partial snapshot, and the next snapshot cleans up the leftovers.
 
-use super::znodes;
 use super::znodes::SnapshotPointer;
-use super::{Index, Position, Purpose, SnapshotData, ZkMetadataLog, ZkResponse};
-use crate::event::{ZkCreateMode, ZkOp, ZkRequest};
+use super::{Index, Position, Purpose, SnapshotData, ZkMetadataLog, ZkResponse, znodes};
+use kq_base::event::{ZkCreateMode, ZkOp, ZkRequest};
 use std::collections::{BTreeMap, VecDeque};
 
 /// A znode holds at most 1 MiB, including overhead.

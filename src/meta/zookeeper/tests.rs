@@ -1,13 +1,14 @@
 //! Scenario tests and randomized fault tests against an in-memory ZooKeeper.
 
 use super::{ZkMetadataLog, ZkMetadataLogConfig, znodes};
-use crate::event::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
 use crate::rng::Rng;
-use crate::types::NodeId;
+use kq_base::event::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
+use kq_base::types::NodeId;
 use std::collections::{BTreeMap, VecDeque};
 use tree::Tree;
 
 mod lost_metadata;
+#[allow(unreachable_pub, reason = "the simulator shares the file")]
 #[path = "../../../tests/sim/ensemble/tree.rs"]
 mod tree;
 

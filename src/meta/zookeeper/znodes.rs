@@ -14,7 +14,7 @@
 //! chunk), controller epoch i32, and then whole or partial batches of metadata records.
 
 use super::Index;
-use crate::types::{Millis, NodeId, Uuid};
+use kq_base::types::{Millis, NodeId, Uuid};
 
 /// Path of the cluster id znode.
 pub const CLUSTER_ID: &str = "/cluster/id";
@@ -51,7 +51,7 @@ pub(super) struct LogChunk<'a> {
 }
 
 impl<'a> LogChunk<'a> {
-    pub fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let mut flags = if self.continues { CONTINUES } else { 0 };
         flags |= if self.is_continuation { IS_CONTINUATION } else { 0 };
         let mut bytes = Vec::with_capacity(HEADER_BYTES + self.data.len());
@@ -61,7 +61,7 @@ impl<'a> LogChunk<'a> {
         bytes
     }
 
-    pub fn decode(bytes: &'a [u8]) -> Option<LogChunk<'a>> {
+    pub(crate) fn decode(bytes: &'a [u8]) -> Option<LogChunk<'a>> {
         let ([form, flags, term @ ..], data) = bytes.split_first_chunk::<HEADER_BYTES>()?;
         let known = *form == FORMAT && flags & !(CONTINUES | IS_CONTINUATION) == 0;
         known.then(|| LogChunk {
@@ -89,7 +89,7 @@ pub(super) struct SnapshotPointer {
 }
 
 impl SnapshotPointer {
-    pub fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let SnapshotPointer { index, term, chunk_count, bytes, first } = self;
         format!(
             "{{\"version\":1,\"index\":{index},\"epoch\":{term},\"pieces\":{chunk_count},\"bytes\":{bytes},\"first\":{first}}}"
@@ -97,7 +97,7 @@ impl SnapshotPointer {
         .into_bytes()
     }
 
-    pub fn decode(json: &[u8]) -> Option<SnapshotPointer> {
+    pub(crate) fn decode(json: &[u8]) -> Option<SnapshotPointer> {
         if json.is_empty() {
             return Some(SnapshotPointer::default());
         }
@@ -112,11 +112,11 @@ impl SnapshotPointer {
     }
 
     /// The name prefix of this snapshot's chunks. No other snapshot, even an unfinished one, has the same prefix.
-    pub fn prefix(&self) -> String {
+    pub(crate) fn prefix(&self) -> String {
         format!("{:020}-{}-", self.index, self.term)
     }
 
-    pub fn chunk_path(&self, number: u32) -> String {
+    pub(crate) fn chunk_path(&self, number: u32) -> String {
         format!("{SNAPSHOT}/{}{number:05}", self.prefix())
     }
 }

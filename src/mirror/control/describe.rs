@@ -5,18 +5,18 @@ use super::reports::indexes;
 use crate::api::alter_mirror::MirrorSetting;
 use crate::api::describe_mirrors::{DescribedMirror, DescribedMirrorPartition, DescribedMirrorTopic};
 use crate::broker::NodeState;
-use crate::meta::NO_LEADER;
-use crate::meta::mirror::{MirroredTopic, State};
 use crate::mirror::size_limit;
 use crate::mirror::task::Plan;
-use crate::types::Partition;
-use crate::wire::Str;
+use kq_base::types::Partition;
+use kq_base::wire::Str;
+use kq_meta::NO_LEADER;
+use kq_meta::mirror::{MirroredTopic, State};
 
 /// The number of a topic's skipped ranges that a warning names.
 const GAPS_MAX: usize = 20;
 
 impl Control {
-    pub fn describe(&self, state: &NodeState, plan: &Plan) -> DescribedMirror<'static> {
+    pub(crate) fn describe(&self, state: &NodeState, plan: &Plan) -> DescribedMirror<'static> {
         let now = state.now;
         let mirror = &plan.mirror;
         let setting = |(name, value): (&String, &String)| MirrorSetting { name: text(name), value: Some(text(value)) };

@@ -1,11 +1,11 @@
 //! Reads where a source's topics end: their metadata, then the high watermarks, then the last stable offsets.
 
 use crate::client::Cluster;
-use crate::config::excerpt;
 use crate::mirror::Cx;
 use crate::mirror::offsets::{Bound, Offsets, OffsetsCall};
 use crate::mirror::source::{Polled, Purpose, Source};
-use crate::types::{Millis, Offset, Partition};
+use kq_base::types::{Millis, Offset, Partition};
+use kq_config::excerpt;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) type ByPartition = BTreeMap<(String, Partition), Offset>;
@@ -27,13 +27,13 @@ pub(super) struct EndsReader {
 }
 
 impl EndsReader {
-    pub fn new(now: Millis, topics: BTreeSet<String>) -> EndsReader {
+    pub(crate) fn new(now: Millis, topics: BTreeSet<String>) -> EndsReader {
         let (cluster, high_watermarks, last_stable) = Default::default();
         EndsReader { topics, ends: Ends { started_at: now, cluster, high_watermarks, last_stable }, call: None }
     }
 
     /// A topic that the source does not have is left out of the result.
-    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source) -> Polled<&Ends> {
+    pub(crate) fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source) -> Polled<&Ends> {
         let result = self.advance(cx, source)?;
         if result.is_err() {
             source.switch_broker(cx, Purpose::Ends);

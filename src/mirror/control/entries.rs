@@ -6,17 +6,17 @@ use crate::api::describe_client_quotas::DescribeClientQuotas;
 use crate::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use crate::api::export_scram_credentials::{ExportScramCredentials, ExportScramCredentialsRequest};
 use crate::api::list_config_resources::{ListConfigResources, ListConfigResourcesRequest};
-use crate::collections::CollectMap;
-use crate::config::{self, excerpt, group_config};
-use crate::error::ErrorCode;
-use crate::meta::controller::mirror::entries::decide_mirrored_entries;
-use crate::meta::mirror::entries::{EntryKey, EntryKind, Listing, entry_of};
-use crate::meta::{ResourceType, SecurityChange};
 use crate::mirror::Cx;
 use crate::mirror::source::{Polled, Purpose, Reply, Source};
 use crate::mirror::task::Plan;
-use crate::security::acl::{Acl, Operation, PatternType, Permission, ResourceKind};
-use crate::security::quota_config::{QuotaEntity, QuotaKind};
+use kq_base::collections::CollectMap;
+use kq_base::types::ErrorCode;
+use kq_config::{excerpt, group_config};
+use kq_meta::controller::mirror::entries::decide_mirrored_entries;
+use kq_meta::mirror::entries::{EntryKey, EntryKind, Listing, entry_of};
+use kq_meta::{ResourceType, SecurityChange};
+use kq_security::acl::{Acl, Operation, PatternType, Permission, ResourceKind};
+use kq_security::quota_config::{QuotaEntity, QuotaKind};
 use std::collections::BTreeSet;
 
 /// The number of groups whose settings one request reads.
@@ -41,13 +41,13 @@ pub(super) struct EntryRound {
 }
 
 impl EntryRound {
-    pub fn new(source: &Source) -> EntryRound {
+    pub(crate) fn new(source: &Source) -> EntryRound {
         let kinds = EntryKind::ALL.into_iter().rev().filter(|kind| kind.is_copied(&source.settings)).collect();
         let (groups, group_settings, problems, warnings) = Default::default();
         EntryRound { kinds, groups, group_settings, problems, warnings, is_complete: true }
     }
 
-    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan) -> Polled<()> {
+    pub(crate) fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan) -> Polled<()> {
         while let Some(&kind) = self.kinds.last() {
             let not_copied = |why: String| format!("{} are not copied: {why}", kind.plural());
             let answer = match self.read(cx, source, plan, kind)? {
@@ -223,9 +223,11 @@ fn read_group_settings(
             listing.unread.insert(group);
             continue;
         };
-        for entry in result.configs.iter().filter(|entry| entry.config_source == config::Source::DynamicGroup as i8) {
+        for entry in result.configs.iter().filter(|entry| entry.config_source == kq_config::Source::DynamicGroup as i8)
+        {
             let is_known = group_config::find(&entry.name).is_some();
-            if let Some(value) = entry.value.as_deref().filter(|value| is_known && config::check_length(value).is_ok())
+            if let Some(value) =
+                entry.value.as_deref().filter(|value| is_known && kq_config::check_length(value).is_ok())
             {
                 listing.entries.insert(EntryKey::of_group(&group, &entry.name), value.to_owned());
             } else {

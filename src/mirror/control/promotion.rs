@@ -5,14 +5,14 @@ use super::ends::{ByPartition, Ends, EndsReader};
 use super::reports::{Reports, indexes};
 use super::topics::{TopicSync, is_wanted};
 use super::{decide, log};
-use crate::collections::CollectMap;
-use crate::event::Level;
-use crate::meta::controller::mirror::sync::{decide_mirror_rows, decide_promotion_refused};
-use crate::meta::mirror::{MirroredTopic, Promotion, State};
 use crate::mirror::Cx;
 use crate::mirror::source::{Purpose, Source};
 use crate::mirror::task::Plan;
-use crate::types::{Millis, Offset, Partition};
+use kq_base::collections::CollectMap;
+use kq_base::event::Level;
+use kq_base::types::{Millis, Offset, Partition};
+use kq_meta::controller::mirror::sync::{decide_mirror_rows, decide_promotion_refused};
+use kq_meta::mirror::{MirroredTopic, Promotion, State};
 use std::collections::BTreeMap;
 
 /// The interval at which a promotion reads the source's ends, and at which they are read after it.
@@ -54,16 +54,16 @@ pub(super) struct Promoter {
 }
 
 impl Promoter {
-    pub fn restart(&mut self) {
+    pub(crate) fn restart(&mut self) {
         self.reader = None;
     }
 
     /// What a promotion waits for.
-    pub fn step(&self) -> Option<String> {
+    pub(crate) fn step(&self) -> Option<String> {
         self.attempt.as_ref().map(|attempt| attempt.error.clone().unwrap_or_else(|| attempt.waiting.0.clone()))
     }
 
-    pub fn poll(
+    pub(crate) fn poll(
         &mut self,
         cx: &mut Cx<'_, '_>,
         source: &mut Source,
@@ -213,7 +213,7 @@ fn check_source(
         Some(topic) => Err(format!(
             "the source has the topic {}, which was not mirrored when the promotion began \
              (hint: see `kq mirror status`, and try again or name the topics to promote)",
-            crate::config::excerpt(&topic.name)
+            kq_config::excerpt(&topic.name)
         )),
     }
 }

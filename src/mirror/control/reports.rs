@@ -1,15 +1,16 @@
 //! The latest reports of the brokers for one mirror.
 
-use crate::api::report_mirrors::NeededLimit;
-use crate::api::report_mirrors::{MirrorProgress, MirrorReport, OffsetsPartition, PartitionReport, TopicProgress};
+use crate::api::report_mirrors::{
+    MirrorProgress, MirrorReport, NeededLimit, OffsetsPartition, PartitionReport, TopicProgress,
+};
 use crate::broker::NodeState;
-use crate::collections::{CollectMap, SmallMap};
-use crate::group::OFFSETS_TOPIC;
-use crate::meta::Image;
-use crate::meta::mirror::{MirroredTopic, State};
 use crate::mirror::task::Plan;
-use crate::types::{Epoch, Millis, NodeId, Offset, Partition, TopicId};
-use crate::wire::Str;
+use kq_base::collections::{CollectMap, SmallMap};
+use kq_base::types::{Epoch, Millis, NodeId, Offset, Partition, TopicId};
+use kq_base::wire::Str;
+use kq_group::OFFSETS_TOPIC;
+use kq_meta::Image;
+use kq_meta::mirror::{MirroredTopic, State};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A broker's report counts for this long.
@@ -49,7 +50,7 @@ pub(super) struct Reports {
 }
 
 impl Reports {
-    pub fn on_report(
+    pub(crate) fn on_report(
         &mut self,
         state: &NodeState,
         broker: NodeId,
@@ -108,7 +109,7 @@ impl Reports {
     }
 
     /// The answer to a report.
-    pub fn progress(&self, state: &NodeState, plan: &Plan) -> MirrorProgress<'static> {
+    pub(crate) fn progress(&self, state: &NodeState, plan: &Plan) -> MirrorProgress<'static> {
         let of_topic = |topic: &MirroredTopic| {
             let high_watermark = |index| self.last(topic.id, index).map_or(-1, |entry| entry.report.high_watermark);
             TopicProgress {
@@ -123,27 +124,32 @@ impl Reports {
         }
     }
 
-    pub fn fresh_brokers(&self, now: Millis) -> impl Iterator<Item = &BrokerEntry> {
+    pub(crate) fn fresh_brokers(&self, now: Millis) -> impl Iterator<Item = &BrokerEntry> {
         self.brokers.values().filter(move |broker| now - broker.at < FRESH_MS)
     }
 
-    pub fn group_problems(&self, now: Millis) -> impl Iterator<Item = String> {
+    pub(crate) fn group_problems(&self, now: Millis) -> impl Iterator<Item = String> {
         self.fresh_brokers(now).filter_map(|broker| broker.group_problem.clone())
     }
 
     /// The `retention.bytes` that a topic needs, if it has less.
-    pub fn needed_limit(&self, now: Millis, topic: TopicId) -> Option<i64> {
+    pub(crate) fn needed_limit(&self, now: Millis, topic: TopicId) -> Option<i64> {
         self.fresh_brokers(now).filter_map(|broker| broker.needed_limits.get(&topic).copied()).max()
     }
 
     /// The last report of a partition, by any leader.
-    pub fn last(&self, topic: TopicId, index: Partition) -> Option<&PartitionEntry> {
+    pub(crate) fn last(&self, topic: TopicId, index: Partition) -> Option<&PartitionEntry> {
         self.partitions.get(&(topic, index))
     }
 
     /// The report of a partition's present leader, made in the topic's present state. A later leader learns of that
     /// state before it learns of its election.
-    pub fn current(&self, image: &Image, topic: &MirroredTopic, index: Partition) -> Option<&PartitionReport<'static>> {
+    pub(crate) fn current(
+        &self,
+        image: &Image,
+        topic: &MirroredTopic,
+        index: Partition,
+    ) -> Option<&PartitionReport<'static>> {
         let entry = self.last(topic.id, index)?;
         let known = image.partition(topic.id, index)?;
         let is_current = (entry.report.leader_epoch, entry.state, entry.attempt)
@@ -152,7 +158,7 @@ impl Reports {
     }
 
     /// Whether a partition has what its source had at the previous report. A busy one never has everything.
-    pub fn has_caught_up(&self, image: &Image, topic: &MirroredTopic, index: Partition) -> bool {
+    pub(crate) fn has_caught_up(&self, image: &Image, topic: &MirroredTopic, index: Partition) -> bool {
         let earlier_end = self.last(topic.id, index).and_then(|entry| entry.earlier_source_end);
         self.current(image, topic, index).is_some_and(|report| {
             report.is_verified && report.high_watermark >= earlier_end.unwrap_or(report.source_end_offset)
@@ -160,12 +166,12 @@ impl Reports {
     }
 
     /// Whether every group coordinator has completed the last sync for a promotion.
-    pub fn has_synced_groups(&self, image: &Image, promotion: i32) -> bool {
+    pub(crate) fn has_synced_groups(&self, image: &Image, promotion: i32) -> bool {
         let reports = self.brokers.values().filter(|broker| broker.promotion == promotion);
         image.topic(OFFSETS_TOPIC).is_some() && covers_all_groups(image, reports.flat_map(|broker| &broker.synced))
     }
 
-    pub fn has_clamped_groups(&self, image: &Image, topic: &MirroredTopic) -> bool {
+    pub(crate) fn has_clamped_groups(&self, image: &Image, topic: &MirroredTopic) -> bool {
         let key = (topic.id, topic.state == State::Truncating);
         let clamped = self.brokers.values().filter_map(|broker| broker.clamped.get(&key)).flatten();
         covers_all_groups(image, clamped)

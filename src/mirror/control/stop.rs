@@ -2,13 +2,13 @@
 
 use super::reports::{Reports, indexes};
 use super::{decide, log};
-use crate::event::Level;
-use crate::meta::Image;
-use crate::meta::controller::mirror::sync::decide_mirror_rows;
-use crate::meta::mirror::{MirroredTopic, State};
 use crate::mirror::Cx;
 use crate::mirror::task::Plan;
-use crate::types::Partition;
+use kq_base::event::Level;
+use kq_base::types::Partition;
+use kq_meta::Image;
+use kq_meta::controller::mirror::sync::decide_mirror_rows;
+use kq_meta::mirror::{MirroredTopic, State};
 
 /// Maximum number of failures that one decision records.
 const FAILURES_MAX: usize = 1_000;

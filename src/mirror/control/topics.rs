@@ -5,17 +5,16 @@ use super::uncopied::EXCLUDE_HINT;
 use super::{decide, log};
 use crate::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use crate::client::{Cluster, Topic};
-use crate::collections::CollectMap;
-use crate::config::excerpt;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::meta::ResourceType;
-use crate::meta::controller::mirror::sync::{SourceTopic, decide_mirror_rows, decide_mirrored_topic};
-use crate::meta::mirror::{MirroredTopic, State};
 use crate::mirror::source::{Purpose, Reply, Source};
 use crate::mirror::task::Plan;
 use crate::mirror::{Cx, copied_settings, is_internal_topic};
-use crate::types::{Millis, TopicId};
+use kq_base::collections::CollectMap;
+use kq_base::event::Level;
+use kq_base::types::{ErrorCode, Millis, TopicId};
+use kq_config::excerpt;
+use kq_meta::ResourceType;
+use kq_meta::controller::mirror::sync::{SourceTopic, decide_mirror_rows, decide_mirrored_topic};
+use kq_meta::mirror::{MirroredTopic, State};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of topics whose settings one request reads. A round rereads that many known topics, in turn.
@@ -64,28 +63,28 @@ pub(super) struct TopicSync {
 }
 
 impl TopicSync {
-    pub fn restart(&mut self) {
+    pub(crate) fn restart(&mut self) {
         self.round = None;
         self.next_at = Millis::MIN;
     }
 
     /// Makes the next rounds read the settings of every topic, until one has succeeded.
-    pub fn read_everything(&mut self) {
+    pub(crate) fn read_everything(&mut self) {
         self.wants_everything = true;
         self.next_at = Millis::MIN;
     }
 
-    pub fn has_read_everything_since(&self, at: Millis) -> bool {
+    pub(crate) fn has_read_everything_since(&self, at: Millis) -> bool {
         self.complete_at.is_some_and(|began| began >= at)
     }
 
-    pub fn problems(&self, plan: &Plan) -> impl Iterator<Item = String> {
+    pub(crate) fn problems(&self, plan: &Plan) -> impl Iterator<Item = String> {
         let of_topics = self.topic_problems.iter().map(|(name, why)| format!("topic {}: {why}", excerpt(name)));
         let is_running = plan.mirror.state == State::Mirroring || (self.is_merging && plan.mirror.is_merging());
         self.problem.iter().cloned().chain(of_topics).filter(move |_| is_running)
     }
 
-    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan) {
+    pub(crate) fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan) {
         if self.is_merging != plan.mirror.is_merging() {
             source.close(cx, |purpose| purpose == Purpose::Topics);
             let is_merging = plan.mirror.is_merging();

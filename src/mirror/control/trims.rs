@@ -3,15 +3,15 @@
 
 use super::reports::{Reports, indexes};
 use super::{decide, log};
-use crate::collections::CollectMap;
-use crate::event::Level;
-use crate::meta::controller::mirror::sync::decide_mirror_rows;
 use crate::mirror::Cx;
 use crate::mirror::groups::read::Reader;
 use crate::mirror::partition::deleted_before_copy;
 use crate::mirror::source::{Purpose, Source};
 use crate::mirror::task::Plan;
-use crate::types::{Millis, Offset, Partition, TopicId};
+use kq_base::collections::CollectMap;
+use kq_base::event::Level;
+use kq_base::types::{Millis, Offset, Partition, TopicId};
+use kq_meta::controller::mirror::sync::decide_mirror_rows;
 use std::collections::BTreeMap;
 
 /// A partition fails once a group has been behind its gap for this long. A transaction's offsets appear a little after
@@ -49,7 +49,7 @@ pub(super) struct Trims {
 }
 
 impl Trims {
-    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan, reports: &Reports) {
+    pub(crate) fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan, reports: &Reports) {
         let interval_ms = source.settings.sync_interval_ms;
         if self.round.is_none() && !plan.routine.is_empty() && cx.is_due(self.looked_at + interval_ms) {
             let trims = open_trims(cx, plan, reports, source.settings.follows_log_start);

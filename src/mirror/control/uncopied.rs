@@ -1,8 +1,8 @@
 //! Reports the topics that a running mirror does not copy, although they have not failed.
 
 use super::Control;
-use crate::meta::mirror::{MirroredTopic, State, is_recreated};
 use crate::mirror::task::Plan;
+use kq_meta::mirror::{MirroredTopic, State, is_recreated};
 
 /// These topics may be in use in both clusters, so the hint must not suggest a deletion.
 pub(super) const EXCLUDE_HINT: &str = "hint: if that is intended, exclude it with `kq mirror update --exclude-topics`";
@@ -29,7 +29,7 @@ impl Control {
         Some(format!("{reason} ({EXCLUDE_HINT})"))
     }
 
-    pub fn stopped_topic_problem_count(&self, plan: &Plan) -> usize {
+    pub(crate) fn stopped_topic_problem_count(&self, plan: &Plan) -> usize {
         plan.topics.iter().filter_map(|(name, topic)| self.stopped_topic_problem(plan, name, topic)).count()
     }
 

@@ -2,15 +2,14 @@
 
 use super::Copier;
 use crate::client::Cluster;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::log_message::LogMessage;
 use crate::mirror::Cx;
 use crate::mirror::offsets::{Bound, OffsetsCall};
 use crate::mirror::partition::Copy;
 use crate::mirror::source::{Purpose, Source};
 use crate::mirror::task::Plan;
-use crate::types::{Epoch, Millis, NodeId, TopicId};
+use kq_base::event::Level;
+use kq_base::monitoring::log_message::LogMessage;
+use kq_base::types::{Epoch, ErrorCode, Millis, NodeId, TopicId};
 use std::collections::BTreeSet;
 
 /// The pause between two Metadata requests, and after one that has failed.
@@ -29,12 +28,12 @@ pub(super) struct Lookup {
 }
 
 impl Lookup {
-    pub fn want_leaders(&mut self, at: Millis) {
+    pub(crate) fn want_leaders(&mut self, at: Millis) {
         self.leaders_at = Some(self.leaders_at.map_or(at, |earlier| earlier.min(at)));
     }
 
     /// Schedules what a partition needs before its next fetch.
-    pub fn want_for(&mut self, copy: &Copy) {
+    pub(crate) fn want_for(&mut self, copy: &Copy) {
         self.wants_starts |= copy.needs_start;
         if copy.source_leader.is_none() {
             self.want_leaders(copy.retry_at);

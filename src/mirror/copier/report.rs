@@ -1,16 +1,15 @@
 //! A copier's progress, for the controller and for metrics.
 
 use super::Copier;
-use crate::api::report_mirrors::NeededLimit;
-use crate::api::report_mirrors::{PartitionReport, TopicReport};
+use crate::api::report_mirrors::{NeededLimit, PartitionReport, TopicReport};
 use crate::broker::{NodeState, Replicas};
-use crate::meta::mirror::State;
-use crate::metrics::{self, Metric};
 use crate::mirror::partition::{Copy, SILENCE_MS_MAX};
 use crate::mirror::size_limit::needed_bytes;
 use crate::mirror::task::Plan;
-use crate::planted::Flaw;
-use crate::types::Millis;
+use kq_base::monitoring::metrics::{self, Metric};
+use kq_base::simulation::Flaw;
+use kq_base::types::Millis;
+use kq_meta::mirror::State;
 use std::collections::BTreeMap;
 
 /// The shortest time over which the byte rate is measured.
@@ -18,7 +17,7 @@ const RATE_WINDOW_MS: Millis = 900;
 
 impl Copier {
     /// The bytes copied per second, lately.
-    pub fn measure_rate(&mut self, now: Millis) -> i64 {
+    pub(crate) fn measure_rate(&mut self, now: Millis) -> i64 {
         let (at, bytes, _) = self.measured;
         if now - at >= RATE_WINDOW_MS {
             self.measured = (now, self.bytes, (self.bytes - bytes) as i64 * 1000 / (now - at));
@@ -26,7 +25,7 @@ impl Copier {
         self.measured.2
     }
 
-    pub fn report(&self, state: &NodeState, replicas: &Replicas, plan: &Plan) -> Vec<TopicReport<'static>> {
+    pub(crate) fn report(&self, state: &NodeState, replicas: &Replicas, plan: &Plan) -> Vec<TopicReport<'static>> {
         let mut topics: BTreeMap<&str, TopicReport<'static>> = BTreeMap::new();
         for (log, copy) in &self.copies {
             let (Some(topic), Ok(leader)) = (plan.topics.get(&*copy.topic), replicas.leader_at(*log, -1)) else {
@@ -101,7 +100,7 @@ impl Copier {
         copy.source_leader.and_then(|(node, _)| self.fetchers.get(&node)).is_some_and(|fetcher| fetcher.is_throttled)
     }
 
-    pub fn needed_limits(&self, state: &NodeState, replicas: &Replicas, plan: &Plan) -> Vec<NeededLimit> {
+    pub(crate) fn needed_limits(&self, state: &NodeState, replicas: &Replicas, plan: &Plan) -> Vec<NeededLimit> {
         let mut limits = BTreeMap::new();
         for (log, copy) in &self.copies {
             if let Some((topic, bytes)) = plan.topics.get(&*copy.topic).zip(needed_bytes(state, replicas, *log, copy)) {
@@ -112,7 +111,7 @@ impl Copier {
         limits.into_iter().map(|(topic_id, retention_bytes)| NeededLimit { topic_id, retention_bytes }).collect()
     }
 
-    pub fn collect_metrics(
+    pub(crate) fn collect_metrics(
         &self,
         state: &NodeState,
         replicas: &Replicas,

@@ -5,8 +5,8 @@ use super::survey::{MirroredTopic, Site};
 use super::{Clusters, Error};
 use crate::client::Topic;
 use crate::mirror::partition::is_same_batch;
-use crate::record::{BatchHeader, batch};
-use crate::types::{Offset, Partition};
+use kq_base::record::{BatchHeader, batch};
+use kq_base::types::{Offset, Partition};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Divergence {
@@ -38,7 +38,7 @@ impl Divergence {
 }
 
 /// A topic in both clusters.
-pub(super) struct Logs<'s> {
+pub(crate) struct Logs<'s> {
     pub active: &'s Site,
     passive: &'s Site,
     active_topic: &'s Topic,
@@ -49,19 +49,24 @@ pub(super) struct Logs<'s> {
 }
 
 impl<'s> Logs<'s> {
-    pub fn read(clusters: &mut impl Clusters, active: &'s Site, passive: &'s Site, topic: &str) -> Result<Self, Error> {
+    pub(crate) fn read(
+        clusters: &mut impl Clusters,
+        active: &'s Site,
+        passive: &'s Site,
+        topic: &str,
+    ) -> Result<Self, Error> {
         let active_topic = active.topic(topic)?;
         let passive_topic = passive.topic(topic)?;
         let is_compacted = is_compacted(clusters, passive.side, topic)? || is_compacted(clusters, active.side, topic)?;
         Ok(Logs { active, passive, active_topic, passive_topic, is_compacted, is_rolled_back: false })
     }
 
-    pub fn partitions(&self) -> std::ops::Range<Partition> {
+    pub(crate) fn partitions(&self) -> std::ops::Range<Partition> {
         0..self.passive_topic.partitions.len() as Partition
     }
 
     /// The partition on the cluster that has the latest records, and on the one that is truncated.
-    pub fn pair(&self, index: Partition) -> (Log<'s>, Log<'s>) {
+    pub(crate) fn pair(&self, index: Partition) -> (Log<'s>, Log<'s>) {
         (
             Log { side: self.active.side, topic: self.active_topic, index },
             Log { side: self.passive.side, topic: self.passive_topic, index },
@@ -69,7 +74,7 @@ impl<'s> Logs<'s> {
     }
 
     /// Whether the log that is truncated has a transactional batch. One without is read whole.
-    pub fn has_transactions(&self, clusters: &mut impl Clusters) -> Result<bool, Error> {
+    pub(crate) fn has_transactions(&self, clusters: &mut impl Clusters) -> Result<bool, Error> {
         for (_, log) in self.partitions().map(|index| self.pair(index)) {
             let mut offsets = log.offsets(clusters)?;
             while !offsets.is_empty() {
@@ -86,7 +91,7 @@ impl<'s> Logs<'s> {
         Ok(false)
     }
 
-    pub fn divergence(&self, clusters: &mut impl Clusters, partition: Partition) -> Result<Divergence, Error> {
+    pub(crate) fn divergence(&self, clusters: &mut impl Clusters, partition: Partition) -> Result<Divergence, Error> {
         let (active, passive) = self.pair(partition);
         let topic = self.passive_topic.name.clone();
         let recorded = |row: Option<&MirroredTopic>, state: &str| {

@@ -24,7 +24,7 @@ mod survey;
 
 pub use divergence::Divergence;
 pub use rights::{lacks_right, retain_copied_groups};
-pub use save::{ORIGIN_OFFSET_HEADER, saved_topic};
+pub use save::saved_topic;
 pub use settings::ReplacedSetting;
 
 use crate::api::Api;
@@ -32,12 +32,11 @@ use crate::api::alter_mirror::{AlterMirrorRequest, MirrorAction, MirrorSetting, 
 use crate::api::manage_switch::{ABORT, END, LIFT_FENCE, PROMOTE};
 use crate::api::produce::{Produce, ProduceRequest};
 use crate::client::Response;
-use crate::collections::CollectMap;
-use crate::config::key::declared;
-use crate::config::mirror::{MirrorSettings, SELECTION};
-use crate::error::ErrorCode;
-use crate::types::{Millis, NodeId, Offset, Partition};
 use divergence::Logs;
+use kq_base::collections::CollectMap;
+use kq_base::types::{ErrorCode, Millis, NodeId, Offset, Partition};
+use kq_config::declared;
+use kq_config::mirror::{MirrorSettings, SELECTION};
 use std::collections::{BTreeMap, BTreeSet};
 use survey::{Phase, Site, Survey};
 
@@ -488,7 +487,7 @@ fn fencing(clusters: &mut impl Clusters, site: &Site) -> Result<String, Error> {
 }
 
 fn awaiting(transactional_id: &str, site: &Site) -> String {
-    let id = crate::config::excerpt(transactional_id);
+    let id = kq_config::excerpt(transactional_id);
     let side = site.side.name();
     format!("waiting for a transaction on the {side} (of {id}; `kq txn abort` ends it)")
 }

@@ -12,13 +12,12 @@ use crate::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsReq
 use crate::api::list_transactions::{ListTransactions, ListTransactionsRequest};
 use crate::api::produce::{CONDITIONAL_ACKS, PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use crate::client::Topic;
-use crate::config::key::declared;
-use crate::error::ErrorCode;
-use crate::meta::ResourceType;
-use crate::record::aborted::AbortedBatches;
-use crate::record::{BatchHeader, Builder, RecordError, batch};
-use crate::types::{Epoch, Millis, NodeId, Offset, Partition, ProducerId};
-use crate::wire::Records;
+use kq_base::record::aborted::AbortedBatches;
+use kq_base::record::{BatchHeader, Builder, RecordError, batch};
+use kq_base::types::{Epoch, ErrorCode, Millis, NodeId, Offset, Partition, ProducerId};
+use kq_base::wire::Records;
+use kq_config::declared;
+use kq_meta::ResourceType;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -29,20 +28,20 @@ const FETCH_WAIT_MS: i32 = 500;
 
 /// One partition in one cluster.
 #[derive(Clone, Copy)]
-pub(super) struct Log<'t> {
+pub(crate) struct Log<'t> {
     pub side: Side,
     pub topic: &'t Topic,
     pub index: Partition,
 }
 
 /// A part of a log that has at least one batch.
-pub(super) struct Fetched {
+pub(crate) struct Fetched {
     pub batches: Vec<u8>,
     pub aborted: Vec<(Offset, ProducerId)>,
 }
 
 impl Log<'_> {
-    pub fn leader(self) -> Result<(NodeId, Epoch), Error> {
+    pub(crate) fn leader(self) -> Result<(NodeId, Epoch), Error> {
         let partition = self.topic.partitions.iter().find(|partition| partition.index == self.index);
         partition
             .and_then(|partition| Some((partition.leader?, partition.leader_epoch)))
@@ -50,7 +49,7 @@ impl Log<'_> {
     }
 
     /// From the log start offset to the high watermark.
-    pub fn offsets(self, clusters: &mut impl Clusters) -> Result<Range<Offset>, Error> {
+    pub(crate) fn offsets(self, clusters: &mut impl Clusters) -> Result<Range<Offset>, Error> {
         let (leader, current_leader_epoch) = self.leader()?;
         let mut offset = |timestamp| {
             let partitions = vec![ListOffsetsPartition {
@@ -72,7 +71,7 @@ impl Log<'_> {
         Ok(offset(-2)?..offset(-1)?)
     }
 
-    pub fn fetch(
+    pub(crate) fn fetch(
         self,
         clusters: &mut impl Clusters,
         fetch_offset: Offset,
@@ -120,13 +119,13 @@ impl Log<'_> {
     }
 
     /// The header of the batch that has `offset`, or of the next one.
-    pub fn header_at(self, clusters: &mut impl Clusters, offset: Offset) -> Result<BatchHeader, Error> {
+    pub(crate) fn header_at(self, clusters: &mut impl Clusters, offset: Offset) -> Result<BatchHeader, Error> {
         BatchHeader::peek(&self.fetch(clusters, offset, 1, false)?.batches)
             .map_err(|error| self.damaged(offset, &error))
     }
 
     /// Visits the markers and the committed batches that have offsets in a range.
-    pub fn scan<C: Clusters>(
+    pub(crate) fn scan<C: Clusters>(
         self,
         clusters: &mut C,
         offsets: Range<Offset>,
@@ -154,7 +153,12 @@ impl Log<'_> {
     }
 
     /// With `at`, the batch is appended only if the log still ends there.
-    pub fn produce(self, clusters: &mut impl Clusters, mut batch: Builder, at: Option<Offset>) -> Result<(), Error> {
+    pub(crate) fn produce(
+        self,
+        clusters: &mut impl Clusters,
+        mut batch: Builder,
+        at: Option<Offset>,
+    ) -> Result<(), Error> {
         batch.set_position(at.unwrap_or(0), -1);
         let partition_data =
             vec![PartitionProduceData { index: self.index, records: Some(Records::Bytes(batch.finish().into())) }];
@@ -174,7 +178,7 @@ impl Log<'_> {
         self.check(result.error_code, "write to", result.error_message.as_deref())
     }
 
-    pub fn damaged(self, offset: Offset, error: &RecordError) -> Error {
+    pub(crate) fn damaged(self, offset: Offset, error: &RecordError) -> Error {
         self.retry(&format!("has an unreadable batch at offset {offset}: {error}"))
     }
 

@@ -5,9 +5,9 @@ use super::survey::{Site, Survey};
 use super::{Clusters, Divergence, Error, Side};
 use crate::api::create_topics::{CreatableTopic, CreateTopics, CreateTopicsRequest};
 use crate::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use crate::config::mirror::MirrorSettings;
-use crate::error::ErrorCode;
-use crate::security::acl::Operation::{self, Alter, Describe, DescribeConfigs, Read, Write};
+use kq_base::types::ErrorCode;
+use kq_config::mirror::MirrorSettings;
+use kq_security::acl::Operation::{self, Alter, Describe, DescribeConfigs, Read, Write};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The first topic of a response with authorized operations that lacks one of `needed`, and that operation.

@@ -6,16 +6,16 @@ use super::survey::metadata;
 use super::{Clusters, Entry, Error};
 use crate::api::create_topics::{CreatableTopic, CreatableTopicConfig};
 use crate::client::{FRAME_BYTES_MAX, Topic};
-use crate::collections::CollectMap;
-use crate::config::key::declared;
-use crate::meta::TOPIC_NAME_BYTES_MAX;
-use crate::record::{BatchHeader, Builder, Codec, Record, decode};
-use crate::security::authorizer::SAVED_TOPIC_SUFFIX as SUFFIX;
-use crate::types::{Offset, ProducerId, next_epoch_range};
+use kq_base::collections::CollectMap;
+use kq_base::record::{BatchHeader, Builder, Codec, Record, decode};
+use kq_base::types::{Offset, ProducerId, next_epoch_range};
+use kq_config::declared;
+use kq_meta::TOPIC_NAME_BYTES_MAX;
+use kq_security::authorizer::SAVED_TOPIC_SUFFIX as SUFFIX;
 use std::collections::BTreeMap;
 
 /// The offset that a saved record had.
-pub const ORIGIN_OFFSET_HEADER: &[u8] = b"kq.origin.offset";
+pub(crate) const ORIGIN_OFFSET_HEADER: &[u8] = b"kq.origin.offset";
 /// Identifies the truncation that a record was saved from, because offsets are used again afterwards.
 const ORIGIN_HEADER: &[u8] = b"kq.origin";
 /// A batch is sent once its records have this size.
@@ -36,7 +36,7 @@ pub fn saved_topic(topic: &str) -> String {
     if topic.len() + SUFFIX.len() <= TOPIC_NAME_BYTES_MAX {
         return format!("{topic}{SUFFIX}");
     }
-    let tail = format!("-{:08x}{SUFFIX}", crate::record::crc::crc32c(topic.as_bytes()));
+    let tail = format!("-{:08x}{SUFFIX}", kq_base::record::crc::crc32c(topic.as_bytes()));
     topic.chars().take(TOPIC_NAME_BYTES_MAX - tail.len()).chain(tail.chars()).collect()
 }
 
@@ -215,6 +215,6 @@ mod tests {
     fn long_names_get_valid_and_distinct_topics() {
         assert_eq!(saved_topic("orders"), "orders.unreplicated");
         let [first, second] = ["a", "b"].map(|last| saved_topic(&("t".repeat(248) + last)));
-        assert!(first != second && is_saved_topic(&first) && crate::meta::check_topic_name(&first).is_ok());
+        assert!(first != second && is_saved_topic(&first) && kq_meta::check_topic_name(&first).is_ok());
     }
 }

@@ -5,11 +5,11 @@
 use super::survey::Site;
 use super::{Clusters, Error, Side, check};
 use crate::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
-use crate::config::guard_rails::keeps_fewer;
-use crate::config::key::declared;
-use crate::config::setting::list;
-use crate::meta::ResourceType;
 use crate::mirror::{CopiedSettings, copied_settings};
+use kq_config::declared;
+use kq_config::guard_rails::keeps_fewer;
+use kq_config::setting::list;
+use kq_meta::ResourceType;
 use std::collections::BTreeSet;
 
 #[derive(Clone, Debug, PartialEq, Eq)]

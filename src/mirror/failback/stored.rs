@@ -4,13 +4,12 @@
 use super::survey::{Phase, Site, Survey};
 use super::{Clusters, Error, Failback, Plan, Side, check};
 use crate::api::manage_switch::{BEGIN, DESCRIBE, ManageSwitch, ManageSwitchRequest, RECORD_CUTOVERS, SourceCutover};
-use crate::collections::CollectMap;
-use crate::error::ErrorCode;
-use crate::types::{Millis, TopicId};
-use crate::wire::Str;
+use kq_base::collections::CollectMap;
+use kq_base::types::{ErrorCode, Millis, TopicId};
+use kq_base::wire::Str;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) struct StoredPlan {
+pub(crate) struct StoredPlan {
     epoch: i64,
     pub command: Option<String>,
     is_primary: bool,
@@ -28,7 +27,7 @@ pub(super) struct StoredPlan {
 
 impl StoredPlan {
     /// `None` if the cluster stores no plans.
-    pub fn read(clusters: &mut impl Clusters, side: Side, name: &str) -> Result<Option<StoredPlan>, Error> {
+    pub(crate) fn read(clusters: &mut impl Clusters, side: Side, name: &str) -> Result<Option<StoredPlan>, Error> {
         if !clusters.serves::<ManageSwitch>(side)? {
             return Ok(None);
         }

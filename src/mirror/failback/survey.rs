@@ -5,18 +5,18 @@ use super::{Clusters, Error, Options, Side, check};
 use crate::api::describe_mirrors::{DescribeMirrors, DescribeMirrorsRequest, DescribedMirror};
 use crate::api::metadata::{Metadata, MetadataRequest};
 use crate::client::{Cluster, Topic};
-use crate::collections::CollectMap;
-use crate::config::excerpt;
-use crate::config::mirror::{MirrorSettings, NameFilter};
 use crate::mirror::is_internal_topic;
-use crate::types::{Millis, Offset, Partition};
+use kq_base::collections::CollectMap;
+use kq_base::types::{Millis, Offset, Partition};
+use kq_config::excerpt;
+use kq_config::mirror::{MirrorSettings, NameFilter};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Writes are stopped only when every partition is at most this far behind, and has had a response this recently.
 const SWITCH_LAG_MS_MAX: Millis = 5_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Phase {
+pub(crate) enum Phase {
     Absent,
     /// The mirror or one of its topics is fenced, or is being truncated.
     Reversing,
@@ -27,7 +27,7 @@ pub(super) enum Phase {
     Reversed,
 }
 
-pub(super) struct MirroredTopic {
+pub(crate) struct MirroredTopic {
     pub state: String,
     /// The settings that do not follow the source.
     pub own_settings: Vec<String>,
@@ -41,7 +41,7 @@ pub(super) struct MirroredTopic {
 }
 
 /// One of the two clusters.
-pub(super) struct Site {
+pub(crate) struct Site {
     pub side: Side,
     pub cluster: Cluster,
     pub phase: Phase,
@@ -65,7 +65,7 @@ impl Site {
         let mut response = answer.read()?;
         check(response.error_code, side, "describe the mirror", response.error_message.as_deref())?;
         let mirror = response.mirrors.pop().unwrap_or_default();
-        let text = |text: &Option<crate::wire::Str<'_>>| text.as_deref().map(str::to_owned);
+        let text = |text: &Option<kq_base::wire::Str<'_>>| text.as_deref().map(str::to_owned);
         Ok(Site {
             side,
             cluster,
@@ -86,11 +86,11 @@ impl Site {
         })
     }
 
-    pub fn topics_in<'s>(&'s self, states: &'s [&str]) -> impl Iterator<Item = &'s str> {
+    pub(crate) fn topics_in<'s>(&'s self, states: &'s [&str]) -> impl Iterator<Item = &'s str> {
         self.topics.iter().filter(|(_, topic)| states.contains(&topic.state.as_str())).map(|(name, _)| name.as_str())
     }
 
-    pub fn topic(&self, name: &str) -> Result<&Topic, Error> {
+    pub(crate) fn topic(&self, name: &str) -> Result<&Topic, Error> {
         let missing = || {
             format!(
                 "the {} has no topic {name} (hint: if it was deleted, `kq mirror failover -t {name}` on the {} keeps that copy)",
@@ -106,20 +106,20 @@ impl Site {
     }
 
     /// The command that continues a move that has not ended.
-    pub fn unfinished(&self) -> Option<&str> {
+    pub(crate) fn unfinished(&self) -> Option<&str> {
         self.plan.as_ref()?.command.as_deref()
     }
 
-    pub fn is_partial(&self, topic: &str) -> bool {
+    pub(crate) fn is_partial(&self, topic: &str) -> bool {
         self.plan.as_ref().is_some_and(|plan| plan.partial_topics.contains(topic))
     }
 
-    pub fn is_source_rebuilt(&self) -> bool {
+    pub(crate) fn is_source_rebuilt(&self) -> bool {
         self.plan.as_ref().is_some_and(|plan| plan.is_source_rebuilt)
     }
 
     /// Whether the mirror has reached its source.
-    pub fn is_connected(&self) -> bool {
+    pub(crate) fn is_connected(&self) -> bool {
         self.source_cluster.is_some()
     }
 
@@ -135,13 +135,13 @@ impl Site {
     }
 
     /// What holds the mirror up, as the end of a sentence.
-    pub fn delay(&self) -> String {
+    pub(crate) fn delay(&self) -> String {
         let of_topics = || self.topics.values().find_map(|topic| topic.delay.as_ref());
         self.problems.first().or_else(of_topics).map(|why| format!(" ({why})")).unwrap_or_default()
     }
 
     /// Describes what has to be copied before writes may stop. `lacking` is a topic that has no copy yet.
-    pub fn backlog(&self, lacking: Option<&str>) -> Result<Option<String>, Error> {
+    pub(crate) fn backlog(&self, lacking: Option<&str>) -> Result<Option<String>, Error> {
         let side = self.side.name();
         if let Some(failure) = self.topics.values().find_map(|topic| topic.failure.as_ref()) {
             let hint = format!("do that on the {side} only, with -b, and repeat this command");
@@ -174,7 +174,7 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    pub fn take(clusters: &mut impl Clusters, options: &Options) -> Result<Survey, Error> {
+    pub(crate) fn take(clusters: &mut impl Clusters, options: &Options) -> Result<Survey, Error> {
         let name = &options.name;
         let mut standby = Site::read(clusters, Side::Standby, name)?;
         let mut primary = Site::read(clusters, Side::Primary, name)?;
@@ -220,17 +220,17 @@ impl Survey {
         Ok(Survey { primary, standby, selection, own })
     }
 
-    pub fn has_plans(&self) -> bool {
+    pub(crate) fn has_plans(&self) -> bool {
         self.primary.plan.is_some() && self.standby.plan.is_some()
     }
 
     /// The standby's own topics, which no step changes in either cluster.
-    pub fn standby_topics(&self) -> &BTreeSet<String> {
+    pub(crate) fn standby_topics(&self) -> &BTreeSet<String> {
         &self.own
     }
 
     /// The cluster that has the latest records, and the one that follows it or is about to.
-    pub fn roles(&self, goal: Side) -> Result<(&Site, &Site), Error> {
+    pub(crate) fn roles(&self, goal: Side) -> Result<(&Site, &Site), Error> {
         use Phase::{Absent, Copying, Reversed, Reversing, Stopped, Stopping};
         let primary = &self.primary;
         let standby = &self.standby;
@@ -272,7 +272,7 @@ impl Survey {
     }
 
     /// The selected topics of `site` that its mirror does not hold: those that `other` has too, and the rest.
-    pub fn own_topics(&self, site: &Site, other: &Site) -> (Vec<String>, Vec<String>) {
+    pub(crate) fn own_topics(&self, site: &Site, other: &Site) -> (Vec<String>, Vec<String>) {
         let is_running = !matches!(site.phase, Phase::Stopped | Phase::Reversed);
         let is_own = |name: &&String| {
             let is_selected = self.is_selected(name) || other.topics.contains_key(*name);
@@ -282,7 +282,7 @@ impl Survey {
     }
 
     /// A topic of `source` that `site` has yet to create.
-    pub fn lacking_topic<'s>(&self, site: &Site, source: &'s Site) -> Option<&'s str> {
+    pub(crate) fn lacking_topic<'s>(&self, site: &Site, source: &'s Site) -> Option<&'s str> {
         let selection = MirrorSettings::read(&site.settings).ok()?.topics;
         let is_lacking = |name: &&str| {
             self.is_selected(name)
@@ -293,7 +293,7 @@ impl Survey {
         source.cluster.topics.keys().map(String::as_str).find(is_lacking)
     }
 
-    pub fn is_selected(&self, topic: &str) -> bool {
+    pub(crate) fn is_selected(&self, topic: &str) -> bool {
         !is_internal_topic(topic) && self.selection.matches(topic)
     }
 }

@@ -9,13 +9,12 @@ use crate::api::describe_share_group_offsets::{
 use crate::api::list_groups::{ListGroups, ListGroupsRequest};
 use crate::api::offset_fetch::{OffsetFetch, OffsetFetchRequest, OffsetFetchRequestGroup};
 use crate::client::ClientError;
-use crate::collections::SmallMap;
-use crate::config::excerpt;
-use crate::error::ErrorCode;
 use crate::mirror::Cx;
 use crate::mirror::source::{Purpose, Reply, Source};
-use crate::types::{NodeId, Offset, Partition};
-use crate::wire::Str;
+use kq_base::collections::SmallMap;
+use kq_base::types::{ErrorCode, NodeId, Offset, Partition};
+use kq_base::wire::Str;
+use kq_config::excerpt;
 
 /// The first version that takes several groups, and the last that is needed.
 const BATCH_VERSION: i16 = 8;
@@ -55,12 +54,12 @@ pub(in crate::mirror) struct Reader {
 }
 
 impl Reader {
-    pub fn new(purpose: Purpose) -> Reader {
+    pub(crate) fn new(purpose: Purpose) -> Reader {
         Reader { purpose, states: StateReader::default(), brokers: None, error: None }
     }
 
     /// Returns the groups that have arrived, and whether that was all.
-    pub fn poll(
+    pub(crate) fn poll(
         &mut self,
         cx: &mut Cx<'_, '_>,
         source: &mut Source,

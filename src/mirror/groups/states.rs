@@ -3,14 +3,13 @@
 
 use super::read::{GroupOffsets, is_unserved};
 use crate::api::export_share_state::{ExportShareState, ExportShareStateRequest};
-use crate::collections::CollectMap;
-use crate::config::excerpt;
-use crate::error::ErrorCode;
 use crate::mirror::Cx;
 use crate::mirror::source::{Purpose, Reply, Source};
-use crate::share::ShareState;
-use crate::share::state::from_text;
-use crate::types::{NodeId, Partition};
+use kq_base::collections::CollectMap;
+use kq_base::types::{ErrorCode, NodeId, Partition};
+use kq_config::excerpt;
+use kq_share::ShareState;
+use kq_share::state::from_text;
 use std::collections::BTreeMap;
 
 /// By topic and partition.
@@ -26,17 +25,21 @@ pub(super) struct StateReader {
 }
 
 impl StateReader {
-    pub fn new(brokers: impl Iterator<Item = NodeId>) -> StateReader {
+    pub(crate) fn new(brokers: impl Iterator<Item = NodeId>) -> StateReader {
         StateReader { brokers: brokers.map(|id| (id, 0)).collect_map(), ..StateReader::default() }
     }
 
-    pub fn add(&mut self, group: GroupOffsets) {
+    pub(crate) fn add(&mut self, group: GroupOffsets) {
         self.groups.push(group);
     }
 
     /// Returns the groups once all brokers have answered, and the first error. A group whose state is incomplete is left
     /// out, so that its copy stays as it is.
-    pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source) -> Option<(Vec<GroupOffsets>, Option<String>)> {
+    pub(crate) fn poll(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        source: &mut Source,
+    ) -> Option<(Vec<GroupOffsets>, Option<String>)> {
         self.brokers.retain(|node, answered| {
             while let Some(group) = self.groups.get_mut(*answered) {
                 let request = || ExportShareStateRequest { group_id: group.group.clone().into() };

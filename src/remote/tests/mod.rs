@@ -6,13 +6,13 @@ mod store;
 mod truncation;
 
 use super::*;
-use crate::config::{BrokerSettings, TopicSettings, parse_properties};
-use crate::event::LogName;
-use crate::log::memory::MemoryDisk;
-use crate::log::{AppendBatch, Log, LogConfig};
-use crate::record::producer::Producers;
-use crate::record::{BatchHeader, Builder, Codec, Marker, batches};
-use crate::types::{Epoch, Millis, Offset, ProducerId, TopicId, Uuid};
+use kq_base::event::LogName;
+use kq_base::record::producer::Producers;
+use kq_base::record::{BatchHeader, Builder, Codec, Marker, batches};
+use kq_base::types::{Epoch, Millis, Offset, ProducerId, TopicId, Uuid};
+use kq_config::{BrokerSettings, TopicSettings, parse_properties};
+use kq_log::memory::MemoryDisk;
+use kq_log::{AppendBatch, Log, LogConfig};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -172,7 +172,7 @@ impl Replica {
     fn run_after(&mut self, unrecorded_ms: Millis) {
         let mut task = self.task();
         task.safeguards.grace = Some(GraceRules {
-            retention: crate::removal::Retention::of(&task.topic),
+            retention: kq_log::removal::Retention::of(&task.topic),
             shortest: None,
             grace_ms: DAY_MS,
             unrecorded_ms,

@@ -1,7 +1,7 @@
 //! Uploads, retention and reads.
 
 use super::*;
-use crate::config::remote::TopicRemoteSettings;
+use kq_config::remote::TopicRemoteSettings;
 
 #[test]
 fn only_closed_segments_below_the_last_stable_offset_are_uploaded() {
@@ -161,7 +161,7 @@ fn a_backup_keeps_what_only_its_leader_lacks_under_the_longest_retention() {
     for (bytes, kept) in [(-1, 0..12), (9 * BATCH_BYTES as i64, 4..12), (0, 8..12)] {
         let mut task = leader.task();
         task.safeguards.lost_from = Some(0);
-        task.safeguards.longest_retention = Some(crate::removal::Retention { ms: -1, bytes });
+        task.safeguards.longest_retention = Some(kq_log::removal::Retention { ms: -1, bytes });
         leader.try_run(&task).unwrap();
         assert_holds(&bucket, kept);
     }

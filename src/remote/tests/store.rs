@@ -1,8 +1,6 @@
 //! An object store in memory that answers at once.
 
-use crate::remote::{
-    ObjectStore, ObjectVersion, PutMode, StoreError, StoreErrorKind, StoreFuture, StoreResult, Upload,
-};
+use crate::{ObjectStore, ObjectVersion, PutMode, StoreError, StoreErrorKind, StoreFuture, StoreResult, Upload};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::future::{Future, ready};
@@ -13,7 +11,7 @@ use std::task::{Context, Poll, Waker};
 type Interruption = Box<dyn FnOnce() -> StoreResult<()>>;
 
 #[derive(Default)]
-pub struct MemoryStore {
+pub(crate) struct MemoryStore {
     objects: RefCell<BTreeMap<String, (Vec<u8>, ObjectVersion)>>,
     pub requests: Cell<usize>,
     /// The bytes of all range reads.
@@ -29,7 +27,7 @@ struct MemoryUpload<'a> {
     bytes: Vec<u8>,
 }
 
-pub fn block_on<T>(future: impl Future<Output = T>) -> T {
+pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     let mut future = Box::pin(future);
     let Poll::Ready(value) = future.as_mut().poll(&mut Context::from_waker(Waker::noop())) else {
         panic!("the store answers at once");
@@ -38,27 +36,27 @@ pub fn block_on<T>(future: impl Future<Output = T>) -> T {
 }
 
 impl MemoryStore {
-    pub fn object(&self, key: &str) -> Option<Vec<u8>> {
+    pub(crate) fn object(&self, key: &str) -> Option<Vec<u8>> {
         self.objects.borrow().get(key).map(|(bytes, _)| bytes.clone())
     }
 
-    pub fn keys(&self) -> Vec<String> {
+    pub(crate) fn keys(&self) -> Vec<String> {
         self.objects.borrow().keys().cloned().collect()
     }
 
-    pub fn set(&self, key: &str, bytes: Vec<u8>) -> ObjectVersion {
+    pub(crate) fn set(&self, key: &str, bytes: Vec<u8>) -> ObjectVersion {
         let version = ObjectVersion { e_tag: Some(self.requests.get().to_string()), version: None };
         self.objects.borrow_mut().insert(key.to_owned(), (bytes, version.clone()));
         version
     }
 
     /// Runs `interruption` after `requests` more requests.
-    pub fn interrupt(&self, requests: usize, interruption: impl FnOnce() -> StoreResult<()> + 'static) {
+    pub(crate) fn interrupt(&self, requests: usize, interruption: impl FnOnce() -> StoreResult<()> + 'static) {
         self.interruption.replace(Some((self.requests.get() + requests, Box::new(interruption))));
     }
 
     /// Removes the interruption, and returns whether it has run.
-    pub fn was_interrupted(&self) -> bool {
+    pub(crate) fn was_interrupted(&self) -> bool {
         self.interruption.take().is_none()
     }
 

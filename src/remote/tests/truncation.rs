@@ -1,7 +1,7 @@
 //! The removal of a partition's tail for a reversed mirror.
 
 use super::*;
-use crate::log::{LogSeed, Truncation};
+use kq_log::{LogSeed, Truncation};
 use std::ops::Range;
 
 /// Truncates the bucket for a leader that has the offsets `local` on disk.

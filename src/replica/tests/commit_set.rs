@@ -16,7 +16,7 @@ fn leader_with_set(isr: &[NodeId]) -> Leader {
 }
 
 fn fetch(leader: &mut Leader, node: NodeId, broker_epoch: i64, synced: Offset) {
-    leader.fetched_ahead(0, node, broker_epoch, 5, synced).expect("a replica");
+    leader.on_follower_fetch(0, node, broker_epoch, 5, synced).expect("a replica");
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! Follower tests: fetch positions, response handling and truncation.
 
 use super::*;
-use crate::error::ErrorCode;
+use crate::follower::FOLLOW_RETRY_MS;
+use kq_base::types::ErrorCode;
 
 fn follower(end: Offset, epochs: &[(Epoch, Offset)]) -> Follower {
     Follower::new(LogId(1), 1, 7, 2, opened(end, epochs), 0, Durability::Disk)
@@ -23,7 +24,7 @@ fn diverging_response<'a>(epoch: Epoch, end: Offset) -> FetchPartitionResponse<'
 fn appended(step: &Step<'_>) -> Vec<(Offset, Offset, Epoch)> {
     let Step::Append { batches, .. } = step else { panic!("{step:?}") };
     let ranges = batches.iter().map(|copied| {
-        let header = crate::record::batch::check(&copied.bytes).expect("a valid batch");
+        let header = kq_base::record::batch::check(&copied.bytes).expect("a valid batch");
         assert_eq!((header.base_offset, header.leader_epoch), (copied.base, copied.epoch));
         (copied.base, header.next_offset(), copied.epoch)
     });
@@ -194,7 +195,7 @@ fn a_compaction_gap_is_filled_with_an_empty_batch() {
 #[test]
 fn a_gap_that_starts_below_the_log_end_is_filled_from_the_log_end() {
     let mut follower = follower(4, &[(1, 0)]);
-    let batches = [crate::record::compact::filler(0, 7, 1), batch_at(8, 1, 2)].concat();
+    let batches = [kq_base::record::compact::filler(0, 7, 1), batch_at(8, 1, 2)].concat();
     let step =
         follower.handle_response(0, &position(4, 1), &FetchPartitionResponse { batches: &batches, ..empty_response() });
     assert_eq!(appended(&step), [(4, 8, 1), (8, 10, 1)]);

@@ -1,7 +1,25 @@
 //! Leader tests: durability, the high watermark and ISR changes.
 
 use super::*;
-use crate::error::ErrorCode;
+use kq_base::types::{ErrorCode, Millis};
+
+/// Short forms for the common cases.
+impl Leader {
+    /// A fetch by a follower that has synced all that it has written.
+    fn fetched_by(&mut self, now: Millis, node: NodeId, broker_epoch: i64, offset: Offset) -> Result<Moved, ErrorCode> {
+        self.on_follower_fetch(now, node, broker_epoch, offset, offset)
+    }
+
+    /// The proposal for followers that must start where the leader's log starts.
+    fn isr_change(
+        &mut self,
+        now: Millis,
+        lag_max_ms: i64,
+        may_join: &dyn Fn(NodeId, i64) -> bool,
+    ) -> Option<IsrChange> {
+        self.propose_isr_change(self.log_start(), now, lag_max_ms, may_join)
+    }
+}
 
 fn without_followers(durability: Durability) -> Leader {
     Leader::new(0, LogId(1), 1, &assignment(0, 0, &[1], &[1]), Opened::default(), 0, durability)

@@ -6,11 +6,11 @@ mod leader;
 mod transactions;
 
 use super::*;
-use crate::event::Opened;
-use crate::record::batch::BatchHeader;
-use crate::record::builder::Builder;
-use crate::record::compress::Codec;
-use crate::types::{Epoch, LogId, NodeId, Offset};
+use kq_base::event::Opened;
+use kq_base::record::batch::BatchHeader;
+use kq_base::record::builder::Builder;
+use kq_base::record::compress::Codec;
+use kq_base::types::{Epoch, LogId, NodeId, Offset};
 
 const LAG_MS: i64 = 1_000;
 

@@ -1,8 +1,8 @@
 //! The last stable offset, and the durability of transaction markers.
 
 use super::*;
-use crate::error::ErrorCode;
-use crate::record::{Marker, batch};
+use kq_base::record::{Marker, batch};
+use kq_base::types::ErrorCode;
 
 const PAGE_CACHE: Durability = Durability::PageCache { flush_messages: i64::MAX, flush_ms: i64::MAX };
 

@@ -1,7 +1,7 @@
 //! Access decisions and ACL filters.
 
 use super::*;
-use crate::security::acl::{ANY, MATCH};
+use crate::acl::{ANY, MATCH};
 use std::collections::BTreeSet;
 
 /// Parses `PERMISSION USER HOST OPERATION TOPIC`. A topic that ends in `+` is a prefix.

@@ -6,30 +6,30 @@ mod rate;
 mod sensors;
 mod token_bucket;
 
-pub(crate) use rate::SampledRate;
-pub(crate) use sensors::Sensors;
-pub(crate) use token_bucket::TokenBucket;
+pub use rate::SampledRate;
+pub use sensors::Sensors;
+pub use token_bucket::TokenBucket;
 
-use crate::types::Millis;
+use kq_base::types::Millis;
 
 /// The period over which usage is measured: `samples` samples of `sample_ms` each.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct QuotaWindow {
+pub struct QuotaWindow {
     samples: i64,
     sample_ms: Millis,
 }
 
 impl QuotaWindow {
-    pub(crate) fn new(samples: i32, sample_ms: Millis) -> QuotaWindow {
+    pub fn new(samples: i32, sample_ms: Millis) -> QuotaWindow {
         QuotaWindow { samples: i64::from(samples.max(1)), sample_ms: sample_ms.max(1) }
     }
 
-    pub(crate) fn sample_ms(self) -> Millis {
+    pub fn sample_ms(self) -> Millis {
         self.sample_ms
     }
 
     /// The amount that an idle client can use at once without exceeding a rate of `limit`.
-    pub(crate) fn allowance(self, limit: f64) -> f64 {
+    pub fn allowance(self, limit: f64) -> f64 {
         limit * seconds(self.measured_ms_min())
     }
 

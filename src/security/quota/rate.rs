@@ -2,7 +2,7 @@
 
 use super::sensors::Sensor;
 use super::{QuotaWindow, duration_ms};
-use crate::types::Millis;
+use kq_base::types::Millis;
 use std::collections::VecDeque;
 
 #[derive(Debug)]
@@ -14,13 +14,13 @@ struct Sample {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct SampledRate {
+pub struct SampledRate {
     /// Oldest first.
     samples: VecDeque<Sample>,
 }
 
 impl SampledRate {
-    pub(crate) fn record(&mut self, now: Millis, window: QuotaWindow, amount: f64) {
+    pub fn record(&mut self, now: Millis, window: QuotaWindow, amount: f64) {
         while self.samples.front().is_some_and(|sample| sample.expires_at <= now) {
             self.samples.pop_front();
         }
@@ -36,7 +36,7 @@ impl SampledRate {
 
     /// The pause that brings the rate down to `limit`, if `extra` were recorded too: (rate - limit) / limit, times the
     /// measured time. 0 if the rate is within the limit.
-    pub(crate) fn delay_ms(&self, now: Millis, window: QuotaWindow, limit: f64, extra: f64) -> Millis {
+    pub fn delay_ms(&self, now: Millis, window: QuotaWindow, limit: f64, extra: f64) -> Millis {
         let current = || self.samples.iter().filter(|sample| sample.expires_at > now);
         let total = extra + current().map(|sample| sample.total).sum::<f64>();
         let elapsed_ms = current().next().map_or(0, |oldest| now - oldest.started_at);

@@ -1,19 +1,19 @@
 //! A bounded table of sensors. Clients choose their ids and addresses, so the keys are untrusted.
 
-use crate::types::Millis;
+use kq_base::types::Millis;
 use std::collections::BTreeMap;
 
 /// Maximum number of sensors in one table.
 const SENSORS_MAX: usize = 50_000;
 
 /// The recorded usage of one quota.
-pub(crate) trait Sensor: Default {
+pub trait Sensor: Default {
     /// From this time on, the sensor behaves like a new one.
     fn expires_at(&self) -> Millis;
 }
 
 #[derive(Debug)]
-pub(crate) struct Sensors<K, S> {
+pub struct Sensors<K, S> {
     by_key: BTreeMap<K, S>,
 }
 
@@ -25,7 +25,7 @@ impl<K, S> Default for Sensors<K, S> {
 
 impl<K: Ord, S: Sensor> Sensors<K, S> {
     /// The sensor of `key`, which is created if necessary. A full table first drops the half that expires soonest.
-    pub(crate) fn get(&mut self, key: K) -> &mut S {
+    pub fn get(&mut self, key: K) -> &mut S {
         if self.by_key.len() >= SENSORS_MAX && !self.by_key.contains_key(&key) {
             let mut times: Vec<Millis> = self.by_key.values().map(S::expires_at).collect();
             let median = *times.select_nth_unstable(SENSORS_MAX / 2).1;
@@ -35,7 +35,7 @@ impl<K: Ord, S: Sensor> Sensors<K, S> {
     }
 
     /// Drops the sensors that have expired by `now`.
-    pub(crate) fn expire(&mut self, now: Millis) {
+    pub fn expire(&mut self, now: Millis) {
         self.by_key.retain(|_, sensor| sensor.expires_at() > now);
     }
 }
@@ -43,7 +43,7 @@ impl<K: Ord, S: Sensor> Sensors<K, S> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::security::quota::TokenBucket;
+    use crate::quota::TokenBucket;
 
     #[test]
     fn the_table_is_bounded_and_keeps_the_heaviest_user() {

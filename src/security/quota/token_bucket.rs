@@ -3,10 +3,10 @@
 
 use super::sensors::Sensor;
 use super::{QuotaWindow, duration_ms, seconds};
-use crate::types::Millis;
+use kq_base::types::Millis;
 
 #[derive(Debug, Default)]
-pub(crate) struct TokenBucket {
+pub struct TokenBucket {
     /// The tokens that were missing from a full bucket at `updated_at`.
     missing: f64,
     updated_at: Millis,
@@ -14,14 +14,14 @@ pub(crate) struct TokenBucket {
 }
 
 impl TokenBucket {
-    pub(crate) fn take(&mut self, now: Millis, limit: f64, tokens: f64) {
+    pub fn take(&mut self, now: Millis, limit: f64, tokens: f64) {
         self.missing = self.missing_at(now, limit) + tokens;
         self.updated_at = now;
         self.full_at = now.saturating_add(duration_ms(self.missing, limit));
     }
 
     /// The time until the bucket is no longer negative.
-    pub(crate) fn delay_ms(&self, now: Millis, window: QuotaWindow, limit: f64) -> Millis {
+    pub fn delay_ms(&self, now: Millis, window: QuotaWindow, limit: f64) -> Millis {
         duration_ms(self.missing_at(now, limit), limit).saturating_sub(window.length_ms()).max(0)
     }
 

@@ -2,9 +2,9 @@
 
 use super::scram::{self, ClientExchange};
 use super::{GssContext, gssapi, oauthbearer, plain};
-use crate::config::security::Mechanism;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use kq_config::security::Mechanism;
 
 /// One exchange. It holds secrets, and therefore does not implement `Debug`.
 pub struct Client(State);
@@ -46,12 +46,12 @@ impl Client {
     }
 
     /// A client whose context has made the first token, which asks for mutual authentication.
-    pub(crate) fn gssapi(context: Box<dyn GssContext>) -> Client {
+    pub fn gssapi(context: Box<dyn GssContext>) -> Client {
         Client(State::GssapiReply(context))
     }
 
     /// Whether the server has no token to send after this client's last one, not even an empty one.
-    pub(crate) fn expects_no_token(&self) -> bool {
+    pub fn expects_no_token(&self) -> bool {
         matches!(self.0, State::GssapiEnd)
     }
 

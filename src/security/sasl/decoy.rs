@@ -5,8 +5,8 @@
 //! broker and after a restart. They also have the form of the stored credentials, which depends on the tool that made them.
 
 use super::scram::{ITERATIONS_MIN, ScramCredential, salt};
-use crate::config::security::Mechanism;
 use aws_lc_rs::hmac;
+use kq_config::security::Mechanism;
 use std::collections::BTreeMap;
 
 /// The most digits that a salt of [`salt`] has.

@@ -28,7 +28,7 @@ impl Entropy {
     }
 
     /// The next id of a delegation token: 128 bits in the form of Kafka's ids, which never look like an option.
-    pub(crate) fn token_id(&mut self) -> String {
+    pub fn token_id(&mut self) -> String {
         loop {
             self.counter += 1;
             let tag = hmac::sign(&self.key, format!("id {}", self.counter).as_bytes());

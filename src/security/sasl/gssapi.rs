@@ -1,7 +1,7 @@
 //! GSSAPI (RFC 4752) without a security layer. The daemon supplies Kerberos, which needs files and randomness.
 
 use super::Failure;
-use crate::types::Millis;
+use kq_base::types::Millis;
 use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 

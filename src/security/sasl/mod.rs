@@ -19,7 +19,7 @@ pub use entropy::Entropy;
 pub use gssapi::{AcceptedTicket, GssAcceptor, GssContext};
 pub use server::{Failure, Server, Step, Users};
 
-use crate::types::Millis;
+use kq_base::types::Millis;
 use std::fmt;
 
 /// Checks OAUTHBEARER tokens. The daemon implements it, because the keys come from the network.

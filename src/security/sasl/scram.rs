@@ -4,10 +4,10 @@
 //! mechanism other than SCRAM-SHA-512 as SCRAM-SHA-256.
 
 use super::{Failure, Users, gs2};
-use crate::config::security::{Mechanism, Secret};
 use aws_lc_rs::{digest, hmac, pbkdf2};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use kq_config::security::{Mechanism, Secret};
 use std::fmt;
 use std::num::NonZeroU32;
 use subtle::ConstantTimeEq;

@@ -2,8 +2,8 @@
 
 use super::scram::{ScramCredential, ServerExchange};
 use super::{AcceptedTicket, Decoys, Entropy, ValidToken, oauthbearer, plain};
-use crate::config::security::Mechanism;
-use crate::types::Millis;
+use kq_base::types::Millis;
+use kq_config::security::Mechanism;
 
 /// The credentials that a listener accepts.
 pub trait Users {
@@ -49,7 +49,7 @@ pub struct Failure {
 
 impl Failure {
     /// A failure whose reason the client may see, because it reveals nothing about the stored credentials.
-    pub(crate) fn disclosed(user: Option<&str>, reason: &str) -> Failure {
+    pub fn disclosed(user: Option<&str>, reason: &str) -> Failure {
         let message = format!("Authentication failed: {reason}");
         Failure { user: user.map(str::to_owned), message, reason: reason.to_owned() }
     }

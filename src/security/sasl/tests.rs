@@ -2,9 +2,9 @@
 
 use super::scram::{self, ClientExchange, ScramCredential, ServerExchange};
 use super::{Client, CredentialForms, Decoys, Entropy, Failure, Server, Step, Users, ValidToken, gs2};
-use crate::config::security::Mechanism::{self, OAuthBearer, Plain, ScramSha256, ScramSha512};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use kq_config::security::Mechanism::{self, OAuthBearer, Plain, ScramSha256, ScramSha512};
 
 // RFC 7677, section 3.
 const SALT: &str = "W22ZaJ0SNY7soEsUEjb6gQ==";

@@ -2,10 +2,9 @@
 
 use super::ranges::discarded_state;
 use super::{AcknowledgeType, Acknowledged, AcknowledgementBatch, DeliverySettings, SharePartition};
-use crate::error::ErrorCode;
-use crate::planted::Flaw;
-use crate::share::{RecordState, ShareError};
-use crate::types::{Millis, Offset};
+use crate::{RecordState, ShareError};
+use kq_base::simulation::Flaw;
+use kq_base::types::{ErrorCode, Millis, Offset};
 use std::ops::Range;
 
 /// Checks the form of one partition's acknowledgements. `renew_allowed` is the request's `IsRenewAck` (KIP-1222).

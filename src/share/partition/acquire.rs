@@ -2,9 +2,9 @@
 
 use super::ranges::{Delivery, Lock};
 use super::{AcquireLimits, AcquireMode, AcquiredRange, DeliverySettings, LogBatch, SharePartition};
-use crate::record::job::Gap;
-use crate::share::RecordState;
-use crate::types::{Millis, Offset};
+use crate::RecordState;
+use kq_base::record::job::Gap;
+use kq_base::types::{Millis, Offset};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -82,7 +82,7 @@ impl SharePartition {
 
     /// Archives offsets within batches that have no record: those that `member` has just acquired, and waiting ones.
     /// Otherwise each would hold its key until a member has acknowledged it, which Java's consumer may never do.
-    pub(crate) fn archive_inner_gaps(&mut self, member: &str, gaps: &[Gap]) {
+    pub fn archive_inner_gaps(&mut self, member: &str, gaps: &[Gap]) {
         let write = self.next_write;
         for Gap { offsets, is_marker } in gaps {
             let takes_waiting = self.may_fragment();

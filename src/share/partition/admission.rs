@@ -5,7 +5,7 @@
 
 use super::keys::KeyQueues;
 use super::{DeliverySettings, SharePartition};
-use crate::types::{Millis, Offset};
+use kq_base::types::{Millis, Offset};
 use std::collections::VecDeque;
 use std::ops::Range;
 
@@ -16,7 +16,7 @@ const LOG_ENDS_PER_DELAY: Millis = 256;
 
 /// Offsets whose timestamps, and perhaps keys, a share-partition needs.
 #[derive(Debug)]
-pub(crate) struct Scan {
+pub struct Scan {
     pub offsets: Range<Offset>,
     pub needs_keys: bool,
     generation: u64,
@@ -24,7 +24,7 @@ pub(crate) struct Scan {
 
 /// The offsets of a scan from the end of the previous batch on.
 #[derive(Debug)]
-pub(crate) struct ScannedBatch {
+pub struct ScannedBatch {
     pub end: Offset,
     /// By the broker's clock.
     pub written_at: Millis,
@@ -48,7 +48,7 @@ pub(super) struct Admission {
 
 impl SharePartition {
     /// Notes that the offsets below `end` have been written by now.
-    pub(crate) fn observe_log_end(&mut self, now: Millis, end: Offset) {
+    pub fn observe_log_end(&mut self, now: Millis, end: Offset) {
         let delay_ms = self.waits.delay_ms;
         let Some(admission) = self.admission.as_mut().filter(|_| delay_ms > 0) else { return };
         let log_ends = &mut admission.log_ends;
@@ -64,7 +64,7 @@ impl SharePartition {
     }
 
     /// The next scan of at most `step` offsets of `log`, if one is due. Only one may be in flight.
-    pub(crate) fn next_scan(&self, log: Range<Offset>, step: i64) -> Option<Scan> {
+    pub fn next_scan(&self, log: Range<Offset>, step: i64) -> Option<Scan> {
         let admission = self.admission.as_ref().filter(|admission| admission.due_at.is_none())?;
         let scanned_end = admission.scanned.back().map_or(admission.end, |batch| batch.end);
         let needs_keys = self.waits.orders_by_key;
@@ -81,7 +81,7 @@ impl SharePartition {
     }
 
     /// Takes the batches of a scan, or its first ones. They are dropped if the settings have changed meanwhile.
-    pub(crate) fn complete_scan(&mut self, scan: &Scan, batches: Vec<ScannedBatch>) {
+    pub fn complete_scan(&mut self, scan: &Scan, batches: Vec<ScannedBatch>) {
         if scan.generation == self.admission_generation
             && let Some(admission) = &mut self.admission
         {
@@ -90,7 +90,7 @@ impl SharePartition {
     }
 
     /// Admits scanned records. Call it after any change.
-    pub(crate) fn admit(&mut self, now: Millis, settings: &DeliverySettings) {
+    pub fn admit(&mut self, now: Millis, settings: &DeliverySettings) {
         let Some(mut admission) = self.admission.take() else { return };
         admission.due_at = None;
         while let Some(end) = self.admit_batch(&mut admission, now, settings) {

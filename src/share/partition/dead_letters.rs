@@ -2,8 +2,8 @@
 //! afterwards. A new leader therefore writes the dead letter again rather than losing it.
 
 use super::{DeadLetterRange, SharePartition};
-use crate::share::RecordState;
-use crate::types::Millis;
+use crate::RecordState;
+use kq_base::types::Millis;
 
 /// Ranges of one share-partition that are written to the dead-letter topic at the same time.
 pub(super) const DEAD_LETTER_RANGES_IN_FLIGHT_MAX: usize = 16;

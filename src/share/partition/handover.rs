@@ -5,22 +5,22 @@
 
 use super::SharePartition;
 use super::ranges::Delivery;
-use crate::share::{RecordState, StateBatch};
-use crate::types::{Epoch, Millis};
+use crate::{RecordState, StateBatch};
+use kq_base::types::{Epoch, Millis};
 
 impl SharePartition {
     /// Makes later writes carry a new epoch of the same leader.
-    pub(crate) fn continue_in(&mut self, leader_epoch: Epoch) {
+    pub fn continue_in(&mut self, leader_epoch: Epoch) {
         self.leader_epoch = leader_epoch;
     }
 
     /// Whether members hold records of a group with key order, or their acknowledgements are not stored yet.
-    pub(crate) fn has_ordered_locks(&self) -> bool {
+    pub fn has_ordered_locks(&self) -> bool {
         self.waits.orders_by_key && self.ranges.index().is_some_and(|index| index.locked_count > 0)
     }
 
     /// The stored form of the locks. It has the previous delivery count, so the next delivery's result replaces it.
-    pub(crate) fn locked_batches(&self) -> impl Iterator<Item = StateBatch> {
+    pub fn locked_batches(&self) -> impl Iterator<Item = StateBatch> {
         let locks = self.ranges.index().into_iter().flat_map(|index| &index.locks);
         locks.filter_map(|(_, first)| self.ranges.containing(*first)).map(|(offsets, delivery)| StateBatch {
             first_offset: offsets.start,
@@ -31,7 +31,7 @@ impl SharePartition {
     }
 
     /// Lets the records that were locked at the previous leader wait. Call it once, after the first configuration.
-    pub(crate) fn hold_inherited(&mut self, until: Millis) {
+    pub fn hold_inherited(&mut self, until: Millis) {
         if !self.waits.orders_by_key {
             return self.inherited.clear();
         }

@@ -2,8 +2,8 @@
 
 use super::WriteId;
 use super::ranges::Delivery;
-use crate::share::RecordState;
-use crate::types::{Millis, Offset};
+use crate::RecordState;
+use kq_base::types::{Millis, Offset};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -27,16 +27,21 @@ pub(super) struct Index {
 }
 
 impl Index {
-    pub fn add(&mut self, offsets: Range<Offset>, delivery: &Delivery) {
+    pub(crate) fn add(&mut self, offsets: Range<Offset>, delivery: &Delivery) {
         self.set(offsets, delivery, true);
     }
 
-    pub fn remove(&mut self, offsets: Range<Offset>, delivery: &Delivery) {
+    pub(crate) fn remove(&mut self, offsets: Range<Offset>, delivery: &Delivery) {
         self.set(offsets, delivery, false);
     }
 
     /// Applies `change` to one whole range.
-    pub fn change(&mut self, offsets: Range<Offset>, delivery: &mut Delivery, change: impl FnOnce(&mut Delivery)) {
+    pub(crate) fn change(
+        &mut self,
+        offsets: Range<Offset>,
+        delivery: &mut Delivery,
+        change: impl FnOnce(&mut Delivery),
+    ) {
         self.remove(offsets.clone(), delivery);
         change(delivery);
         delivery.simplify();
@@ -45,23 +50,23 @@ impl Index {
     }
 
     /// The ranges that a write carries, in ascending order.
-    pub fn carried_by(&self, id: WriteId) -> impl Iterator<Item = Range<Offset>> {
+    pub(crate) fn carried_by(&self, id: WriteId) -> impl Iterator<Item = Range<Offset>> {
         self.writes.range((id, Offset::MIN)..=(id, Offset::MAX)).map(|((_, end), first)| *first..*end)
     }
 
     /// The ranges that can have a lock.
-    pub fn locked_or_unstored(&self) -> Vec<Range<Offset>> {
+    pub(crate) fn locked_or_unstored(&self) -> Vec<Range<Offset>> {
         let unstored = self.writes.iter().map(|((_, end), first)| *first..*end);
         self.locks.iter().map(|((_, end), first)| *first..*end).chain(unstored).collect()
     }
 
     /// The earliest end of a lock or a back-off.
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.locks.keys().take(1).chain(self.retries.keys().take(1)).map(|(at, _)| *at).min()
     }
 
     /// The ranges whose lock or back-off has ended.
-    pub fn due(&self, now: Millis) -> Vec<Range<Offset>> {
+    pub(crate) fn due(&self, now: Millis) -> Vec<Range<Offset>> {
         let last = (now, Offset::MAX);
         self.locks.range(..=last).chain(self.retries.range(..=last)).map(|((_, end), first)| *first..*end).collect()
     }

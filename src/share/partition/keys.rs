@@ -1,6 +1,6 @@
 //! The unfinished records of each key. Keys are 64-bit hashes: a collision only makes a record wait.
 
-use crate::types::Offset;
+use kq_base::types::Offset;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -16,7 +16,7 @@ pub(super) struct KeyQueues {
 
 impl KeyQueues {
     /// Adds a record that follows all others. Returns whether it has to wait.
-    pub fn push(&mut self, offset: Offset, key: u64) -> bool {
+    pub(crate) fn push(&mut self, offset: Offset, key: u64) -> bool {
         match self.behind.entry(key) {
             Entry::Occupied(queue) => queue.into_mut().push_back(offset),
             Entry::Vacant(queue) => {
@@ -31,7 +31,11 @@ impl KeyQueues {
 
     /// Removes finished records, and returns those that have become the first of their key. `first_unfinished` finds
     /// the first such offset from its argument on.
-    pub fn finish(&mut self, offsets: Range<Offset>, first_unfinished: impl Fn(Offset) -> Offset) -> Vec<Offset> {
+    pub(crate) fn finish(
+        &mut self,
+        offsets: Range<Offset>,
+        first_unfinished: impl Fn(Offset) -> Offset,
+    ) -> Vec<Offset> {
         let keys: Vec<u64> = self.heads.extract_if(offsets, |_, _| true).map(|(_, key)| key).collect();
         let mut freed = Vec::new();
         for key in keys {
@@ -60,12 +64,12 @@ impl KeyQueues {
     }
 
     /// The number of records that are not the first of their key.
-    pub fn behind_count(&self) -> i64 {
+    pub(crate) fn behind_count(&self) -> i64 {
         self.behind_count as i64
     }
 
     /// The record with the most records behind it, and their number.
-    pub fn worst(&self) -> Option<(Offset, i64)> {
+    pub(crate) fn worst(&self) -> Option<(Offset, i64)> {
         let backlogs = self.heads.iter().map(|(offset, key)| (*offset, self.behind[key].len() as i64));
         backlogs.filter(|(_, count)| *count > 0).max_by_key(|&(first, count)| (count, -first))
     }

@@ -25,19 +25,18 @@ mod waits;
 mod writes;
 
 pub use acknowledge::validate_acknowledgements;
-pub(crate) use admission::{Scan, ScannedBatch};
-pub(crate) use types::Drops;
+pub use admission::{Scan, ScannedBatch};
 pub use types::{
     AcknowledgeType, Acknowledged, AcknowledgementBatch, AcquireLimits, AcquireMode, AcquiredRange, DeadLetterRange,
-    DeliverySettings, LogBatch, WriteId,
+    DeliverySettings, Drops, LogBatch, WriteId,
 };
-pub(crate) use waits::{Budget, ShareWaits, WaitSettings};
+pub use waits::{Budget, ShareWaits, WaitSettings};
 
-use crate::planted::Flaw;
-use crate::share::{RecordState, ShareState};
-use crate::types::{Epoch, Millis, Offset};
+use crate::{RecordState, ShareState};
 use admission::Admission;
 use index::Index;
+use kq_base::simulation::Flaw;
+use kq_base::types::{Epoch, Millis, Offset};
 use ranges::{Delivery, Ranges};
 use retry_timer::RetryTimer;
 use writes::Summary;
@@ -130,7 +129,7 @@ impl SharePartition {
         }
     }
 
-    pub(crate) fn check_invariants(&self) {
+    pub fn check_invariants(&self) {
         self.ranges.check_invariants();
     }
 
@@ -167,7 +166,7 @@ impl SharePartition {
     }
 
     /// The offsets that have been archived unprocessed and without a dead letter since the last call.
-    pub(crate) fn take_drops(&mut self) -> Drops {
+    pub fn take_drops(&mut self) -> Drops {
         std::mem::take(&mut self.drops)
     }
 

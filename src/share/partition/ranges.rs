@@ -2,8 +2,8 @@
 
 use super::index::Index;
 use super::{DeliverySettings, WaitSettings, WriteId};
-use crate::share::{RecordState, UNCOUNTED_MEMBER_PREFIX};
-use crate::types::{Millis, Offset};
+use crate::{RecordState, UNCOUNTED_MEMBER_PREFIX};
+use kq_base::types::{Millis, Offset};
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 use std::sync::Arc;
@@ -49,22 +49,22 @@ static UNDELIVERED: Delivery = Delivery {
 
 impl Delivery {
     /// Whether the records are available and wait for nothing.
-    pub fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         self.is_available() && self.retry_at.is_none() && !self.is_blocked
     }
 
     /// Whether the state is final and stored.
-    pub fn is_settled(&self) -> bool {
+    pub(crate) fn is_settled(&self) -> bool {
         self.is_complete() && self.write.is_none()
     }
 
-    pub fn needs_dead_letter(&self) -> bool {
+    pub(crate) fn needs_dead_letter(&self) -> bool {
         self.state == RecordState::Archiving && self.write.is_none() && !self.dead_letter_in_flight
     }
 
     /// Drops what the state does not need, so that neighbours merge. All settled records get the highest count and
     /// state, which no late write can replace at the share coordinator.
-    pub fn simplify(&mut self) {
+    pub(crate) fn simplify(&mut self) {
         if self.is_settled() {
             *self = Delivery { state: RecordState::Archived, count: i16::MAX, ..UNDELIVERED.clone() };
         } else if self.lock.is_none() && self.state != RecordState::Available {
@@ -74,31 +74,31 @@ impl Delivery {
         }
     }
 
-    pub fn is_available(&self) -> bool {
+    pub(crate) fn is_available(&self) -> bool {
         self.state == RecordState::Available && self.lock.is_none()
     }
 
     /// Whether the state is final and cannot be rolled back.
-    pub fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.state.is_final() && self.lock.is_none()
     }
 
     /// The lock, unless its holder has acknowledged the records.
-    pub fn active_lock(&self) -> Option<&Lock> {
+    pub(crate) fn active_lock(&self) -> Option<&Lock> {
         self.lock.as_ref().filter(|_| self.state == RecordState::Acquired)
     }
 
-    pub fn is_held_by(&self, member: &str) -> bool {
+    pub(crate) fn is_held_by(&self, member: &str) -> bool {
         self.active_lock().is_some_and(|lock| *lock.member == *member)
     }
 
     /// The state after a failed delivery attempt.
-    pub fn released_state(&self, settings: &DeliverySettings) -> RecordState {
+    pub(crate) fn released_state(&self, settings: &DeliverySettings) -> RecordState {
         if self.count < settings.delivery_count_limit { RecordState::Available } else { discarded_state(settings) }
     }
 
     /// Ends a delivery whose share session has closed or whose lock has expired.
-    pub fn abandon(&mut self, now: Millis, settings: &DeliverySettings, waits: &WaitSettings, write: WriteId) {
+    pub(crate) fn abandon(&mut self, now: Millis, settings: &DeliverySettings, waits: &WaitSettings, write: WriteId) {
         if self.lock.as_ref().is_some_and(|lock| lock.member.starts_with(UNCOUNTED_MEMBER_PREFIX)) {
             self.cancel();
         } else {
@@ -108,14 +108,14 @@ impl Delivery {
     }
 
     /// Undoes an acquisition. That needs no write, because acquisitions are not stored.
-    pub fn cancel(&mut self) {
+    pub(crate) fn cancel(&mut self) {
         self.state = RecordState::Available;
         self.count -= 1;
         self.lock = None;
     }
 
     /// Makes a transition that stands even if its write fails.
-    pub fn transition(&mut self, state: RecordState, write: WriteId) {
+    pub(crate) fn transition(&mut self, state: RecordState, write: WriteId) {
         self.state = state;
         self.lock = None;
         self.write = Some(write);
@@ -138,15 +138,15 @@ pub(super) struct Ranges {
 }
 
 impl Ranges {
-    pub fn new(start: Offset) -> Self {
+    pub(crate) fn new(start: Offset) -> Self {
         Ranges { start, by_end: BTreeMap::new(), index: None }
     }
 
-    pub fn index(&self) -> Option<&Index> {
+    pub(crate) fn index(&self) -> Option<&Index> {
         self.index.as_deref()
     }
 
-    pub fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         let mut rebuilt = Index::default();
         for (offsets, delivery) in self.iter() {
             assert!(!offsets.is_empty() && delivery.count >= 0, "{offsets:?} is {delivery:?}");
@@ -161,7 +161,7 @@ impl Ranges {
         }
     }
 
-    pub fn set_indexed(&mut self, is_indexed: bool) {
+    pub(crate) fn set_indexed(&mut self, is_indexed: bool) {
         self.index = is_indexed.then(|| {
             let mut index = Box::<Index>::default();
             self.iter().for_each(|(offsets, delivery)| index.add(offsets, delivery));
@@ -170,20 +170,20 @@ impl Ranges {
     }
 
     /// The first offset at or after `from` whose final state is not stored.
-    pub fn first_unsettled(&self, from: Offset) -> Offset {
+    pub(crate) fn first_unsettled(&self, from: Offset) -> Offset {
         let unsettled = self.within(from..Offset::MAX).find(|(_, delivery)| !delivery.is_settled());
         unsettled.map_or(Offset::MAX, |(offsets, _)| offsets.start)
     }
 
     /// The whole range that contains `offset`.
-    pub fn containing(&self, offset: Offset) -> Option<(Range<Offset>, &Delivery)> {
+    pub(crate) fn containing(&self, offset: Offset) -> Option<(Range<Offset>, &Delivery)> {
         let (end, delivery) = self.by_end.range((Bound::Excluded(offset), Bound::Unbounded)).next()?;
         let first = self.by_end.range(..=offset).next_back().map_or(self.start, |(first, _)| *first);
         (first <= offset).then_some((first..*end, delivery))
     }
 
     /// Adds the undelivered offsets below `upto` as a range.
-    pub fn extend_to(&mut self, upto: Offset) {
+    pub(crate) fn extend_to(&mut self, upto: Offset) {
         let end = self.end();
         if upto > end {
             self.by_end.insert(upto, UNDELIVERED.clone());
@@ -194,25 +194,25 @@ impl Ranges {
         }
     }
 
-    pub fn start(&self) -> Offset {
+    pub(crate) fn start(&self) -> Offset {
         self.start
     }
 
     /// The offset after the last range.
-    pub fn end(&self) -> Offset {
+    pub(crate) fn end(&self) -> Offset {
         self.by_end.last_key_value().map_or(self.start, |(end, _)| *end)
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (Range<Offset>, &Delivery)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Range<Offset>, &Delivery)> {
         self.within(self.start..self.end())
     }
 
-    pub fn deliveries(&self) -> impl Iterator<Item = &Delivery> {
+    pub(crate) fn deliveries(&self) -> impl Iterator<Item = &Delivery> {
         self.by_end.values()
     }
 
     /// The ranges cut to `offsets`, including the undelivered offsets after the last one.
-    pub fn within(&self, offsets: Range<Offset>) -> impl Iterator<Item = (Range<Offset>, &Delivery)> {
+    pub(crate) fn within(&self, offsets: Range<Offset>) -> impl Iterator<Item = (Range<Offset>, &Delivery)> {
         let mut from = offsets.start.max(self.start);
         let upto = offsets.end;
         let known = self.by_end.range((Bound::Excluded(from), Bound::Unbounded));
@@ -226,7 +226,7 @@ impl Ranges {
     }
 
     /// The number of `offsets` in the chosen states.
-    pub fn count(&self, offsets: Range<Offset>, is_chosen: impl Fn(&Delivery) -> bool) -> u64 {
+    pub(crate) fn count(&self, offsets: Range<Offset>, is_chosen: impl Fn(&Delivery) -> bool) -> u64 {
         self.within(offsets)
             .filter(|(_, delivery)| is_chosen(delivery))
             .map(|(part, _)| part.end.abs_diff(part.start))
@@ -234,7 +234,7 @@ impl Ranges {
     }
 
     /// Changes the state of `offsets`, ignoring those below the start offset. Call [`Self::normalize`] afterwards.
-    pub fn update(&mut self, offsets: Range<Offset>, mut change: impl FnMut(&mut Delivery)) {
+    pub(crate) fn update(&mut self, offsets: Range<Offset>, mut change: impl FnMut(&mut Delivery)) {
         let from = offsets.start.max(self.start);
         let upto = offsets.end;
         if from >= upto {
@@ -254,7 +254,7 @@ impl Ranges {
     }
 
     /// Changes every range. `change` also receives the number of offsets.
-    pub fn update_all(&mut self, mut change: impl FnMut(i64, &mut Delivery)) {
+    pub(crate) fn update_all(&mut self, mut change: impl FnMut(i64, &mut Delivery)) {
         let mut from = self.start;
         for (end, delivery) in &mut self.by_end {
             match &mut self.index {
@@ -267,7 +267,7 @@ impl Ranges {
     }
 
     /// As [`Self::update_all`], but with an index only for the ranges that `select` finds in it.
-    pub fn update_selected(
+    pub(crate) fn update_selected(
         &mut self,
         select: impl FnOnce(&Index) -> Vec<Range<Offset>>,
         mut change: impl FnMut(i64, &mut Delivery),
@@ -281,7 +281,7 @@ impl Ranges {
     }
 
     /// Moves the start offset over the complete ranges at the front.
-    pub fn advance_start(&mut self) {
+    pub(crate) fn advance_start(&mut self) {
         while let Some(first) = self.by_end.first_entry().filter(|first| first.get().is_complete()) {
             if let Some(index) = &mut self.index {
                 // A record holds its key until its final state is stored.
@@ -295,7 +295,7 @@ impl Ranges {
     }
 
     /// Advances the start offset and merges equal neighbours.
-    pub fn normalize(&mut self) {
+    pub(crate) fn normalize(&mut self) {
         self.advance_start();
         if self.index.is_some() {
             return self.merge_touched();

@@ -1,7 +1,7 @@
 //! The delay before a failed write is repeated.
 
-use crate::pacing::Backoff;
-use crate::types::Millis;
+use kq_base::limits::Backoff;
+use kq_base::types::Millis;
 
 const RETRY_BACKOFF: Backoff = Backoff::new(100, 10_000);
 
@@ -14,12 +14,12 @@ pub(super) struct RetryTimer {
 
 impl RetryTimer {
     /// The end of the current delay, if there is one.
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.deadline
     }
 
     /// Records the result of a write. Writes that fail during a delay do not extend it.
-    pub fn record(&mut self, now: Millis, succeeded: bool) {
+    pub(crate) fn record(&mut self, now: Millis, succeeded: bool) {
         if succeeded {
             self.delay_ms = 0;
         } else if self.deadline.is_none() {
@@ -28,7 +28,7 @@ impl RetryTimer {
         }
     }
 
-    pub fn tick(&mut self, now: Millis) {
+    pub(crate) fn tick(&mut self, now: Millis) {
         self.deadline = self.deadline.filter(|deadline| *deadline > now);
     }
 }

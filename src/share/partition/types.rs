@@ -1,6 +1,6 @@
 //! The arguments and results of [`SharePartition`](super::SharePartition)'s methods.
 
-use crate::types::{Millis, Offset};
+use kq_base::types::{Millis, Offset};
 
 /// The group settings that apply to a call. They are dynamic, so a share-partition keeps no copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,7 +104,7 @@ pub struct DeadLetterRange {
 
 /// Offsets that a group has passed although no member has accepted them, and that have no dead letter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Drops {
+pub struct Drops {
     /// The log start offset has passed them.
     pub deleted: u64,
     /// A read has found no record there.

@@ -6,9 +6,9 @@
 use super::admission::{Admission, SKIPPED_OFFSETS_MAX};
 use super::ranges::Delivery;
 use super::{DeliverySettings, SharePartition};
-use crate::pacing::Backoff;
-use crate::planted::Flaw;
-use crate::types::{Millis, Offset};
+use kq_base::limits::Backoff;
+use kq_base::simulation::Flaw;
+use kq_base::types::{Millis, Offset};
 use std::ops::Range;
 
 /// Unfinished records that a share-partition may have in addition to `share.partition.max.record.locks`.
@@ -27,7 +27,7 @@ const DELIVERY_BATCHES_MAX: i64 = 30_000;
 
 /// What a share-partition has of its broker's limits, or may have.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Budget {
+pub struct Budget {
     /// Unfinished records beyond the locks.
     pub records: i64,
     pub backlog_bytes: i64,
@@ -47,7 +47,7 @@ impl Budget {
 
 /// The group settings that make records wait. By default all are off.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct WaitSettings {
+pub struct WaitSettings {
     pub backoff_ms: Millis,
     pub backoff_max_ms: Millis,
     pub delay_ms: Millis,
@@ -56,7 +56,7 @@ pub(crate) struct WaitSettings {
 
 /// What the records of a share-partition wait for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ShareWaits {
+pub struct ShareWaits {
     pub backing_off: i64,
     pub blocked_by_key: i64,
     /// The first offset that is not due, once deliveries have come close to it.
@@ -87,24 +87,24 @@ impl WaitSettings {
 
 impl SharePartition {
     /// Whether any of the [`WaitSettings`] is on.
-    pub(crate) fn may_wait(&self) -> bool {
+    pub fn may_wait(&self) -> bool {
         self.ranges.index().is_some()
     }
 
     /// The first offset that is not complete, and waits neither for a retry nor for its key.
-    pub(crate) fn first_due_offset(&self) -> Offset {
+    pub fn first_due_offset(&self) -> Offset {
         let Some(index) = self.ranges.index() else { return self.ranges.start() };
         index.ready.values().take(1).chain(index.locks.values()).copied().fold(self.ranges.end(), Offset::min)
     }
 
-    pub(crate) fn orders_by_key(&self) -> bool {
+    pub fn orders_by_key(&self) -> bool {
         self.waits.orders_by_key
     }
 
     /// Applies the group's settings, and returns whether they have changed. Call it before each acquisition.
     ///
     /// The time of a release is not kept, so after a load or a change of the back-off every wait starts again.
-    pub(crate) fn configure(&mut self, now: Millis, waits: WaitSettings) -> bool {
+    pub fn configure(&mut self, now: Millis, waits: WaitSettings) -> bool {
         if waits == self.waits {
             return false;
         }
@@ -131,19 +131,19 @@ impl SharePartition {
     }
 
     /// Limits the window to what is left of the broker's budget. The records that are in it stay.
-    pub(crate) fn set_budget(&mut self, left: Budget) {
+    pub fn set_budget(&mut self, left: Budget) {
         self.budget.records = left.records.clamp(0, WAITING_RECORDS_MAX);
         self.budget.backlog_bytes = left.backlog_bytes.clamp(0, BACKLOG_BYTES_MAX);
     }
 
-    pub(crate) fn budget_used(&self, settings: &DeliverySettings) -> Budget {
+    pub fn budget_used(&self, settings: &DeliverySettings) -> Budget {
         let records = (self.unfinished() - settings.max_record_locks).clamp(0, WAITING_RECORDS_MAX);
         let admission = self.admission.as_deref().filter(|_| self.unfinished() > self.window_size(settings));
         Budget { records, backlog_bytes: admission.map_or(0, |admission| self.backlog_bytes(admission)) }
     }
 
     /// Whether waiting records keep new ones out of the window.
-    pub(crate) fn is_paused(&self, settings: &DeliverySettings) -> bool {
+    pub fn is_paused(&self, settings: &DeliverySettings) -> bool {
         // After a load, the blocked records are not known until the scan has passed them.
         self.admission.as_ref().is_none_or(|admission| admission.end >= self.ranges.end())
             && self.free_slots(settings) == 0
@@ -151,7 +151,7 @@ impl SharePartition {
     }
 
     /// `None` unless records may wait. `is_paused` is left to the owner, which has the settings.
-    pub(crate) fn waits(&self) -> Option<ShareWaits> {
+    pub fn waits(&self) -> Option<ShareWaits> {
         let index = self.ranges.index()?;
         let admission = self.admission.as_deref();
         let due_at = admission.and_then(|admission| admission.due_at);
@@ -166,7 +166,7 @@ impl SharePartition {
     }
 
     /// The part of `offsets` to read for up to `max_records` records, and the number that can be acquired there.
-    pub(crate) fn next_read(
+    pub fn next_read(
         &self,
         Range { start, end }: Range<Offset>,
         max_records: i64,

@@ -6,13 +6,13 @@
 
 use super::ranges::Delivery;
 use super::{SharePartition, WriteId};
-use crate::share::{RecordState, ShareState, StateBatch};
-use crate::types::{Millis, Offset};
+use crate::{RecordState, ShareState, StateBatch};
+use kq_base::types::{Millis, Offset};
 use std::ops::Range;
 
 /// The values from which a share-partition's lag is computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Summary {
+pub(crate) struct Summary {
     pub start_offset: Offset,
     pub complete_count: i32,
 }

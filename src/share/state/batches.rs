@@ -1,7 +1,7 @@
 //! Combines overlapping state batches, and carries them to another cluster.
 
-use crate::share::{RecordState, StateBatch};
-use crate::types::Offset;
+use crate::{RecordState, StateBatch};
+use kq_base::types::Offset;
 use std::collections::BTreeSet;
 
 /// Returns ascending, disjoint batches without the offsets below `start_offset`. Where batches overlap, the higher
@@ -49,7 +49,7 @@ pub(crate) fn combine(stored: &[StateBatch], new: &[StateBatch], start_offset: O
 }
 
 /// The batches for a copy of the log that ends at `end`. No record is acquired there.
-pub(crate) fn clip(batches: &[StateBatch], end: Offset) -> Vec<StateBatch> {
+pub fn clip(batches: &[StateBatch], end: Offset) -> Vec<StateBatch> {
     let clipped = batches.iter().filter(|batch| batch.first_offset < end).map(|batch| StateBatch {
         last_offset: batch.last_offset.min(end - 1),
         state: if batch.state == RecordState::Acquired { RecordState::Available } else { batch.state },
@@ -60,7 +60,7 @@ pub(crate) fn clip(batches: &[StateBatch], end: Offset) -> Vec<StateBatch> {
 
 /// The first of some ascending, disjoint batches that fit into `bytes_max`. Each is written as
 /// `GAP,LENGTH,STATE,DELIVERIES;`, where the gap is the distance from the end of the previous one, or from 0.
-pub(crate) fn to_text(batches: &[StateBatch], bytes_max: usize) -> String {
+pub fn to_text(batches: &[StateBatch], bytes_max: usize) -> String {
     let mut text = String::new();
     let mut end = 0;
     for &StateBatch { first_offset, last_offset, state, delivery_count } in batches {
@@ -76,7 +76,7 @@ pub(crate) fn to_text(batches: &[StateBatch], bytes_max: usize) -> String {
 }
 
 /// The inverse of [`to_text`].
-pub(crate) fn from_text(text: &str) -> Option<Vec<StateBatch>> {
+pub fn from_text(text: &str) -> Option<Vec<StateBatch>> {
     let mut end: Offset = 0;
     let batch = |item: &str| {
         let mut numbers = item.split(',').map(|number| number.parse::<i64>().ok().filter(|number| *number >= 0));

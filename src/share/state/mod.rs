@@ -8,22 +8,22 @@ mod batches;
 pub mod record;
 mod shard;
 
-pub(crate) use batches::{clip, from_text, to_text};
-pub(crate) use shard::{Cx, Shard};
+pub use batches::{clip, from_text, to_text};
+pub use shard::{Cx, Shard};
 
 #[cfg(test)]
 pub(crate) use batches::combine;
 
 use super::SharePartitionKey;
-use crate::types::Uuid;
+use kq_base::types::Uuid;
 
 /// The key by which FindCoordinator names a share-partition, and whose hash selects the state topic's partition.
-pub(crate) fn coordinator_key(key: &SharePartitionKey) -> String {
+pub fn coordinator_key(key: &SharePartitionKey) -> String {
     format!("{}:{}:{}", key.group, key.topic_id, key.partition)
 }
 
 /// The inverse of [`coordinator_key`]. The group id may contain colons.
-pub(crate) fn parse_coordinator_key(text: &str) -> Option<SharePartitionKey> {
+pub fn parse_coordinator_key(text: &str) -> Option<SharePartitionKey> {
     let (rest, partition) = text.rsplit_once(':')?;
     let (group, topic_id) = rest.rsplit_once(':').filter(|(group, _)| !group.trim().is_empty())?;
     let topic_id = Uuid::from_text(topic_id)?;

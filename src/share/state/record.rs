@@ -1,10 +1,10 @@
 //! The records of `__share_group_state`, in Apache Kafka's format. A key starts with a two-byte type and a value with a
 //! two-byte version. A null value deletes the share-partition.
 
-use crate::message;
-use crate::share::{self, RecordState, SharePartitionKey, ShareState};
-use crate::types::{Epoch, Millis, Offset, Uuid};
-use crate::wire::{Message, Str, Writer};
+use crate::{RecordState, SharePartitionKey, ShareState};
+use kq_base::message;
+use kq_base::types::{Epoch, Millis, Offset, Uuid};
+use kq_base::wire::{Message, Str, Writer};
 
 message! {
     ShareSnapshotKey<'a>: key 0, versions 0..=0, flexible none;
@@ -39,7 +39,7 @@ message! {
 mod extended {
     use super::StateBatch;
 
-    crate::message! {
+    kq_base::message! {
         SnapshotValue: key 0, versions 0..=0, flexible 0;
         struct SnapshotValue {
             snapshot_epoch: i32 [0..],
@@ -84,7 +84,7 @@ const VERSION: i16 = 0;
 
 /// The whole state of a share-partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Snapshot {
+pub struct Snapshot {
     /// Counts the snapshots of the share-partition.
     pub epoch: i32,
     pub created_at: Millis,
@@ -97,7 +97,7 @@ pub(crate) struct Snapshot {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Value {
+pub enum Value {
     Snapshot(Snapshot),
     /// The state epoch of `change` is not stored.
     Update {
@@ -109,7 +109,7 @@ pub(crate) enum Value {
 
 /// One record of the state log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Record {
+pub struct Record {
     pub key: SharePartitionKey,
     pub value: Value,
 }
@@ -206,18 +206,18 @@ fn decode_value(key_type: i16, value: &[u8]) -> Result<Value, &'static str> {
     }))
 }
 
-fn encode_batches(batches: &[share::StateBatch]) -> Vec<StateBatch> {
-    let encode = |&share::StateBatch { first_offset, last_offset, state, delivery_count }: &share::StateBatch| {
+fn encode_batches(batches: &[crate::StateBatch]) -> Vec<StateBatch> {
+    let encode = |&crate::StateBatch { first_offset, last_offset, state, delivery_count }: &crate::StateBatch| {
         StateBatch { first_offset, last_offset, delivery_state: state as i8, delivery_count }
     };
     batches.iter().map(encode).collect()
 }
 
 /// `None` if a delivery state is unknown.
-fn decode_batches(batches: &[StateBatch]) -> Option<Vec<share::StateBatch>> {
+fn decode_batches(batches: &[StateBatch]) -> Option<Vec<crate::StateBatch>> {
     let decode = |&StateBatch { first_offset, last_offset, delivery_state, delivery_count }: &StateBatch| {
         let state = RecordState::from_code(delivery_state)?;
-        Some(share::StateBatch { first_offset, last_offset, state, delivery_count })
+        Some(crate::StateBatch { first_offset, last_offset, state, delivery_count })
     };
     batches.iter().map(decode).collect()
 }

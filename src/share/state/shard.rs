@@ -5,9 +5,8 @@
 
 use super::batches::{clip, combine, count_final};
 use super::record::{Record, Snapshot, Value};
-use crate::error::ErrorCode;
-use crate::share::{LogEpochs, ShareError, SharePartitionKey, ShareState, StateBatch, StateCommand};
-use crate::types::{Epoch, Millis, Offset, TopicId};
+use crate::{LogEpochs, ShareError, SharePartitionKey, ShareState, StateBatch, StateCommand};
+use kq_base::types::{Epoch, ErrorCode, Millis, Offset, TopicId};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
@@ -21,7 +20,7 @@ const LOG_EPOCHS_MAX: usize = 16;
 
 /// The context of one operation.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Cx {
+pub struct Cx {
     pub now: Millis,
     /// The log end offset: a lower bound on the offsets of the records that the operation produces.
     pub log_end: Offset,
@@ -32,7 +31,7 @@ pub(crate) struct Cx {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Shard {
+pub struct Shard {
     entries: BTreeMap<SharePartitionKey, Entry>,
 }
 
@@ -48,7 +47,7 @@ struct Entry {
 
 impl Shard {
     /// The number of share-partitions.
-    pub fn len(&self) -> usize {
+    pub fn partition_count(&self) -> usize {
         self.entries.len()
     }
 

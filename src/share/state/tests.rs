@@ -5,10 +5,9 @@ use super::batches::combine;
 use super::record::{Record, Snapshot, Value};
 use super::shard::BATCHES_MAX;
 use super::{Cx, Shard, coordinator_key, parse_coordinator_key};
-use crate::error::ErrorCode;
-use crate::share::RecordState::{self, Acknowledged, Archived, Archiving, Available};
-use crate::share::{SharePartitionKey, ShareState, StateBatch, StateCommand};
-use crate::types::{Millis, Offset, Uuid};
+use crate::RecordState::{self, Acknowledged, Archived, Archiving, Available};
+use crate::{SharePartitionKey, ShareState, StateBatch, StateCommand};
+use kq_base::types::{ErrorCode, Millis, Offset, Uuid};
 
 const STATE_EPOCH: i32 = 3;
 const UPDATES_PER_SNAPSHOT: i32 = 4;
@@ -72,7 +71,7 @@ impl Fixture {
             for (offset, record) in (0..).zip(&self.log).skip(start as usize) {
                 loaded.replay(offset, record.clone());
             }
-            assert_eq!(loaded.len(), self.shard.len());
+            assert_eq!(loaded.partition_count(), self.shard.partition_count());
             for topic in 1..=2 {
                 let running = self.shard.submit(self.cx(), &key(topic), StateCommand::Summary);
                 assert_eq!(loaded.submit(self.cx(), &key(topic), StateCommand::Summary), running);
@@ -266,7 +265,7 @@ fn deleted_topics_release_their_records() {
     let tombstones = f.shard.remove_topics(&|id| id == key(1).topic_id);
     assert_eq!(tombstones, [Record { key: key(1), value: Value::Tombstone }]);
     f.append(tombstones);
-    assert_eq!((f.shard.len(), f.redundant_below()), (1, 1));
+    assert_eq!((f.shard.partition_count(), f.redundant_below()), (1, 1));
     f.run(2, StateCommand::Delete).unwrap();
     assert_eq!(f.redundant_below(), 5);
 }
@@ -322,7 +321,7 @@ fn batches_travel_as_text_and_are_clipped_without_their_locks() {
 #[test]
 fn the_state_is_cut_where_the_log_differs_from_the_one_that_it_refers_to() {
     let reconcile = |f: &mut Fixture, leader_epoch, starts: &[(i32, Offset)], end| {
-        let log = crate::share::LogEpochs { leader_epoch, starts: starts.to_vec(), end };
+        let log = crate::LogEpochs { leader_epoch, starts: starts.to_vec(), end };
         let record = f.shard.reconcile(f.cx(), &key(1), &log).unwrap();
         f.append(vec![record]);
         f.summary(1).0

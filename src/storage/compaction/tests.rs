@@ -1,14 +1,14 @@
 //! The cleaner's scheduling, on a log manager with in-memory directories.
 
-use crate::config::{BrokerSettings, parse_properties};
-use crate::event::{LogName, QueryResult, Read, StorageQuery, Tombstones};
-use crate::log::memory::MemoryDisk;
-use crate::log::{DiskErrorKind, DiskFile, Log, LogConfig, Opening};
-use crate::record::{Builder, Codec, batches, decode};
-use crate::removal::{Cleanup, Removal, Trim};
-use crate::step::{Effect, Input};
-use crate::storage::{Job, LogDir, Pass, StorageManager};
-use crate::types::{LogId, Millis, Offset, Uuid};
+use crate::{Job, LogDir, Pass, StorageManager};
+use kq_base::event::{LogName, QueryResult, Read, StorageQuery, Tombstones};
+use kq_base::record::{Builder, Codec, batches, decode};
+use kq_base::types::{LogId, Millis, Offset, Uuid};
+use kq_config::{BrokerSettings, parse_properties};
+use kq_log::memory::MemoryDisk;
+use kq_log::removal::{Cleanup, Removal, Trim};
+use kq_log::{DiskErrorKind, DiskFile, Log, LogConfig, Opening};
+use kq_step::{Effect, Input};
 use std::borrow::Cow;
 use std::sync::Arc;
 

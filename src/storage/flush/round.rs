@@ -1,20 +1,20 @@
 //! The phases of a round of group commit, in the order in which they run.
 
 use super::{FlushResult, Flusher, Task};
-use crate::flow::{BypassTuning, Load};
-use crate::log::checkpoint::{CACHE_TRUSTED, LOG_STARTS, Offsets, RECOVERY_POINTS, write_offsets};
-use crate::log::start_reasons::{self, StartReasons};
-use crate::log::{
+use crate::dir::{FirstWrite, sync_each_log};
+use crate::ignore_missing;
+use crate::probe::Probe;
+use crate::reserve::{Purpose, ensure_working_space, release_part};
+use crate::wal::{Limits, Request, RoundReport, sync_tails};
+use kq_base::simulation::Flaw;
+use kq_base::types::Offset;
+use kq_flow::{BypassTuning, Load};
+use kq_log::checkpoint::{CACHE_TRUSTED, LOG_STARTS, Offsets, RECOVERY_POINTS, write_offsets};
+use kq_log::start_reasons::{self, StartReasons};
+use kq_log::{
     DeferredIo, DirEpoch, Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, Log, StagedEpochs, TailAppend,
     UnsyncedTail, WholeLog, synced_end,
 };
-use crate::planted::Flaw;
-use crate::storage::dir::{FirstWrite, sync_each_log};
-use crate::storage::ignore_missing;
-use crate::storage::probe::Probe;
-use crate::storage::reserve::{Purpose, ensure_working_space, release_part};
-use crate::storage::wal::{Limits, Request, RoundReport, sync_tails};
-use crate::types::Offset;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -76,7 +76,7 @@ pub(super) struct FlushRound<'a, D: Disk> {
     pub disk: &'a D,
     pub flusher: &'a mut Flusher<D>,
     pub started_us: u64,
-    /// The round may use the [reserve](crate::storage::reserve) file, because it trims or deletes a log.
+    /// The round may use the [reserve](crate::reserve) file, because it trims or deletes a log.
     pub frees_space: bool,
     pub result: FlushResult<D>,
 }
@@ -87,7 +87,7 @@ impl<D: Disk> FlushRound<'_, D> {
     }
 
     /// Does the directory's first write, and releases a part of the reserve for a round that frees space.
-    pub fn prepare_dir(&mut self, first_write: &FirstWrite) {
+    pub(crate) fn prepare_dir(&mut self, first_write: &FirstWrite) {
         if self.has_failed() {
             return;
         }
@@ -100,7 +100,7 @@ impl<D: Disk> FlushRound<'_, D> {
 
     /// Runs the file operations that precede the syncs, in the order of their tasks, and plans the other phases. A
     /// failed round takes its tasks too, because its result has to report each of them.
-    pub fn take_tasks(&mut self, tasks: Vec<Task<D>>) -> FlushPlan<D> {
+    pub(crate) fn take_tasks(&mut self, tasks: Vec<Task<D>>) -> FlushPlan<D> {
         let mut plan = FlushPlan::with_capacity(tasks.len());
         let syncs = &mut plan.syncs;
         for task in tasks {
@@ -173,7 +173,7 @@ impl<D: Disk> FlushRound<'_, D> {
     }
 
     /// Makes the appends and the changed files durable, through the write-ahead log or by syncing them.
-    pub fn sync_logs(&mut self, syncs: PlannedSyncs<D>, limits: Limits, bypass: &BypassTuning) {
+    pub(crate) fn sync_logs(&mut self, syncs: PlannedSyncs<D>, limits: Limits, bypass: &BypassTuning) {
         if self.has_failed() {
             return;
         }
@@ -203,7 +203,7 @@ impl<D: Disk> FlushRound<'_, D> {
     }
 
     /// Records how far the metadata log is on disk. Only an IO error fails the round.
-    pub fn record_metadata_end(&mut self, metadata_end: Option<(String, Offset)>) {
+    pub(crate) fn record_metadata_end(&mut self, metadata_end: Option<(String, Offset)>) {
         if let Some((dir, end)) = metadata_end
             && !self.has_failed()
         {
@@ -213,7 +213,7 @@ impl<D: Disk> FlushRound<'_, D> {
     }
 
     /// Renames the directories of deleted logs, and makes that durable with one sync.
-    pub fn rename_deleted(&mut self, logs: Vec<DeletedLog<D>>) {
+    pub(crate) fn rename_deleted(&mut self, logs: Vec<DeletedLog<D>>) {
         if logs.is_empty() {
             return;
         }
@@ -244,7 +244,7 @@ impl<D: Disk> FlushRound<'_, D> {
 
     /// Writes the reasons for the log start offsets, those offsets, the other checkpoints and the directory's epoch. The
     /// first error stops the rest.
-    pub fn write_checkpoints(&mut self, checkpoints: PlannedCheckpoints) {
+    pub(crate) fn write_checkpoints(&mut self, checkpoints: PlannedCheckpoints) {
         if self.has_failed() {
             return;
         }
@@ -276,7 +276,7 @@ impl<D: Disk> FlushRound<'_, D> {
     }
 
     /// Keeps a failure for the later rounds. The probe comes last, so that it does not count as time of the round.
-    pub fn finish(self, has_probe: bool) -> FlushResult<D> {
+    pub(crate) fn finish(self, has_probe: bool) -> FlushResult<D> {
         let FlushRound { disk, flusher, started_us, mut result, .. } = self;
         // Writing a checkpoint syncs the log directory, so its IO errors are reported only once as well.
         let epoch_error = result.dir_epoch.as_ref().and_then(|written| written.as_ref().err());

@@ -12,15 +12,15 @@ pub(super) use promotion::PromoteJob;
 #[cfg(test)]
 pub(super) use relief::relief_target;
 
-use crate::config::BrokerSettings;
-use crate::event::{Level, LogName};
-use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Transfer};
-use crate::step::Input;
-use crate::storage::checkpoint_key;
-use crate::storage::context::Cx;
-use crate::storage::job::{Outcome, Work, Worker};
-use crate::storage::logs::Logs;
-use crate::types::{LogId, Millis, Offset};
+use crate::checkpoint_key;
+use crate::context::Cx;
+use crate::job::{Outcome, Work, Worker};
+use crate::logs::Logs;
+use kq_base::event::{Level, LogName};
+use kq_base::types::{LogId, Millis, Offset};
+use kq_config::BrokerSettings;
+use kq_log::{Disk, DiskError, DiskErrorKind, DiskResult, Transfer};
+use kq_step::Input;
 use promotion::Promotion;
 use relief::Relief;
 use std::collections::{BTreeMap, VecDeque};
@@ -42,7 +42,7 @@ struct Pacer<D: Disk> {
     next_at: Millis,
 }
 
-pub(super) struct Moves<D: Disk> {
+pub(crate) struct Moves<D: Disk> {
     /// The target directory of each log that is moving.
     targets: BTreeMap<LogId, usize>,
     pacer: Pacer<D>,
@@ -54,16 +54,16 @@ pub(super) struct Moves<D: Disk> {
 
 /// The target directory of a log's move that starts once the log's current job is done.
 #[derive(Clone, Copy, Default)]
-pub(super) struct DeferredMove(Option<usize>);
+pub(crate) struct DeferredMove(Option<usize>);
 
 impl DeferredMove {
-    pub fn is_waiting(self) -> bool {
+    pub(crate) fn is_waiting(self) -> bool {
         self.0.is_some()
     }
 }
 
 /// A copy that has nearly caught up, or the reason why there is none.
-pub(super) struct FutureLog<D: Disk> {
+pub(crate) struct FutureLog<D: Disk> {
     log: LogId,
     generation: u32,
     name: LogName,
@@ -75,7 +75,7 @@ pub(super) struct FutureLog<D: Disk> {
     unused_ms: Millis,
 }
 
-pub(super) struct CopyJob<D: Disk> {
+pub(crate) struct CopyJob<D: Disk> {
     log: LogId,
     generation: u32,
     name: LogName,
@@ -96,7 +96,7 @@ pub(super) struct CopyJob<D: Disk> {
 
 impl<D: Disk> CopyJob<D> {
     /// A failed copy is removed.
-    pub fn run(mut self: Box<Self>) -> Outcome<D> {
+    pub(crate) fn run(mut self: Box<Self>) -> Outcome<D> {
         let (copy, unused_ms) = match self.advance() {
             Ok(None) => return Outcome::CopyPaused(self),
             Ok(Some(unused_ms)) => (Ok(self.copy.take().expect("the copy has begun")), unused_ms),
@@ -160,7 +160,7 @@ fn catch_up<D: Disk>(copy: &mut Transfer<D>, target: &D, reserve_bytes: u64) -> 
 }
 
 impl<D: Disk> Moves<D> {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let pacer = Pacer { rate: None, waiting: VecDeque::new(), next_at: 0 };
         Moves {
             targets: BTreeMap::new(),
@@ -171,32 +171,32 @@ impl<D: Disk> Moves<D> {
         }
     }
 
-    pub fn configure(&mut self, settings: &BrokerSettings) {
+    pub(crate) fn configure(&mut self, settings: &BrokerSettings) {
         let rate = settings.log_dir_move_bytes_per_second;
         self.pacer.rate = if rate < i64::MAX { u64::try_from(rate).ok() } else { None };
     }
 
     /// When [`Moves::pace`] is due.
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         if self.pacer.waiting.is_empty() { None } else { Some(self.pacer.next_at) }
     }
 
-    pub fn is_moving(&self, log: LogId) -> bool {
+    pub(crate) fn is_moving(&self, log: LogId) -> bool {
         self.targets.contains_key(&log)
     }
 
     /// The logs that are moving to a directory.
-    pub fn arriving(&self, dir: usize) -> impl Iterator<Item = LogId> {
+    pub(crate) fn arriving(&self, dir: usize) -> impl Iterator<Item = LogId> {
         self.targets.iter().filter(move |(_, to)| **to == dir).map(|(log, _)| *log)
     }
 
     /// A log has been opened, which ends its move.
-    pub fn opened(&mut self, log: LogId) {
+    pub(crate) fn opened(&mut self, log: LogId) {
         self.targets.remove(&log);
     }
 
     /// Starts to move a log to `dir`. If it is there already, this cancels a move in progress.
-    pub fn start(&mut self, cx: &mut Cx<'_, D>, log: LogId, generation: u32, dir: usize) {
+    pub(crate) fn start(&mut self, cx: &mut Cx<'_, D>, log: LogId, generation: u32, dir: usize) {
         self.abandon_future_log(cx, log);
         let is_busy = cx.logs.are_segments_locked(log);
         let is_online = cx.dirs.get(dir).is_some_and(|dir| dir.is_online());
@@ -246,13 +246,13 @@ impl<D: Disk> Moves<D> {
         }
     }
 
-    pub fn copy_paused(&mut self, cx: &mut Cx<'_, D>, now: Millis, job: Box<CopyJob<D>>) {
+    pub(crate) fn copy_paused(&mut self, cx: &mut Cx<'_, D>, now: Millis, job: Box<CopyJob<D>>) {
         self.pacer.waiting.push_front(job);
         self.pace(cx, now);
     }
 
     /// Starts the next step of a throttled copy, if that is due.
-    pub fn pace(&mut self, cx: &mut Cx<'_, D>, now: Millis) {
+    pub(crate) fn pace(&mut self, cx: &mut Cx<'_, D>, now: Millis) {
         if self.deadline().is_none_or(|at| at > now) {
             return;
         }
@@ -289,7 +289,7 @@ impl<D: Disk> Moves<D> {
         if self.is_relief(job) { Some(cx.options.healing.copy_bytes_per_second) } else { self.pacer.rate }
     }
 
-    pub fn start_deferred(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
+    pub(crate) fn start_deferred(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
         let Some(entry) = cx.entry(log) else { return };
         if let Some(dir) = entry.deferred_move.0.take() {
             let generation = entry.generation();
@@ -297,7 +297,7 @@ impl<D: Disk> Moves<D> {
         }
     }
 
-    pub fn copied(&mut self, cx: &mut Cx<'_, D>, future: FutureLog<D>) {
+    pub(crate) fn copied(&mut self, cx: &mut Cx<'_, D>, future: FutureLog<D>) {
         let log = future.log;
         let generation = future.generation;
         let dir = future.dir;
@@ -330,11 +330,11 @@ impl<D: Disk> Moves<D> {
     }
 
     /// Whether compaction must leave a log alone.
-    pub fn is_busy(&self, logs: &Logs<D>, log: LogId) -> bool {
+    pub(crate) fn is_busy(&self, logs: &Logs<D>, log: LogId) -> bool {
         logs.are_segments_locked(log) || self.future_logs.contains_key(&log)
     }
 
-    pub fn abandon_future_log(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
+    pub(crate) fn abandon_future_log(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
         let Some(FutureLog { name, dir, copy, checkpoint, .. }) = self.future_logs.remove(&log) else { return };
         self.targets.remove(&log);
         if checkpoint.is_some() {

@@ -1,26 +1,24 @@
 //! The end of a move: a future log that has caught up replaces its source.
 //!
 //! The target directory first checkpoints the log start offset, while the log is still in use. A job then copies the
-//! rest and opens the copy. The log's operations are [queued](crate::storage::in_flight) meanwhile, and so are its
+//! rest and opens the copy. The log's operations are [queued](crate::in_flight) meanwhile, and so are its
 //! queries. The node keeps its generation and its state, and only sees the results later.
 
 use super::{FutureLog, Moves};
-use crate::event::{Opened, StorageError};
-use crate::log::Checks;
-use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, LogConfig, Opening, Transfer};
-use crate::step::Input;
-use crate::storage::checkpoint_key;
-use crate::storage::context::Cx;
-use crate::storage::flush::{Flusher, Task};
-use crate::storage::in_flight::Awaited;
-use crate::storage::job::{Blocking, SharedJob, Work, Worker};
-use crate::storage::recover::{OpenResult, describe};
-use crate::types::{LogId, Millis};
-use crate::types::{Offset, Partition};
+use crate::checkpoint_key;
+use crate::context::Cx;
+use crate::flush::{Flusher, Task};
+use crate::in_flight::Awaited;
+use crate::job::{Blocking, SharedJob, Work, Worker};
+use crate::recover::{OpenResult, describe};
+use kq_base::event::{Opened, StorageError};
+use kq_base::types::{LogId, Millis, Offset, Partition};
+use kq_log::{Checks, Disk, DiskError, DiskErrorKind, DiskResult, Log, LogConfig, Opening, Transfer};
+use kq_step::Input;
 use std::sync::{Arc, Mutex};
 
 /// A promotion whose job has the log.
-pub(super) struct Promotion<D: Disk> {
+pub(crate) struct Promotion<D: Disk> {
     job: SharedJob<PromoteJob<D>>,
     /// The name of the log's directory, if the log was deleted meanwhile.
     deleted: Option<String>,
@@ -28,7 +26,7 @@ pub(super) struct Promotion<D: Disk> {
     config: Option<Arc<LogConfig>>,
 }
 
-pub(in crate::storage) struct PromoteJob<D: Disk> {
+pub(crate) struct PromoteJob<D: Disk> {
     log: LogId,
     generation: u32,
     old: Log<D>,
@@ -118,29 +116,29 @@ fn reopen<D: Disk>(disk: D, dir: usize, old: &Log<D>, now: Millis) -> DiskResult
 }
 
 impl<D: Disk> Moves<D> {
-    pub fn is_promoting(&self, log: LogId) -> bool {
+    pub(crate) fn is_promoting(&self, log: LogId) -> bool {
         self.promotions.contains_key(&log)
     }
 
-    pub fn has_promotions(&self) -> bool {
+    pub(crate) fn has_promotions(&self) -> bool {
         !self.promotions.is_empty()
     }
 
     /// The log start offsets of the future logs that a directory's checkpoint must have.
-    pub fn future_log_starts(&self, dir: usize) -> impl Iterator<Item = ((String, Partition), Offset)> {
+    pub(crate) fn future_log_starts(&self, dir: usize) -> impl Iterator<Item = ((String, Partition), Offset)> {
         let futures = self.future_logs.values().filter(move |future| future.dir == dir);
         futures.filter_map(|future| Some((checkpoint_key(&future.name), future.checkpoint?.1)))
     }
 
     /// The generation, the directory and the log start offset of a future log, if checkpoint `id` is its latest.
-    pub fn checkpointed(&self, log: LogId, id: u64) -> Option<(u32, usize, Offset)> {
+    pub(crate) fn checkpointed(&self, log: LogId, id: u64) -> Option<(u32, usize, Offset)> {
         let future = self.future_logs.get(&log)?;
         let (_, start) = future.checkpoint.filter(|(current, _)| *current == id)?;
         Some((future.generation, future.dir, start))
     }
 
     /// Changes a log's settings, at once or after its promotion.
-    pub fn configure_log(&mut self, cx: &mut Cx<'_, D>, log: LogId, config: Arc<LogConfig>) {
+    pub(crate) fn configure_log(&mut self, cx: &mut Cx<'_, D>, log: LogId, config: Arc<LogConfig>) {
         if let Some(promotion) = self.promotions.get_mut(&log) {
             promotion.config = Some(config);
         } else if let Some(open) = cx.log_mut(log) {
@@ -149,19 +147,19 @@ impl<D: Disk> Moves<D> {
     }
 
     /// Postpones the deletion of a log until its promotion is done. Returns its directory's name, if it has a promotion.
-    pub fn postpone_deletion(&mut self, cx: &mut Cx<'_, D>, log: LogId) -> Option<String> {
+    pub(crate) fn postpone_deletion(&mut self, cx: &mut Cx<'_, D>, log: LogId) -> Option<String> {
         let promotion = self.promotions.get_mut(&log)?;
         promotion.deleted = Some(cx.entry(log)?.name().dir_name());
         promotion.deleted.clone()
     }
 
     /// The name of a log's directory, if the log was deleted during its promotion.
-    pub fn take_postponed_deletion(&mut self, log: LogId) -> Option<String> {
+    pub(crate) fn take_postponed_deletion(&mut self, log: LogId) -> Option<String> {
         self.promotions.get_mut(&log)?.deleted.take()
     }
 
     /// Takes the log back from its promotion, if it has one. Blocks unless the job has run.
-    pub fn finish_promotion(&mut self, log: LogId) -> Option<OpenResult<D>> {
+    pub(crate) fn finish_promotion(&mut self, log: LogId) -> Option<OpenResult<D>> {
         let Promotion { job, config, .. } = self.promotions.remove(&log)?;
         let mut done = job.into_result();
         if let (Ok((open, _)), Some(config)) = (&mut done.result, config) {
@@ -170,8 +168,8 @@ impl<D: Disk> Moves<D> {
         Some(done)
     }
 
-    /// Carries out an [`Effect::PromoteFutureLog`](crate::step::Effect::PromoteFutureLog).
-    pub fn promote_future_log(&mut self, cx: &mut Cx<'_, D>, log: LogId, generation: u32) {
+    /// Carries out an [`Effect::PromoteFutureLog`](kq_step::Effect::PromoteFutureLog).
+    pub(crate) fn promote_future_log(&mut self, cx: &mut Cx<'_, D>, log: LogId, generation: u32) {
         // The log may have been deleted while the effect was queued.
         let Some(entry) = cx.entry(log) else { return };
         let previous = entry.on_promotion_requested(generation);
@@ -191,7 +189,7 @@ impl<D: Disk> Moves<D> {
     }
 
     /// The log start offset must be durable in the target before the copy gets its name.
-    pub fn checkpoint_future_log(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
+    pub(crate) fn checkpoint_future_log(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
         let id = cx.in_flight.next_id();
         let start = cx.log_mut(log).map_or(0, |open| open.start());
         let Some(future) = self.future_logs.get_mut(&log) else {
@@ -204,7 +202,7 @@ impl<D: Disk> Moves<D> {
     }
 
     /// Hands an open log and its future log to a job.
-    pub fn start_promotion(
+    pub(crate) fn start_promotion(
         &mut self,
         cx: &mut Cx<'_, D>,
         now: Millis,

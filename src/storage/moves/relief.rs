@@ -1,13 +1,13 @@
 //! Relieves a file system that is nearly full, by moving logs to the node's other directories.
 
 use super::Moves;
-use crate::config::HealingSettings;
-use crate::event::Level;
-use crate::log::{Disk, DiskSpace};
-use crate::placement::Usage;
-use crate::storage::LogDir;
-use crate::storage::context::Cx;
-use crate::types::{LogId, META_LOG, Millis};
+use crate::LogDir;
+use crate::context::Cx;
+use kq_base::event::Level;
+use kq_base::types::{DiskSpace, LogId, META_LOG, Millis};
+use kq_config::HealingSettings;
+use kq_log::Disk;
+use kq_placement::Usage;
 use std::collections::BTreeSet;
 
 #[derive(Default)]
@@ -29,12 +29,12 @@ fn choose_log(sizes: impl Iterator<Item = (LogId, u64)>, excess: u64) -> Option<
 }
 
 impl<D: Disk> Moves<D> {
-    pub fn relieving_log(&self) -> Option<LogId> {
+    pub(crate) fn relieving_log(&self) -> Option<LogId> {
         self.relief.current.map(|(log, _)| log)
     }
 
-    /// Carries out an [`Effect::RelieveDir`](crate::step::Effect::RelieveDir).
-    pub fn relieve_dir(&mut self, cx: &mut Cx<'_, D>, now: Millis, from: usize) {
+    /// Carries out an [`Effect::RelieveDir`](kq_step::Effect::RelieveDir).
+    pub(crate) fn relieve_dir(&mut self, cx: &mut Cx<'_, D>, now: Millis, from: usize) {
         let Some(usage) = cx.dirs[from].reserve.space().and_then(usage_of) else { return };
         let limit = cx.options.healing.disk_limit.percent();
         let goal = cx.options.healing.disk_limit.relieved_percent();
@@ -85,7 +85,7 @@ impl<D: Disk> Moves<D> {
 }
 
 /// The most bytes that another file system can take within `goal` percent, and its directory.
-pub(in crate::storage) fn relief_target<D: Disk>(
+pub(crate) fn relief_target<D: Disk>(
     dirs: &[LogDir<D>],
     healing: &HealingSettings,
     from: usize,

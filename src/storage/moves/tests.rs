@@ -1,15 +1,15 @@
 //! Moves of a log that stays in use, on a log manager with two in-memory directories.
 
-use crate::config::BrokerSettings;
-use crate::event::{LogName, QueryResult, Read, StorageQuery};
-use crate::log::checkpoint::{LOG_STARTS, read_offsets};
-use crate::log::memory::MemoryDisk;
-use crate::log::{DiskErrorKind, Log, LogConfig, Opening};
-use crate::record::{Builder, Codec};
-use crate::removal::{Removal, Trim};
-use crate::step::{Effect, Input};
-use crate::storage::{LogDir, Pass, StorageManager};
-use crate::types::{LogId, Millis, Offset, Uuid};
+use crate::{LogDir, Pass, StorageManager};
+use kq_base::event::{LogName, QueryResult, Read, StorageQuery};
+use kq_base::record::{Builder, Codec};
+use kq_base::types::{LogId, Millis, Offset, Uuid};
+use kq_config::BrokerSettings;
+use kq_log::checkpoint::{LOG_STARTS, read_offsets};
+use kq_log::memory::MemoryDisk;
+use kq_log::removal::{Removal, Trim};
+use kq_log::{DiskErrorKind, Log, LogConfig, Opening};
+use kq_step::{Effect, Input};
 use std::borrow::Cow;
 use std::sync::Arc;
 

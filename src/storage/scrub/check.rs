@@ -1,16 +1,12 @@
 //! `Check`: the check of a range of one log, as a series of jobs. A step that a change has outdated is repeated.
 
-use super::FollowUp;
-use super::Scrubber;
-use super::job::{Action, Layout, View};
-use super::job::{layout_of, view_of};
-use super::send_event;
-use crate::event::Level;
-use crate::log::Log;
-use crate::log::{CheckStep, Checked, Disk, DiskErrorKind, DiskResult, SegmentCursor};
-use crate::step::ScrubEvent;
-use crate::storage::context::Cx;
-use crate::types::{LogId, Millis, Offset};
+use super::job::{Action, Layout, View, layout_of, view_of};
+use super::{FollowUp, Scrubber, send_event};
+use crate::context::Cx;
+use kq_base::event::Level;
+use kq_base::types::{LogId, Millis, Offset};
+use kq_log::{CheckStep, Checked, Disk, DiskErrorKind, DiskResult, Log, SegmentCursor};
+use kq_step::ScrubEvent;
 use std::ops::Range;
 use std::path::Path;
 
@@ -40,17 +36,17 @@ pub(super) struct Check {
 }
 
 impl Check {
-    pub fn new(log: LogId, left: Range<Offset>, purpose: Purpose) -> Check {
+    pub(crate) fn new(log: LogId, left: Range<Offset>, purpose: Purpose) -> Check {
         Check { log, purpose, left, cursor: None, is_complete: true }
     }
 
-    pub fn confirms_repair_of(&self, log: LogId) -> bool {
+    pub(crate) fn confirms_repair_of(&self, log: LogId) -> bool {
         self.log == log && self.purpose == Purpose::Repaired
     }
 }
 
 impl Scrubber {
-    /// Turns the [suspects](crate::storage::suspects) into checks. Call this before any other change to the queues of
+    /// Turns the [suspects](crate::suspects) into checks. Call this before any other change to the queues of
     /// checks, so that they run in the order in which they were requested.
     pub(super) fn queue_suspects<D: Disk>(&mut self, cx: &mut Cx<'_, D>) {
         for suspect in cx.suspects.take() {
@@ -60,7 +56,7 @@ impl Scrubber {
     }
 
     /// Checks the segment whose file a driver could not read.
-    pub fn suspect_segment<D: Disk>(&mut self, cx: &mut Cx<'_, D>, path: &Path) {
+    pub(crate) fn suspect_segment<D: Disk>(&mut self, cx: &mut Cx<'_, D>, path: &Path) {
         self.queue_suspects(cx);
         let base = path.file_name().and_then(|name| name.to_str()?.split('.').next()?.parse::<Offset>().ok());
         let is_its_log =
@@ -73,7 +69,7 @@ impl Scrubber {
     }
 
     /// Logs and publishes new damaged regions.
-    pub fn report_damage<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId, found: &[Range<Offset>]) {
+    pub(crate) fn report_damage<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId, found: &[Range<Offset>]) {
         if found.is_empty() {
             return;
         }

@@ -1,17 +1,15 @@
 //! The scrubber's blocking work. It runs on the directory's own lookup thread, so a hung disk delays no other disk.
 
-use super::FollowUp;
-use super::Scrubber;
 use super::check::Check;
 use super::pass::SavedState;
-use super::send_event;
-use crate::event::{LogName, StorageError};
-use crate::log::{CheckStep, Checked, Disk, DiskErrorKind, DiskResult, LogSnapshot};
-use crate::step::ScrubEvent;
-use crate::storage::context::Cx;
-use crate::storage::job::{Outcome, Work, Worker};
-use crate::storage::storage_error;
-use crate::types::{Epoch, LogId, Millis, Offset};
+use super::{FollowUp, Scrubber, send_event};
+use crate::context::Cx;
+use crate::job::{Outcome, Work, Worker};
+use crate::storage_error;
+use kq_base::event::{LogName, StorageError};
+use kq_base::types::{Epoch, LogId, Millis, Offset};
+use kq_log::{CheckStep, Checked, Disk, DiskErrorKind, DiskResult, LogSnapshot};
+use kq_step::ScrubEvent;
 use std::ops::Range;
 
 /// What a job has read applies to a log as long as this is unchanged.
@@ -30,7 +28,7 @@ pub(super) struct View<D: Disk> {
     epochs: Vec<(Epoch, Offset)>,
 }
 
-pub(in crate::storage) struct ScrubJob<D: Disk> {
+pub(crate) struct ScrubJob<D: Disk> {
     dir: usize,
     action: Action<D>,
 }
@@ -55,7 +53,7 @@ pub(super) enum Action<D: Disk> {
 }
 
 impl<D: Disk> ScrubJob<D> {
-    pub fn run(mut self: Box<Self>) -> Outcome<D> {
+    pub(crate) fn run(mut self: Box<Self>) -> Outcome<D> {
         match &mut self.action {
             Action::Check { view, step, result, .. } => {
                 *result = Some(Box::new(view.log.check_step(step, &view.epochs)))
@@ -77,7 +75,7 @@ impl Scrubber {
         cx.spawn(Worker::TimeLookup(dir), Work::Scrub(Box::new(ScrubJob { dir, action })));
     }
 
-    pub fn job_done<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, job: ScrubJob<D>) -> Option<FollowUp> {
+    pub(crate) fn job_done<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, job: ScrubJob<D>) -> Option<FollowUp> {
         self.queue_suspects(cx);
         let ScrubJob { dir, action } = job;
         self.dirs[dir].has_job &= matches!(action, Action::Read { .. });

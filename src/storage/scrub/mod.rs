@@ -15,15 +15,15 @@ pub(super) use job::ScrubJob;
 
 use super::LogDir;
 use super::flush::Task;
-use crate::config::BrokerSettings;
-use crate::health::DamagedRange;
-use crate::log::{Disk, DiskError};
-use crate::metrics::{self, Sink};
-use crate::step::{Input, ScrubCommand, ScrubEvent, ScrubProgress};
-use crate::storage::context::Cx;
-use crate::storage::moves::Moves;
-use crate::types::{LogId, META_LOG, Millis};
+use crate::context::Cx;
+use crate::moves::Moves;
 use check::{Check, Purpose};
+use kq_base::monitoring::health::DamagedRange;
+use kq_base::monitoring::metrics::{self, Sink};
+use kq_base::types::{LogId, META_LOG, Millis};
+use kq_config::BrokerSettings;
+use kq_log::{Disk, DiskError};
+use kq_step::{Input, ScrubCommand, ScrubEvent, ScrubProgress};
 use pass::{Schedule, ScrubPass};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -68,7 +68,7 @@ pub(super) enum FollowUp {
 }
 
 impl Scrubber {
-    pub fn configure(&mut self, dirs: usize, settings: &BrokerSettings) {
+    pub(crate) fn configure(&mut self, dirs: usize, settings: &BrokerSettings) {
         let healing = settings.healing;
         self.dirs.resize_with(dirs, DirScrubber::default);
         if self.bytes_per_second != healing.scrub_bytes_per_second {
@@ -79,21 +79,21 @@ impl Scrubber {
     }
 
     /// Asks for a [`Scrubber::run`] by this time.
-    pub fn wake(&mut self, at: Millis) {
+    pub(crate) fn wake(&mut self, at: Millis) {
         self.wake_at = Some(self.wake_at.map_or(at, |other| other.min(at)));
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.wake_at
     }
 
     /// Enables background passes. `seed` decides the order of the logs, which should differ between replicas.
-    pub fn start<D: Disk>(&mut self, cx: &mut Cx<'_, D>, seed: u64) {
+    pub(crate) fn start<D: Disk>(&mut self, cx: &mut Cx<'_, D>, seed: u64) {
         self.seed = Some(seed);
         (0..cx.dirs.len()).for_each(|dir| self.load_state(cx, dir));
     }
 
-    pub fn on_command<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, command: ScrubCommand) {
+    pub(crate) fn on_command<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, command: ScrubCommand) {
         self.queue_suspects(cx);
         match command {
             ScrubCommand::Start { logs } => self.start_manual_pass(cx, logs),
@@ -104,16 +104,16 @@ impl Scrubber {
                 self.read_verified(cx, token, log, offsets, bytes_max)
             }
             ScrubCommand::Repair { log, generation, range, batches } => {
-                self.start_repair(cx, log, generation, &range, crate::log::Repair::Batches(batches));
+                self.start_repair(cx, log, generation, &range, kq_log::Repair::Batches(batches));
             }
             ScrubCommand::GiveUp { log, generation, range } => {
-                self.start_repair(cx, log, generation, &range, crate::log::Repair::GiveUp)
+                self.start_repair(cx, log, generation, &range, kq_log::Repair::GiveUp)
             }
         }
         self.wake(now);
     }
 
-    pub fn run<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, moves: &Moves<D>) {
+    pub(crate) fn run<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, moves: &Moves<D>) {
         self.queue_suspects(cx);
         if !self.repairs.is_empty() {
             self.finish_repairs(cx, now, moves);
@@ -131,7 +131,7 @@ impl Scrubber {
     }
 
     /// Call this when a log has been opened.
-    pub fn watch_damage<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
+    pub(crate) fn watch_damage<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
         let open = cx.log_mut(log).expect("the log was just opened");
         if log != META_LOG {
             open.segments.damage_mut().keep();
@@ -188,7 +188,7 @@ impl Scrubber {
         }
     }
 
-    pub fn collect_metrics<D: Disk>(&self, dirs: &[LogDir<D>], sink: &mut dyn Sink) {
+    pub(crate) fn collect_metrics<D: Disk>(&self, dirs: &[LogDir<D>], sink: &mut dyn Sink) {
         for (dir, scrubber) in dirs.iter().zip(&self.dirs) {
             let path = dir.path.to_string_lossy();
             let completed_at = scrubber.schedule.saved.completed_at.unwrap_or(0);

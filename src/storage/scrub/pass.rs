@@ -1,16 +1,14 @@
 //! Passes over the logs of a directory: their order, their pace, and the cursor that survives a restart.
 
-use super::Scrubber;
 use super::check::{Check, PACED_BYTES_MIN, Purpose};
-use super::job::Action;
-use super::job::layout_of;
-use super::send_event;
-use crate::collections::SharedSort;
-use crate::event::LogName;
-use crate::log::{Disk, DiskFile, DiskResult, Log, read_optional};
-use crate::step::ScrubEvent;
-use crate::storage::context::Cx;
-use crate::types::{LogId, Millis, Offset};
+use super::job::{Action, layout_of};
+use super::{Scrubber, send_event};
+use crate::context::Cx;
+use kq_base::collections::SharedSort;
+use kq_base::event::LogName;
+use kq_base::types::{LogId, Millis, Offset};
+use kq_log::{Disk, DiskFile, DiskResult, Log, read_optional};
+use kq_step::ScrubEvent;
 use std::collections::BTreeSet;
 
 /// One line with the numbers of a [`SavedState`]. -1 is none.
@@ -33,7 +31,7 @@ pub(super) struct SavedState {
 }
 
 impl SavedState {
-    pub fn read<D: Disk>(disk: &D) -> Option<SavedState> {
+    pub(crate) fn read<D: Disk>(disk: &D) -> Option<SavedState> {
         let bytes = read_optional(disk, STATE_FILE, STATE_BYTES_MAX).ok()??;
         let text = String::from_utf8_lossy(&bytes);
         let numbers: Vec<i64> = text.split_once('\n')?.0.split(' ').filter_map(|word| word.parse().ok()).collect();
@@ -44,7 +42,7 @@ impl SavedState {
     }
 
     /// Writes in place, which works on a full disk.
-    pub fn write<D: Disk>(&self, disk: &D) -> DiskResult<()> {
+    pub(crate) fn write<D: Disk>(&self, disk: &D) -> DiskResult<()> {
         let started_at = self.started_at.unwrap_or(-1);
         let completed_at = self.completed_at.unwrap_or(-1);
         let (rank, offset) = self.cursor.unwrap_or((-1, -1));

@@ -1,17 +1,15 @@
 //! Hands repairs to the flusher, and shrinks their damaged regions once the new bytes are durable.
 
-use super::Scrubber;
 use super::check::Purpose;
-use super::job::Layout;
-use super::job::layout_of;
-use super::send_event;
-use crate::health::DamagedRange;
-use crate::log::{Disk, PendingRepair, Repair};
-use crate::step::{RepairError, ScrubEvent};
-use crate::storage::context::Cx;
-use crate::storage::flush::Task;
-use crate::storage::moves::Moves;
-use crate::types::{LogId, META_LOG, Millis};
+use super::job::{Layout, layout_of};
+use super::{Scrubber, send_event};
+use crate::context::Cx;
+use crate::flush::Task;
+use crate::moves::Moves;
+use kq_base::monitoring::health::DamagedRange;
+use kq_base::types::{LogId, META_LOG, Millis};
+use kq_log::{Disk, PendingRepair, Repair};
+use kq_step::{RepairError, ScrubEvent};
 
 pub(super) struct RunningRepair {
     log: LogId,

@@ -1,14 +1,14 @@
 //! Damage in one log on a memory disk: how it is found, read around, kept through a crash, and repaired.
 
-use crate::config::BrokerSettings;
-use crate::event::{LogName, QueryResult, Read, StorageQuery};
-use crate::log::LogConfig;
-use crate::log::memory::MemoryDisk;
-use crate::record::{Builder, Codec, batches, check};
-use crate::removal::Removal;
-use crate::step::{Effect, Input, RepairError, ScrubCommand, ScrubEvent};
-use crate::storage::{LogDir, Pass, StorageManager};
-use crate::types::{LogId, Millis, Offset, Uuid};
+use crate::{LogDir, Pass, StorageManager};
+use kq_base::event::{LogName, QueryResult, Read, StorageQuery};
+use kq_base::record::{Builder, Codec, batches, check};
+use kq_base::types::{LogId, Millis, Offset, Uuid};
+use kq_config::BrokerSettings;
+use kq_log::LogConfig;
+use kq_log::memory::MemoryDisk;
+use kq_log::removal::Removal;
+use kq_step::{Effect, Input, RepairError, ScrubCommand, ScrubEvent};
 use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;

@@ -3,9 +3,9 @@
 
 use super::format::{file_name, unused_block};
 use super::writer::{Request, RoundReport, sync_tails};
-use crate::log::{Disk, DiskErrorKind, DiskFile, DiskResult, TailAppend, UnsyncedTail};
-use crate::metrics::{self, Sink};
-use crate::types::Millis;
+use kq_base::monitoring::metrics::{self, Sink};
+use kq_base::types::Millis;
+use kq_log::{Disk, DiskErrorKind, DiskFile, DiskResult, TailAppend, UnsyncedTail};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -19,14 +19,14 @@ const URGENT_FACTOR: usize = 16;
 /// The write-ahead log grows only while the file system has this many times its size free.
 const FREE_SPACE_FACTOR: u64 = 16;
 
-pub(in crate::storage) enum Step<F> {
+pub(crate) enum Step<F> {
     Sync(Arc<UnsyncedTail<F>>),
     /// The end of a checkpoint: see [`Request::Free`].
     Free(i64),
 }
 
 /// A file that is being filled, so that a sync of an entry changes no file system metadata.
-pub(in crate::storage) struct NewFile<F> {
+pub(crate) struct NewFile<F> {
     index: u32,
     bytes: u64,
     /// The size of the other files.
@@ -65,7 +65,7 @@ impl<F: DiskFile> NewFile<F> {
 }
 
 /// The log manager's view of one directory's write-ahead log.
-pub(in crate::storage) struct Background<F> {
+pub(crate) struct Background<F> {
     steps: VecDeque<Step<F>>,
     new_file: Option<NewFile<F>>,
     is_running: bool,
@@ -77,7 +77,7 @@ pub(in crate::storage) struct Background<F> {
 }
 
 impl<F: DiskFile> Background<F> {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let steps = VecDeque::new();
         let new_file = None;
         Background {
@@ -92,13 +92,13 @@ impl<F: DiskFile> Background<F> {
         }
     }
 
-    pub fn note_append(&mut self, append: &TailAppend<F>) {
+    pub(crate) fn note_append(&mut self, append: &TailAppend<F>) {
         if (JOB_BYTES..JOB_BYTES + append.positions.len() as u64).contains(&append.tail.bytes()) {
             self.steps.push_back(Step::Sync(Arc::clone(&append.tail)));
         }
     }
 
-    pub fn note_round(&mut self, report: RoundReport<F>) {
+    pub(crate) fn note_round(&mut self, report: RoundReport<F>) {
         self.steps.extend(report.steps);
         self.new_file = self.new_file.take().or(report.new_file);
         self.used_bytes = report.used_bytes;
@@ -108,7 +108,7 @@ impl<F: DiskFile> Background<F> {
     }
 
     /// When the next job is due.
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         let has_work = !self.steps.is_empty() || self.new_file.is_some();
         if has_work && !self.is_running {
             Some(self.pause_end - if self.is_urgent { PAUSE_MS } else { 0 })
@@ -118,7 +118,12 @@ impl<F: DiskFile> Background<F> {
     }
 
     /// The job that is due, if there is one. `dir` is the index of the directory on `disk`.
-    pub fn next_job<D: Disk<File = F>>(&mut self, now: Millis, dir: usize, disk: &D) -> Option<Box<BackgroundJob<D>>> {
+    pub(crate) fn next_job<D: Disk<File = F>>(
+        &mut self,
+        now: Millis,
+        dir: usize,
+        disk: &D,
+    ) -> Option<Box<BackgroundJob<D>>> {
         self.deadline().filter(|at| *at <= now)?;
         let factor = if self.is_urgent { URGENT_FACTOR } else { 1 };
         let mut bytes = 0;
@@ -141,7 +146,7 @@ impl<F: DiskFile> Background<F> {
     }
 
     /// Takes a job back, and returns its requests for the flusher.
-    pub fn job_done<D: Disk<File = F>>(
+    pub(crate) fn job_done<D: Disk<File = F>>(
         &mut self,
         now: Millis,
         done: BackgroundResult<D>,
@@ -155,14 +160,14 @@ impl<F: DiskFile> Background<F> {
         Ok(job.requests)
     }
 
-    pub fn collect_metrics(&self, path: &str, sink: &mut dyn Sink) {
+    pub(crate) fn collect_metrics(&self, path: &str, sink: &mut dyn Sink) {
         sink.sample(&metrics::WRITE_AHEAD_BYTES, &[("dir", path)], self.used_bytes as f64);
         sink.sample(&metrics::WRITE_AHEAD_OVERFLOWS, &[("dir", path)], self.overflows as f64);
         sink.sample(&metrics::WRITE_AHEAD_BYPASSED, &[("dir", path)], self.bypassed as f64);
     }
 }
 
-pub(in crate::storage) struct BackgroundJob<D: Disk> {
+pub(crate) struct BackgroundJob<D: Disk> {
     dir: usize,
     disk: D,
     tails: Vec<Arc<UnsyncedTail<D::File>>>,
@@ -172,16 +177,16 @@ pub(in crate::storage) struct BackgroundJob<D: Disk> {
     fill_bytes: u64,
 }
 
-pub(in crate::storage) struct BackgroundResult<D: Disk>(BackgroundJob<D>, DiskResult<()>);
+pub(crate) struct BackgroundResult<D: Disk>(BackgroundJob<D>, DiskResult<()>);
 
 impl<D: Disk> BackgroundResult<D> {
-    pub fn dir(&self) -> usize {
+    pub(crate) fn dir(&self) -> usize {
         self.0.dir
     }
 }
 
 impl<D: Disk> BackgroundJob<D> {
-    pub fn run(mut self) -> BackgroundResult<D> {
+    pub(crate) fn run(mut self) -> BackgroundResult<D> {
         let result = sync_tails(&self.tails).and_then(|()| self.fill());
         BackgroundResult(self, result)
     }

@@ -1,9 +1,9 @@
 //! Finds the complete entries in the files of a write-ahead log, and reads them in order, one at a time.
 
 use super::format::{BLOCK_BYTES, Block, Control, file_name, has_header};
-use crate::collections::SharedSort;
-use crate::log::{Disk, DiskErrorKind, DiskFile, DiskResult, read_or_zeros};
-use crate::record::crc::crc32c;
+use kq_base::collections::SharedSort;
+use kq_base::record::crc::crc32c;
+use kq_log::{Disk, DiskErrorKind, DiskFile, DiskResult, read_or_zeros};
 
 const READ_BYTES: usize = 64 * BLOCK_BYTES;
 
@@ -18,7 +18,7 @@ pub(super) struct Entries<F> {
 }
 
 impl<F: DiskFile> Entries<F> {
-    pub fn find<D: Disk<File = F>>(disk: &D, control: Control) -> DiskResult<Entries<F>> {
+    pub(crate) fn find<D: Disk<File = F>>(disk: &D, control: Control) -> DiskResult<Entries<F>> {
         let mut entries = Entries { files: Vec::new(), last: 0, is_whole: true, first: control.first };
         let mut bytes = 0;
         for index in 0..control.files {
@@ -49,7 +49,7 @@ impl<F: DiskFile> Entries<F> {
     }
 
     /// Visits the number and the payload of each complete entry, ascending.
-    pub fn for_each(&self, mut visit: impl FnMut(i64, &[u8]) -> DiskResult<()>) -> DiskResult<()> {
+    pub(crate) fn for_each(&self, mut visit: impl FnMut(i64, &[u8]) -> DiskResult<()>) -> DiskResult<()> {
         let mut payload = Vec::new();
         for (_, file) in &self.files {
             visit_blocks(file, self.first, |_, block| {

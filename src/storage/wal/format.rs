@@ -3,13 +3,13 @@
 //! An entry takes whole blocks, so that no block with acknowledged data is written again. Every block has a header. Files
 //! are reused, and a producer's bytes in an old entry could otherwise pass for the start of a new one.
 
-use crate::collections::resize_with_zeros;
-use crate::log::checkpoint::WRITE_AHEAD_PREFIX;
-use crate::log::{Disk, DiskError, DiskFile, DiskResult, TailAppend, replace_file};
-use crate::record::batch::{batches, check};
-use crate::record::crc::crc32c;
-use crate::types::{Offset, TopicId, Uuid};
-use crate::wire::Reader;
+use kq_base::collections::resize_with_zeros;
+use kq_base::record::batch::{batches, check};
+use kq_base::record::crc::crc32c;
+use kq_base::types::{Offset, TopicId, Uuid};
+use kq_base::wire::Reader;
+use kq_log::checkpoint::WRITE_AHEAD_PREFIX;
+use kq_log::{Disk, DiskError, DiskFile, DiskResult, TailAppend, replace_file};
 
 pub(super) const CONTROL_FILE: &str = "write-ahead.control";
 pub(super) const BLOCK_BYTES: usize = 4096;
@@ -72,7 +72,7 @@ pub(super) struct Block<'a> {
 }
 
 impl Block<'_> {
-    pub fn decode(bytes: &[u8]) -> Option<Block<'_>> {
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Block<'_>> {
         let mut r = Reader::new(bytes);
         if r.u32().ok()? != crc32c(&bytes[4..]) || r.take(MAGIC.len()).ok()? != MAGIC {
             return None;
@@ -86,7 +86,7 @@ impl Block<'_> {
 }
 
 /// A part of an entry's payload. `dir` is the name of a log's directory.
-pub(super) enum Record<'a> {
+pub(crate) enum Record<'a> {
     Append {
         dir: &'a str,
         topic_id: TopicId,
@@ -184,7 +184,7 @@ impl Control {
         block
     }
 
-    pub fn decode(bytes: &[u8]) -> Option<Control> {
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Control> {
         let (block, whole) = bytes.chunks(BLOCK_BYTES).find_map(|whole| Some((Block::decode(whole)?, whole)))?;
         let files = u32::from_be_bytes(block.payload.try_into().ok()?);
         Some(Control {
@@ -194,12 +194,12 @@ impl Control {
         })
     }
 
-    pub fn create<D: Disk>(disk: &D) -> DiskResult<D::File> {
+    pub(crate) fn create<D: Disk>(disk: &D) -> DiskResult<D::File> {
         replace_file(disk, "", CONTROL_FILE, &Control::default().encode().repeat(2))?;
         disk.open(CONTROL_FILE)
     }
 
-    pub fn write<F: DiskFile>(self, file: &F) -> DiskResult<()> {
+    pub(crate) fn write<F: DiskFile>(self, file: &F) -> DiskResult<()> {
         let block = self.encode();
         [0, BLOCK_BYTES as u64].into_iter().try_for_each(|position| {
             file.write_at(&[&block], position)?;

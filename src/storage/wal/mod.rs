@@ -6,7 +6,7 @@
 //!
 //! Whatever the write-ahead log cannot take syncs its own files: a large append, a log with new files or epochs, and
 //! everything while it is full. So does the metadata log, which offline commands can therefore read without a replay.
-//! Under a bulk load, whole rounds [bypass](crate::flow::Bypass) it unless that is slower.
+//! Under a bulk load, whole rounds [bypass](kq_flow::Bypass) it unless that is slower.
 
 mod background;
 mod entries;
@@ -22,13 +22,13 @@ use format::BLOCK_BYTES;
 
 /// The sizes that follow from `log.write.ahead.max.bytes`.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Limits {
+pub(crate) struct Limits {
     pub total_bytes: u64,
 }
 
 impl Limits {
     /// The largest append that is copied. A larger one is worth a sync of its own, and is then written only once.
-    pub fn append_bytes(self) -> u64 {
+    pub(crate) fn append_bytes(self) -> u64 {
         if self.total_bytes == 0 { 0 } else { (self.file_bytes() / 4).min(128 << 10) }
     }
 

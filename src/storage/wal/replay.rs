@@ -6,21 +6,21 @@
 
 use super::entries::Entries;
 use super::format::{BLOCK_BYTES, CONTROL_FILE, Control, Record, decode_records};
-use crate::event::{Level, LogName, Opened};
-use crate::log::checkpoint::{META_PROPERTIES, WRITE_AHEAD_PREFIX, has_write_ahead_marker, remove_write_ahead_marker};
-use crate::log::{
+use kq_base::event::{Level, LogName, Opened};
+use kq_base::record::batch::{batches, check};
+use kq_base::types::{Offset, Partition, TopicId};
+use kq_log::checkpoint::{META_PROPERTIES, WRITE_AHEAD_PREFIX, has_write_ahead_marker, remove_write_ahead_marker};
+use kq_log::removal::Cause;
+use kq_log::{
     Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, StrayWriter, deleted_dir_name, is_superseded, open_if_active,
     parse_dir_name, read_or_zeros, remove_optional,
 };
-use crate::record::batch::{batches, check};
-use crate::removal::Cause;
-use crate::types::{Offset, Partition, TopicId};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 
 /// Exists from the replay of a damaged write-ahead log until the node has reported its partitions as damaged.
-pub(in crate::storage) const DAMAGED_FILE: &str = "write-ahead.damaged";
+pub(crate) const DAMAGED_FILE: &str = "write-ahead.damaged";
 /// The number of segments from which one `syncfs` replaces their syncs.
 const SYNCFS_FILES: usize = 256;
 
@@ -48,7 +48,7 @@ enum Target<D: Disk> {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(in crate::storage) struct Replayed {
+pub(crate) struct Replayed {
     logs: usize,
     is_damaged: bool,
     warnings: Vec<String>,
@@ -58,12 +58,12 @@ pub(in crate::storage) struct Replayed {
 
 impl Replayed {
     /// Whether entries were lost, in this start or in one that could not report it. Any log may lack synced data.
-    pub fn is_damaged(&self) -> bool {
+    pub(crate) fn is_damaged(&self) -> bool {
         self.is_damaged
     }
 
     /// Takes the lines for `server.log`. `path` is that of the log directory.
-    pub fn take_log_events(&mut self, path: &Path) -> Vec<(Level, String)> {
+    pub(crate) fn take_log_events(&mut self, path: &Path) -> Vec<(Level, String)> {
         let path = path.display();
         let mut events = Vec::new();
         if let logs @ 1.. = self.logs {
@@ -83,7 +83,7 @@ impl Replayed {
     }
 
     /// Returns whether a log that was opened may lack appends that were in the write-ahead log.
-    pub fn on_opened(&mut self, name: &LogName, opened: &Opened) -> bool {
+    pub(crate) fn on_opened(&mut self, name: &LogName, opened: &Opened) -> bool {
         let replayed_end = self.missing_logs.remove(&(name.topic_id, name.partition));
         (self.is_damaged && opened.unclean) || replayed_end > Some(opened.end)
     }
@@ -91,7 +91,7 @@ impl Replayed {
 
 /// `others` are the node's other log directories. Without `accepts_damage`, lost entries are an error of the kind
 /// `Damaged`, and nothing is changed.
-pub(in crate::storage) fn replay<D: Disk>(disk: &D, others: &[D], accepts_damage: bool) -> DiskResult<Replayed> {
+pub(crate) fn replay<D: Disk>(disk: &D, others: &[D], accepts_damage: bool) -> DiskResult<Replayed> {
     let names = file_names(disk)?;
     let has_marker = has_write_ahead_marker(disk)?;
     if names.is_empty() && !has_marker {

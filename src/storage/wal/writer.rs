@@ -2,14 +2,15 @@
 
 use super::Limits;
 use super::background::{NewFile, Step};
-use super::format::unused_block;
-use super::format::{BLOCK_BYTES, Control, append_bytes, encode_entry, entry_bytes, put_append, put_cancel};
+use super::format::{
+    BLOCK_BYTES, Control, append_bytes, encode_entry, entry_bytes, put_append, put_cancel, unused_block,
+};
 use super::replay::remove_files;
-use crate::collections::resize_with_zeros;
-use crate::flow::{Bypass, BypassTuning, Load};
-use crate::log::checkpoint::add_write_ahead_marker;
-use crate::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, NO_ENTRY, TailAppend, UnsyncedTail};
-use crate::planted::Flaw;
+use kq_base::collections::resize_with_zeros;
+use kq_base::simulation::Flaw;
+use kq_flow::{Bypass, BypassTuning, Load};
+use kq_log::checkpoint::add_write_ahead_marker;
+use kq_log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, NO_ENTRY, TailAppend, UnsyncedTail};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -18,7 +19,7 @@ use std::sync::atomic::Ordering::Relaxed;
 const ENTRY_BYTES_MAX: usize = 2 << 20;
 
 /// What the log manager asks of the write-ahead log, besides appends.
-pub(in crate::storage) enum Request<F> {
+pub(crate) enum Request<F> {
     /// Use a new file.
     Add { file: F, bytes: u64 },
     /// There is no space for another file.
@@ -30,7 +31,7 @@ pub(in crate::storage) enum Request<F> {
 }
 
 /// The state after a round, and the background work that it calls for.
-pub(in crate::storage) struct RoundReport<F> {
+pub(crate) struct RoundReport<F> {
     pub steps: Vec<Step<F>>,
     pub new_file: Option<NewFile<F>>,
     pub used_bytes: u64,
@@ -53,7 +54,7 @@ struct WalFile<F> {
     first: i64,
 }
 
-pub(in crate::storage) struct WriteAheadLog<F> {
+pub(crate) struct WriteAheadLog<F> {
     limits: Limits,
     control: Control,
     control_file: Option<F>,
@@ -103,7 +104,7 @@ impl<F> Default for WriteAheadLog<F> {
 impl<F: DiskFile> WriteAheadLog<F> {
     /// Carries out the requests. They precede the appends, because a round that finds no space syncs each of its
     /// segments, and the appends that queue up meanwhile make the next round as slow.
-    pub fn begin_round<D: Disk<File = F>>(
+    pub(crate) fn begin_round<D: Disk<File = F>>(
         &mut self,
         disk: &D,
         limits: Limits,
@@ -140,7 +141,7 @@ impl<F: DiskFile> WriteAheadLog<F> {
     }
 
     /// Takes out the appends of a round if they are to sync their segments, because that is faster.
-    pub fn take_bypassing(
+    pub(crate) fn take_bypassing(
         &mut self,
         appends: &mut Vec<TailAppend<F>>,
         load: Load,
@@ -155,14 +156,14 @@ impl<F: DiskFile> WriteAheadLog<F> {
     }
 
     /// Records how long a round with this load took.
-    pub fn note_round(&mut self, started_us: u64, ended_us: u64, load: Load, tuning: &BypassTuning) {
+    pub(crate) fn note_round(&mut self, started_us: u64, ended_us: u64, load: Load, tuning: &BypassTuning) {
         if self.limits.total_bytes > 0 {
             self.bypass.note_round(started_us, ended_us, load, tuning);
         }
     }
 
     /// Makes appends durable, and returns those that have to sync their segments instead.
-    pub fn append(&mut self, appends: Vec<TailAppend<F>>) -> DiskResult<Vec<TailAppend<F>>> {
+    pub(crate) fn append(&mut self, appends: Vec<TailAppend<F>>) -> DiskResult<Vec<TailAppend<F>>> {
         let mut refused = Vec::new();
         let mut copied = Vec::with_capacity(appends.len());
         for append in appends {
@@ -194,7 +195,7 @@ impl<F: DiskFile> WriteAheadLog<F> {
     }
 
     /// Syncs the segments of these logs, and keeps a replay from touching them. They may then be truncated or replaced.
-    pub fn cancel(&mut self, dirs: &BTreeSet<String>) -> DiskResult<()> {
+    pub(crate) fn cancel(&mut self, dirs: &BTreeSet<String>) -> DiskResult<()> {
         let tails: Vec<_> = dirs.iter().filter_map(|dir| self.logs.remove(dir)).collect();
         tails.iter().for_each(|tail| tail.last_entry.store(NO_ENTRY, Relaxed));
         sync_tails(&tails)?;
@@ -211,14 +212,14 @@ impl<F: DiskFile> WriteAheadLog<F> {
     }
 
     /// Releases the segment of a log whose deletion is durable.
-    pub fn discard(&self, dir: &str) {
+    pub(crate) fn discard(&self, dir: &str) {
         if let Some(tail) = self.logs.get(dir) {
             tail.discard();
         }
     }
 
     /// Plans the background work. `has_appends`: the round had a use for this log.
-    pub fn end_round(&mut self, has_appends: bool) -> RoundReport<F> {
+    pub(crate) fn end_round(&mut self, has_appends: bool) -> RoundReport<F> {
         let [taken, free] = [&self.used, &self.free].map(|files| files.iter().map(|file| file.bytes).sum::<u64>());
         let total = taken + free;
         let used_bytes = taken - self.remaining_bytes;
@@ -248,13 +249,13 @@ impl<F: DiskFile> WriteAheadLog<F> {
     }
 
     /// Syncs the segments and removes the write-ahead log, at a clean shutdown.
-    pub fn close<D: Disk<File = F>>(&mut self, disk: &D) -> DiskResult<()> {
+    pub(crate) fn close<D: Disk<File = F>>(&mut self, disk: &D) -> DiskResult<()> {
         sync_tails(&self.tails())?;
         *self = WriteAheadLog::default();
         remove_files(disk)
     }
 
-    pub fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         let files = || self.used.iter().chain(&self.free);
         assert_eq!(files().count(), self.control.files as usize, "the control file counts every file");
         assert!(files().map(|file| file.bytes).sum::<u64>() <= self.limits.total_bytes, "the size is limited");
@@ -300,7 +301,7 @@ impl<F: DiskFile> WriteAheadLog<F> {
     }
 
     /// Syncs the segments and overwrites all entries, so that no copy of deleted records is left.
-    pub fn erase(&mut self) -> DiskResult<()> {
+    pub(crate) fn erase(&mut self) -> DiskResult<()> {
         sync_tails(&self.tails())?;
         self.free_below(self.next_number)?;
         let blocks = unused_block().repeat(64);
@@ -371,7 +372,7 @@ impl<F: DiskFile> WriteAheadLog<F> {
 }
 
 /// Starts all writes, and waits for the last one first. One commit of the file system's journal then mostly covers all of them.
-pub(in crate::storage) fn sync_tails<F: DiskFile>(tails: &[Arc<UnsyncedTail<F>>]) -> DiskResult<()> {
+pub(crate) fn sync_tails<F: DiskFile>(tails: &[Arc<UnsyncedTail<F>>]) -> DiskResult<()> {
     tails.iter().for_each(|tail| tail.start_writeback());
     tails.iter().rev().try_for_each(|tail| tail.sync())
 }

@@ -1,14 +1,14 @@
 //! A log manager with writers, whose writes run only when a test lets them.
 
-use crate::config::BrokerSettings;
-use crate::event::{LogName, QueryResult, Read, StorageQuery, Tombstones};
-use crate::log::memory::MemoryDisk;
-use crate::log::{DiskErrorKind, Log, LogConfig, Opening};
-use crate::record::{Builder, Codec, Marker};
-use crate::removal::{Cleanup, Removal};
-use crate::step::{Effect, Input};
-use crate::storage::{Job, LogDir, Pass, SharedBytes, StorageManager};
-use crate::types::{LogId, Millis, Offset, Uuid};
+use crate::{Job, LogDir, Pass, SharedBytes, StorageManager};
+use kq_base::event::{LogName, QueryResult, Read, StorageQuery, Tombstones};
+use kq_base::record::{Builder, Codec, Marker};
+use kq_base::types::{LogId, Millis, Offset, Uuid};
+use kq_config::BrokerSettings;
+use kq_log::memory::MemoryDisk;
+use kq_log::removal::{Cleanup, Removal};
+use kq_log::{DiskErrorKind, Log, LogConfig, Opening};
+use kq_step::{Effect, Input};
 use std::borrow::Cow;
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! EndTxn with both protocols, markers, and failover while they are written.
 
 use super::*;
-use crate::error::ErrorCode::{ConcurrentTransactions, InvalidTxnState, ProducerFenced};
-use crate::txn::Protocol::{V1, V2};
+use crate::Protocol::{V1, V2};
+use kq_base::types::ErrorCode::{ConcurrentTransactions, InvalidTxnState, ProducerFenced};
 
 fn end(producer: Producer, is_commit: bool, protocol: Protocol) -> Command {
     if is_commit { commit(producer, protocol) } else { abort(producer, protocol) }

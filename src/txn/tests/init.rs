@@ -1,9 +1,9 @@
 //! InitProducerId: epochs, retries and fencing.
 
 use super::*;
-use crate::error::ErrorCode::{ConcurrentTransactions, InvalidRequest, InvalidTransactionTimeout, ProducerFenced};
-use crate::txn::Protocol::{V1, V2};
-use crate::txn::entry::EPOCH_MAX;
+use crate::Protocol::{V1, V2};
+use crate::entry::EPOCH_MAX;
+use kq_base::types::ErrorCode::{ConcurrentTransactions, InvalidRequest, InvalidTransactionTimeout, ProducerFenced};
 
 #[test]
 fn each_new_instance_gets_the_next_epoch() {

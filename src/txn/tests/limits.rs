@@ -1,11 +1,12 @@
 //! The limits on ids, partitions, record sizes and waiting requests.
 
 use super::*;
-use crate::error::ErrorCode::PolicyViolation;
-use crate::txn::Protocol::{V1, V2};
-use crate::txn::entry::EPOCH_MAX;
-use crate::txn::shard::EXPIRED_IDS_MAX;
-use crate::txn::{ID_BYTES_MAX, SHARD_ID_BYTES_MAX, SHARD_IDS_MAX, TRANSACTION_PARTITIONS_MAX, WAITING_ADDS_MAX};
+use crate::ID_BYTES_MAX;
+use crate::Protocol::{V1, V2};
+use crate::entry::{EPOCH_MAX, TRANSACTION_PARTITIONS_MAX};
+use crate::shard::{EXPIRED_IDS_MAX, SHARD_ID_BYTES_MAX, SHARD_IDS_MAX};
+use crate::waiting::WAITING_ADDS_MAX;
+use kq_base::types::ErrorCode::PolicyViolation;
 
 #[test]
 fn an_id_must_fit_the_record_key() {

@@ -11,12 +11,12 @@ mod timers;
 use super::entry::Producer;
 use super::record::NO_PRODUCER_ID;
 use super::{
-    AddPartitions, Command, Cx, Description, Markers, Metadata, Outcome, Protocol, Record, Reply, Shard, State, Token,
+    AddPartitions, Command, Cx, Description, Markers, Outcome, Protocol, Record, Reply, Shard, State, Token,
     TopicPartition,
 };
-use crate::config::{BrokerSettings, TransactionSettings};
-use crate::error::ErrorCode;
-use crate::types::{Millis, Partition, ProducerId};
+use crate::record::Metadata;
+use kq_base::types::{ErrorCode, Millis, Partition, ProducerId};
+use kq_config::{BrokerSettings, TransactionSettings};
 use std::collections::BTreeMap;
 use std::ops::Range;
 

@@ -1,10 +1,10 @@
 //! The change to a new producer id when the epochs run out.
 
 use super::*;
-use crate::error::ErrorCode::{ConcurrentTransactions, CoordinatorLoadInProgress, ProducerFenced};
-use crate::txn::Protocol::{V1, V2};
-use crate::txn::entry::EPOCH_MAX;
-use crate::txn::shard::ABORT_BACKOFF_MS;
+use crate::Protocol::{V1, V2};
+use crate::entry::EPOCH_MAX;
+use crate::shard::ABORT_BACKOFF_MS;
+use kq_base::types::ErrorCode::{ConcurrentTransactions, CoordinatorLoadInProgress, ProducerFenced};
 
 const OLD: Producer = (PID, EPOCH_MAX);
 const NEW: Producer = (PID + 1, 0);

@@ -1,8 +1,10 @@
 //! Adding and verifying partitions, and waiting for the previous transaction.
 
 use super::*;
-use crate::error::ErrorCode::{ConcurrentTransactions, InvalidProducerIdMapping, ProducerFenced, TransactionAbortable};
-use crate::txn::Protocol::{V1, V2};
+use crate::Protocol::{V1, V2};
+use kq_base::types::ErrorCode::{
+    ConcurrentTransactions, InvalidProducerIdMapping, ProducerFenced, TransactionAbortable,
+};
 
 #[test]
 fn partitions_that_are_already_in_the_transaction_need_no_write() {

@@ -1,8 +1,8 @@
 //! Transaction timeouts and the expiry of transactional ids.
 
 use super::*;
-use crate::error::ErrorCode::ProducerFenced;
-use crate::txn::Protocol::{V1, V2};
+use crate::Protocol::{V1, V2};
+use kq_base::types::ErrorCode::ProducerFenced;
 
 const TIMEOUT: Millis = TIMEOUT_MS as Millis;
 

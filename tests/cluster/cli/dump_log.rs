@@ -20,7 +20,7 @@ fn files(home: &Path) {
     for (name, base) in [("batch transactional", 7i64), ("batch marker", 9), ("batch zstd-small", 10)] {
         positions.push(log.len() as u32);
         let mut batch = golden(name);
-        kq::record::batch::patch(&mut batch, base, 3);
+        kq_base::record::batch::patch(&mut batch, base, 3);
         log.extend(batch);
     }
     let mut offsets = Vec::new();

@@ -1,9 +1,8 @@
 //! A cluster that is set up as Kafka tutorials teach: unpack, edit, `xsync`, and Kafka's scripts over ssh.
 
-use crate::Story;
 use crate::release::pack;
 use crate::stage::{CommandOutput, HANG, Stage};
-use crate::zookeeper;
+use crate::{Story, zookeeper};
 use std::fs;
 use std::time::{Duration, Instant};
 

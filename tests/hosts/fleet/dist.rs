@@ -1,10 +1,9 @@
 //! `kq dist`: the files on the hosts after complete and interrupted copies.
 
-use crate::Story;
 use crate::private::run;
 use crate::programs::kq_path;
 use crate::stage::{HANG, Stage};
-use crate::tree;
+use crate::{Story, tree};
 use rustix::process::Signal;
 use std::fs::{self, File, OpenOptions};
 use std::io::Write;

@@ -1,15 +1,14 @@
 //! A new user's first commands on bare hosts: those of the README, and the same ones in other orders.
 
-use crate::Story;
 use crate::cluster::pids;
 use crate::faults::on;
-use crate::inherited;
 use crate::programs::kq_path;
 use crate::release::pack;
 use crate::rolling::eventually;
 use crate::secure::init;
 use crate::stage::{CommandOutput, Stage};
 use crate::sudo::log_in_as_user;
+use crate::{Story, inherited};
 use std::os::unix::fs::symlink;
 use std::path::Path;
 

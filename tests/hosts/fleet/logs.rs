@@ -4,7 +4,7 @@ use crate::Story;
 use crate::diagnostics::check_partial_bundle;
 use crate::programs::kq_path;
 use crate::stage::Stage;
-use kq::event::Level;
+use kq_base::event::Level;
 use kqd::logging::Logger;
 use rustix::process::Signal;
 use std::io::{BufRead, BufReader};

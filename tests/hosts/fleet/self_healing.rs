@@ -7,7 +7,7 @@ use crate::load::Load;
 use crate::net::address;
 use crate::scale::rows;
 use crate::stage::Stage;
-use kq::record::batch::batches;
+use kq_base::record::batch::batches;
 use serde_json::Value;
 use std::fs;
 use std::os::unix::fs::FileExt;

@@ -5,8 +5,8 @@ use super::oracle::PartitionId;
 use crate::workloads::client::Topic;
 use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
-use kq::remote::{TOPICS_PREFIX, topic_prefix};
-use kq::types::{Millis, Offset};
+use kq_base::types::{Millis, Offset};
+use kq_remote::{TOPICS_PREFIX, topic_prefix};
 use std::ops::Range;
 
 /// Time limit for the bucket to have every record and nothing else, in milliseconds.

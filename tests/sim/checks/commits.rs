@@ -3,8 +3,9 @@
 use super::oracle::PartitionId;
 use crate::scenario::Part;
 use crate::world::Cluster;
-use kq::engine::{Commits, Effect, Input};
-use kq::types::{LogId, NodeId, Offset};
+use kq::engine::Commits;
+use kq_base::types::{LogId, NodeId, Offset};
+use kq_step::{Effect, Input};
 use std::collections::BTreeMap;
 
 /// How far each replica has stored its present records. A fault that destroys them later does not count here.

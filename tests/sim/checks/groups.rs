@@ -14,8 +14,8 @@ use crate::workloads::topic;
 use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
 use crate::world::host::StopKind;
-use kq::group::CoordinatorStats;
-use kq::types::Millis;
+use kq_base::types::Millis;
+use kq_group::CoordinatorStats;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Time for all requests in flight to be answered.

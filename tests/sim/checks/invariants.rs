@@ -5,11 +5,11 @@ use crate::checks::oracle::PartitionId;
 use crate::workloads::observer::{MetadataView, PartitionView, metadata_view};
 use crate::world::storage::{Content, Written};
 use kq::api::metadata::MetadataResponse;
-use kq::group::OFFSETS_TOPIC;
-use kq::meta::METADATA_TOPIC;
-use kq::record::{BatchHeader, Marker, batches, decode};
-use kq::txn::STATE_TOPIC;
-use kq::types::{Epoch, Millis, NodeId, Offset, TopicId};
+use kq_base::record::{BatchHeader, Marker, batches, decode};
+use kq_base::types::{Epoch, Millis, NodeId, Offset, TopicId};
+use kq_group::OFFSETS_TOPIC;
+use kq_meta::METADATA_TOPIC;
+use kq_txn::STATE_TOPIC;
 use std::collections::BTreeMap;
 
 /// Length of the batch prefix that the leader sets: base offset, length and epoch.

@@ -4,7 +4,7 @@ use super::exemptions::Exemption;
 use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
 use crate::world::host::Host;
-use kq::log::{Disk, DiskFile, is_stray_dir};
+use kq_log::{Disk, DiskFile, is_stray_dir};
 use std::collections::BTreeSet;
 
 /// The longest timeout of a request, in milliseconds.
@@ -50,8 +50,8 @@ fn leaked_file(host: &Host) -> Option<String> {
                 file.ends_with(".log") && !is_empty.unwrap_or(false)
             };
             let is_half_created = || {
-                kq::log::parse_dir_name(&name).is_some()
-                    && kq::log::topic_id_of(disk, &name).is_ok_and(|id| id.is_none())
+                kq_log::parse_dir_name(&name).is_some()
+                    && kq_log::topic_id_of(disk, &name).is_ok_and(|id| id.is_none())
                     && disk.list(&name).is_ok_and(|files| !files.iter().any(has_records))
             };
             if !open.contains(&(dir, name.clone()))

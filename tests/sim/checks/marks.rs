@@ -3,7 +3,7 @@
 use crate::coverage;
 use crate::world::Cluster;
 use kq::engine::AutomaticAction;
-use kq::types::{NodeId, Partition, TopicId};
+use kq_base::types::{NodeId, Partition, TopicId};
 use std::collections::BTreeSet;
 
 /// The automatic actions of a run. A slow mark is only ever added to a demotion.

@@ -3,10 +3,10 @@
 use super::invariants::from;
 use crate::scenario::Part;
 use crate::world::Cluster;
-use kq::engine::{Effect, Input};
-use kq::record::decode;
-use kq::removal::Cause;
-use kq::types::LogId;
+use kq_base::record::decode;
+use kq_base::types::LogId;
+use kq_log::removal::Cause;
+use kq_step::{Effect, Input};
 
 impl Cluster {
     /// Whether the host's copies are all that was acknowledged to them.

@@ -10,8 +10,8 @@ use crate::workloads::producer::Producer;
 use crate::world::client_conn::{AnyClient, ClientConn};
 use crate::world::host::Role;
 use crate::world::{Cluster, FOREVER_MS, SETTLE_MS_MAX};
-use kq::health::Problem;
-use kq::types::{Millis, NodeId};
+use kq_base::monitoring::health::Problem;
+use kq_base::types::{Millis, NodeId};
 
 /// Extra time for a producer with no records left in the log, in milliseconds. Each new leader may assume for 35 s that
 /// the producer's first batch is still in flight.
@@ -125,9 +125,9 @@ impl Cluster {
     }
 
     fn is_disk_out(&self, h: usize) -> bool {
-        use kq::log::Disk;
+        use kq_log::Disk;
         let is_full =
-            |disk: &kq::log::memory::MemoryDisk| disk.space().is_ok_and(|it| it.is_some_and(|it| it.usable_bytes == 0));
+            |disk: &kq_log::memory::MemoryDisk| disk.space().is_ok_and(|it| it.is_some_and(|it| it.usable_bytes == 0));
         !self.faults.has_full_disk(h) || self.hosts[h].disks.iter().any(is_full)
     }
 

@@ -2,7 +2,7 @@
 
 use super::oracle::PartitionId;
 use crate::world::storage::Storage;
-use kq::engine::{Effect, Input};
+use kq_step::{Effect, Input};
 use std::collections::BTreeSet;
 
 /// The logs of one host, over all of its incarnations.

@@ -1,6 +1,6 @@
 //! In-memory ZooKeeper model, shared with the unit tests of the ZooKeeper metadata backend.
 
-use kq::event::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
+use kq_base::event::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
 
 mod tree;
 

@@ -8,10 +8,10 @@ use crate::scenario::{Part, Scenario};
 use crate::world::host::StopKind;
 use crate::world::storage::StorageEvent;
 use crate::world::{Cluster, Event};
-use kq::engine::{Channel, Effect, Input};
-use kq::log::checkpoint::{Offsets, RECOVERY_POINTS, read_offsets};
-use kq::storage::Worker;
-use kq::types::{META_LOG, Millis};
+use kq_base::types::{META_LOG, Millis};
+use kq_log::checkpoint::{Offsets, RECOVERY_POINTS, read_offsets};
+use kq_step::{Channel, Effect, Input};
+use kq_storage::Worker;
 use std::collections::BTreeMap;
 
 /// API key of AlterPartition, which changes the ISR.

@@ -2,21 +2,21 @@
 
 use super::processes::any_crash;
 use super::{Condition, Faults};
-use kq::log::checkpoint::{CLEANED, HIGH_WATERMARKS, LOG_STARTS, write_offsets};
-use kq::log::{DiskFile, DiskResult};
+use kq_log::checkpoint::{CLEANED, HIGH_WATERMARKS, LOG_STARTS, write_offsets};
+use kq_log::{DiskFile, DiskResult};
 
 use crate::rng::Rng;
 use crate::scenario::Part;
 use crate::world::host::{DISK_BYTES, SYNC_US, StopKind};
 use crate::world::storage::StorageEvent;
 use crate::world::{Cluster, Event, FOREVER_MS};
-use kq::log::checkpoint::{RECOVERY_POINTS, WRITE_AHEAD_PREFIX, read_offsets};
-use kq::log::memory::MemoryDisk;
-use kq::log::{Disk, DiskErrorKind, parse_dir_name};
-use kq::meta::METADATA_TOPIC;
-use kq::record::batches;
-use kq::storage::Worker;
-use kq::types::{Millis, Offset};
+use kq_base::record::batches;
+use kq_base::types::{Millis, Offset};
+use kq_log::checkpoint::{RECOVERY_POINTS, WRITE_AHEAD_PREFIX, read_offsets};
+use kq_log::memory::MemoryDisk;
+use kq_log::{Disk, DiskErrorKind, parse_dir_name};
+use kq_meta::METADATA_TOPIC;
+use kq_storage::Worker;
 
 /// How often the jobs of a hung disk are looked at.
 const HUNG_POLL_MS: Millis = 20;

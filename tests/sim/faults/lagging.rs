@@ -4,7 +4,7 @@ use super::{Condition, NodeFault};
 use crate::rng::Rng;
 use crate::world::host::StopKind;
 use crate::world::{Cluster, Event};
-use kq::types::Millis;
+use kq_base::types::Millis;
 
 impl Cluster {
     pub(super) fn let_disk_lag(&mut self, h: usize, rng: &mut Rng, ms: Millis) {

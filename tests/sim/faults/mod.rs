@@ -16,7 +16,7 @@ use crate::scenario::parts::{Class, DESTRUCTIVE};
 use crate::scenario::{Part, Scenario};
 use crate::world::host::Host;
 use crate::world::{Cluster, Event, SETTLE_MS_MAX};
-use kq::types::Millis;
+use kq_base::types::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The longest of the rare long faults, in milliseconds. It exceeds every timer of a node.

@@ -6,8 +6,8 @@ use crate::scenario::Part;
 use crate::world::host::{CONTROLLER_PORT, DATA_PORT, Role};
 use crate::world::net::{Conn, Direction, Initiator, Packet};
 use crate::world::{CLIENT_LOCATIONS, Cluster, FOREVER_MS};
-use kq::engine::Channel;
-use kq::types::Millis;
+use kq_base::types::Millis;
+use kq_step::Channel;
 
 /// The links in both directions between two sets of locations.
 fn both_ways(some: &[usize], others: &[usize]) -> Vec<Link> {

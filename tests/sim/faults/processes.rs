@@ -4,7 +4,7 @@ use crate::rng::Rng;
 use crate::scenario::Part;
 use crate::world::host::StopKind;
 use crate::world::{Cluster, Event};
-use kq::types::Millis;
+use kq_base::types::Millis;
 
 /// A fault that was scheduled for one node.
 #[derive(Clone, Copy)]

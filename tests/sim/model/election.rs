@@ -5,7 +5,7 @@ use crate::model::{Flaw, Model, Next, Step};
 use crate::replica::leave_deposed_leader;
 use crate::replicas::{Id, REPLICAS_MAX, Replicas};
 use crate::state::{Members, State};
-use kq::meta::comparison::{LogEnd, Outcome, Partition, Replica, compare};
+use kq_meta::comparison::{LogEnd, Outcome, Partition, Replica, compare};
 
 /// The elections that are possible among the `available` replicas.
 pub fn elections(model: &Model, state: &State, available: Replicas, next: &mut Next<'_>) {

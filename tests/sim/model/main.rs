@@ -104,7 +104,7 @@ fn the_rules_hold_when_the_minimum_changes_and_in_the_larger_models() {
 
 #[test]
 fn an_empty_log_must_not_borrow_the_epoch_of_an_absent_member() {
-    let _planted = kq::engine::Flaw::EmptyLogBorrowsEpoch.plant();
+    let _planted = kq_base::simulation::Flaw::EmptyLogBorrowsEpoch.plant();
     let counterexample = search(&TWO_OFFSETS).expect_err("the flaw breaks a check");
     println!("{counterexample:?}");
     assert_eq!(counterexample.violation, Violation::LostRecord);

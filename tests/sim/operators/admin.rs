@@ -15,8 +15,7 @@ use kq::api::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse}
 use kq::api::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic, OffsetDeleteResponse,
 };
-use kq::error::ErrorCode;
-use kq::types::TopicId;
+use kq_base::types::{ErrorCode, TopicId};
 
 const CREATE_VERSION: i16 = 7;
 const DELETE_VERSION: i16 = 6;

@@ -8,8 +8,7 @@ use kq::api::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource,
 use kq::api::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
-use kq::error::ErrorCode;
-use kq::types::Millis;
+use kq_base::types::{ErrorCode, Millis};
 
 const CREATE_VERSION: i16 = 7;
 const DELETE_VERSION: i16 = 6;

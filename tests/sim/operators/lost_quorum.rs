@@ -7,8 +7,8 @@
 use crate::coverage;
 use crate::world::host::{Role, StopKind};
 use crate::world::{Cluster, Event};
-use kq::meta::recovery::{RecoveringNode, StoredMetadata, rejoin_quorum};
-use kq::types::{NodeId, Uuid};
+use kq_base::types::{NodeId, Uuid};
+use kq_meta::recovery::{RecoveringNode, StoredMetadata, rejoin_quorum};
 
 impl Cluster {
     pub fn lose_and_recover_quorum(&mut self) {

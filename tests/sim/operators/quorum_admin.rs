@@ -8,8 +8,8 @@ use kq::api::describe_quorum::{
 };
 use kq::api::remove_raft_voter::RemoveRaftVoterRequest;
 use kq::api::transfer_quorum_leader::TransferQuorumLeaderRequest;
-use kq::meta::METADATA_TOPIC;
-use kq::types::{Millis, NodeId};
+use kq_base::types::{Millis, NodeId};
+use kq_meta::METADATA_TOPIC;
 use std::collections::BTreeSet;
 
 const DESCRIBE_VERSION: i16 = 2;

@@ -6,9 +6,8 @@ use kq::api::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignablePartition, ReassignableTopic,
 };
 use kq::api::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse, TopicPartitions};
-use kq::error::ErrorCode;
-use kq::group::OFFSETS_TOPIC;
-use kq::types::{Millis, NodeId};
+use kq_base::types::{ErrorCode, Millis, NodeId};
+use kq_group::OFFSETS_TOPIC;
 
 const REASSIGN_VERSION: i16 = 1;
 const ELECT_VERSION: i16 = 2;
@@ -56,9 +55,7 @@ impl Reassigner {
         match cx.topics.get(index) {
             Some(topic) if self.command.is_some() => (topic.name.clone(), 0),
             Some(topic) => (topic.name.clone(), cx.rng.below(i64::from(topic.partitions)) as i32),
-            None => {
-                ((*cx.rng.pick(&[OFFSETS_TOPIC, kq::txn::STATE_TOPIC, kq::share::SHARE_STATE_TOPIC])).to_owned(), 0)
-            }
+            None => ((*cx.rng.pick(&[OFFSETS_TOPIC, kq_txn::STATE_TOPIC, kq_share::SHARE_STATE_TOPIC])).to_owned(), 0),
         }
     }
 

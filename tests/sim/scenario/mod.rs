@@ -13,7 +13,7 @@ pub use scripts::UNSYNCED;
 
 use crate::rng::Rng;
 use crate::world::host::Role;
-use kq::types::Millis;
+use kq_base::types::Millis;
 use parts::{Class, LASTING, PARTS};
 use presets::Preset;
 use std::collections::{BTreeMap, BTreeSet};

@@ -8,7 +8,7 @@ use super::scripts::{
     bucket, commit_sets, coordinators, load, mistakes, racks, repair, replication, storage, zookeeper,
 };
 use crate::operators::mirror::{diverged_source, failback};
-use kq::types::Millis;
+use kq_base::types::Millis;
 
 pub struct Preset {
     pub name: &'static str,

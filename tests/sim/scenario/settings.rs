@@ -2,8 +2,8 @@
 
 use super::{Part, Scenario, stream};
 use crate::world::host::{CONTROLLER_PORT, DATA_PORT, Role};
-use kq::flow::Tuning;
-use kq::types::Millis;
+use kq_base::types::Millis;
+use kq_flow::Tuning;
 use std::collections::BTreeMap;
 
 /// The factor by which the defaults of times and sizes are reduced.
@@ -73,7 +73,7 @@ pub const fn time_divisor(pace: Millis) -> u64 {
 
 pub fn draw(seed: u64, is_random: bool, pace: Millis) -> BTreeMap<&'static str, i64> {
     let value = |&(name, min, max): &(&'static str, i64, i64)| {
-        let default = kq::config::table::find(name).expect("a known setting").default;
+        let default = kq_config::table::find(name).expect("a known setting").default;
         let value = match default.and_then(|text| text.parse::<i64>().ok()) {
             _ if is_random => min + stream(seed, name).below(max - min + 1),
             Some(default) if name.ends_with("limit") => default,

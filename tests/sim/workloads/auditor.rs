@@ -8,7 +8,7 @@ use kq::api::consumer_group_describe::{ConsumerGroupDescribeRequest, ConsumerGro
 use kq::api::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse};
 use kq::api::list_groups::{ListGroupsRequest, ListGroupsResponse};
 use kq::api::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 use std::collections::{BTreeMap, VecDeque};
 
 const DESCRIBE_VERSION: i16 = 6;

@@ -3,9 +3,9 @@
 use crate::checks::exemptions::Exemption;
 use crate::checks::oracle::{Cleanup, Durability, Oracle, PartitionId};
 use crate::rng::Rng;
-use kq::types::{Millis, TopicId};
-use kq::wire::header::{RequestHeader, decode_response};
-use kq::wire::{Message, Reader, Writer};
+use kq_base::types::{Millis, TopicId};
+use kq_base::wire::header::{RequestHeader, decode_response};
+use kq_base::wire::{Message, Reader, Writer};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {

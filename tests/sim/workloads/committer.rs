@@ -9,8 +9,7 @@ use kq::api::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
 };
 use kq::client::{Verdict, verdict};
-use kq::error::ErrorCode;
-use kq::types::Offset;
+use kq_base::types::{ErrorCode, Offset};
 
 const COMMIT_VERSION: i16 = 8;
 const FETCH_VERSION: i16 = 8;

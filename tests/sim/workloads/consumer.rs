@@ -4,10 +4,9 @@ use crate::checks::oracle::{Durability, PartitionId};
 use crate::workloads::client::{Client, Cx, Purpose, read};
 use kq::api::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use kq::api::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic};
-use kq::error::ErrorCode;
-use kq::record::{batches, check, decode};
-use kq::types::Offset;
-use kq::wire::Records;
+use kq_base::record::{batches, check, decode};
+use kq_base::types::{ErrorCode, Offset};
+use kq_base::wire::Records;
 use std::collections::BTreeMap;
 
 const FETCH_VERSION: i16 = 13;

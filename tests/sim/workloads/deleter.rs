@@ -8,8 +8,8 @@ use crate::coverage;
 use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
 use kq::api::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
-use kq::record::{Builder, Codec};
-use kq::wire::Records;
+use kq_base::record::{Builder, Codec};
+use kq_base::wire::Records;
 
 const PRODUCE_VERSION: i16 = 13;
 /// A key is deleted once this many later ones are written.

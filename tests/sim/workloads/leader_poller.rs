@@ -3,7 +3,7 @@
 use crate::workloads::client::{Client, Cx, read};
 use crate::workloads::observer::metadata_view;
 use kq::api::metadata::MetadataRequest;
-use kq::types::{Millis, NodeId};
+use kq_base::types::{Millis, NodeId};
 
 const METADATA_VERSION: i16 = 12;
 const INTERVAL_MS: Millis = 10;

@@ -26,7 +26,7 @@ use crate::world::client_conn::AnyClient;
 use client::{Purpose, Topic};
 use committer::Committer;
 use consumer::Consumer;
-use kq::types::Millis;
+use kq_base::types::Millis;
 use producer::Producer;
 
 /// The smallest `retention.bytes` of a tiered topic.

@@ -2,7 +2,7 @@
 
 use crate::workloads::client::{Client, Cx, read};
 use kq::api::metadata::{MetadataRequest, MetadataResponse};
-use kq::types::{Epoch, Millis, NodeId, TopicId};
+use kq_base::types::{Epoch, Millis, NodeId, TopicId};
 
 const METADATA_VERSION: i16 = 12;
 

@@ -6,10 +6,9 @@ use crate::workloads::client::{Client, Cx, read};
 use kq::api::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use kq::api::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
 use kq::client::{Verdict, verdict};
-use kq::error::ErrorCode;
-use kq::record::{Builder, Codec};
-use kq::types::Millis;
-use kq::wire::Records;
+use kq_base::record::{Builder, Codec};
+use kq_base::types::{ErrorCode, Millis};
+use kq_base::wire::Records;
 use std::collections::VecDeque;
 
 const IN_FLIGHT_MAX: usize = 5;

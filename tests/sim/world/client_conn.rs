@@ -27,8 +27,8 @@ use crate::workloads::streams::{self, StreamsMember};
 use crate::workloads::transactions::{OffsetReader, TxnReader, TxnWriter};
 use kq::api::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use kq::api::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use kq::group::partition_of;
-use kq::types::{Millis, NodeId};
+use kq_base::types::{Millis, NodeId};
+use kq_group::partition_of;
 use std::collections::BTreeMap;
 
 const METADATA_VERSION: i16 = 12;
@@ -283,7 +283,8 @@ impl Cluster {
         if self.clients[client_index].conn != Some(conn) {
             return;
         }
-        self.fingerprint = (self.fingerprint ^ u64::from(kq::record::crc::crc32c(bytes))).wrapping_mul(0x100_0000_01b3);
+        self.fingerprint =
+            (self.fingerprint ^ u64::from(kq_base::record::crc::crc32c(bytes))).wrapping_mul(0x100_0000_01b3);
         self.clients[client_index].answered += 1;
         if self.clients[client_index].stage == Stage::Connected {
             let acks_before = self.oracle.acks;

@@ -3,9 +3,9 @@
 
 use super::{Cluster, Event};
 use crate::ensemble::{Node, Tree};
-use kq::engine::Input;
-use kq::event::{ZkError, ZkEvent, ZkRequest, ZkResponse};
-use kq::types::Millis;
+use kq_base::event::{ZkError, ZkEvent, ZkRequest, ZkResponse};
+use kq_base::types::Millis;
+use kq_step::Input;
 use std::collections::BTreeMap;
 
 /// Minimum reconnect delay, in milliseconds. The maximum is twice this.

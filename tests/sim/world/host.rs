@@ -12,15 +12,15 @@ use crate::coverage;
 use crate::node::{node_config, parse_settings};
 use crate::rng::Rng;
 use crate::scenario::{Part, Scenario};
-use kq::config::BrokerSettings;
-use kq::engine::{Channel, Engine, Input, Machine, assemble, has_peers};
-use kq::log::DiskErrorKind;
-use kq::log::checkpoint::{META_PROPERTIES, MetaProperties};
-use kq::log::memory::MemoryDisk;
-use kq::log::{Disk, DiskResult};
-use kq::meta::METADATA_TOPIC;
-use kq::storage::{LogDir, StorageManager};
-use kq::types::{LogId, Millis, NodeId, Uuid};
+use kq::engine::{Engine, Machine, assemble, has_peers};
+use kq_base::types::{LogId, Millis, NodeId, Uuid};
+use kq_config::BrokerSettings;
+use kq_log::checkpoint::{META_PROPERTIES, MetaProperties};
+use kq_log::memory::MemoryDisk;
+use kq_log::{Disk, DiskErrorKind, DiskResult};
+use kq_meta::METADATA_TOPIC;
+use kq_step::{Channel, Input};
+use kq_storage::{LogDir, StorageManager};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -109,7 +109,7 @@ pub struct Process {
     pub store: Storage,
     pub remote: RemoteJobs,
     /// What the mirrors have asked of their sources.
-    pub source_requests: Vec<kq::mirror::SourceRequest>,
+    pub source_requests: Vec<kq_step::SourceRequest>,
     /// Shutdown was requested.
     pub stopping: bool,
     /// An `Event::ReaderTurn` is on its way.

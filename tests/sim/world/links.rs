@@ -4,8 +4,8 @@
 use super::net::{Direction, Packet};
 use super::{Cluster, Event};
 use crate::faults::Link;
-use kq::engine::Input;
-use kq::types::{ConnId, Millis};
+use kq_base::types::{ConnId, Millis};
+use kq_step::Input;
 use std::collections::{BTreeMap, VecDeque};
 
 /// One direction of a node's link.

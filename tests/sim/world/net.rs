@@ -5,11 +5,11 @@ use super::host::{CONTROLLER_PORT, DATA_PORT, StopKind};
 use super::{Cluster, Event};
 use crate::checks::exemptions::Exemption;
 use crate::faults::Condition;
-use kq::engine::{Channel, Input};
-use kq::event::{CloseKind, DisconnectReason, Peer};
-use kq::record::{batches, check};
-use kq::types::{ConnId, FileRange, Millis, NodeId};
-use kq::wire::Chunk;
+use kq_base::event::{CloseKind, DisconnectReason, Peer};
+use kq_base::record::{batches, check};
+use kq_base::types::{ConnId, FileRange, Millis, NodeId};
+use kq_base::wire::Chunk;
+use kq_step::{Channel, Input};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Minimum time after which a connection with unacknowledged bytes breaks, in milliseconds. The maximum is twice this.

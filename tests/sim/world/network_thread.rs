@@ -4,9 +4,9 @@ use super::Cluster;
 use crate::coverage;
 use crate::scenario::Part;
 use kq::api::produce::summarize;
-use kq::api::{VerifiedFetch, verify_fetch_response};
-use kq::engine::Channel;
-use kq::record::{HEADER_BYTES, ValidationSummary};
+use kq::api::verify_fetch_response;
+use kq_base::record::{HEADER_BYTES, ValidationSummary};
+use kq_step::{Channel, VerifiedFetch};
 
 /// The bytes that kqd decompresses for one read of a connection.
 const DECOMPRESSED_BYTES_MAX: usize = 16 << 20;

@@ -8,10 +8,10 @@ use crate::checks::exemptions::Exemption;
 use crate::checks::invariants::First;
 use crate::coverage;
 use crate::faults::DelicateState;
-use kq::engine::{Channel, Effect, Input};
-use kq::event::{Peer, StorageQuery};
-use kq::log::memory::MemoryDisk;
-use kq::types::{ConnId, LogId, Millis, NodeId};
+use kq_base::event::{Peer, StorageQuery};
+use kq_base::types::{ConnId, LogId, Millis, NodeId};
+use kq_log::memory::MemoryDisk;
+use kq_step::{Channel, Effect, Input};
 use std::net::Ipv4Addr;
 
 /// The longest pause between two moves of a replica to another log directory.

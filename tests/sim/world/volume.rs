@@ -1,8 +1,9 @@
 //! A disk of limited bandwidth: the sync of a file takes time in proportion to its unsynced bytes. Writes and reads take
 //! no time, as if the page cache held all files. [`Storage`](super::storage::Storage) makes the jobs wait for that time.
 
-use kq::log::memory::{MemoryDisk, MemoryFile};
-use kq::log::{Disk, DiskFile, DiskResult, DiskSpace};
+use kq_base::types::DiskSpace;
+use kq_log::memory::{MemoryDisk, MemoryFile};
+use kq_log::{Disk, DiskFile, DiskResult};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 

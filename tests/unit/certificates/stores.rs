@@ -4,7 +4,7 @@
 mod files;
 
 use files::{Dir, assert_has, inline, issue, new_ca, node, params};
-use kq::config::security::{ClientAuth, KeyStore, TlsSettings, TrustStore};
+use kq_config::security::{ClientAuth, KeyStore, TlsSettings, TrustStore};
 use kq_connect::tls::{Contexts, client_config, load_identity, load_trusted, subject};
 use rcgen::{BasicConstraints, IsCa};
 use rustls::{ClientConnection, ServerConnection};

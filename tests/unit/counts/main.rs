@@ -13,9 +13,9 @@ mod trio;
 
 use kq::api::create_topics::{CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
 use kq::api::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
-use kq::record::{Builder, Codec};
-use kq::wire::header::{RequestHeader, decode_response};
-use kq::wire::{Message, Reader, Records, Writer};
+use kq_base::record::{Builder, Codec};
+use kq_base::wire::header::{RequestHeader, decode_response};
+use kq_base::wire::{Message, Reader, Records, Writer};
 use trio::{PASSES_PER_MS, Trio};
 
 const NAMES: [&str; 4] = ["allocations", "disk calls", "jobs", "messages"];

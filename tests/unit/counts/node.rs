@@ -2,14 +2,15 @@
 
 use crate::allocations;
 use crate::config::{node_config, parse_settings};
-use kq::engine::{Effect, Engine, Input, Machine, assemble};
-use kq::event::Peer;
-use kq::log::DiskFile;
-use kq::log::checkpoint::MetaProperties;
-use kq::log::memory::{MemoryDisk, MemoryFile};
-use kq::storage::{Job, JobResult, LogDir, Pass, StorageManager, Worker};
-use kq::types::{ConnId, Millis, NodeId, Uuid};
-use kq::wire::Chunk;
+use kq::engine::{Engine, Machine, assemble};
+use kq_base::event::Peer;
+use kq_base::types::{ConnId, Millis, NodeId, Uuid};
+use kq_base::wire::Chunk;
+use kq_log::DiskFile;
+use kq_log::checkpoint::MetaProperties;
+use kq_log::memory::{MemoryDisk, MemoryFile};
+use kq_step::{Effect, Input};
+use kq_storage::{Job, JobResult, LogDir, Pass, StorageManager, Worker};
 use std::path::PathBuf;
 
 pub const CONTROLLER_PORT: u16 = 9093;
@@ -17,9 +18,9 @@ const CLUSTER_ID: Uuid = Uuid([7; 16]);
 
 /// What a node sends.
 pub enum Output {
-    Request { node: NodeId, channel: kq::engine::Channel, frame: Vec<u8> },
+    Request { node: NodeId, channel: kq_step::Channel, frame: Vec<u8> },
     Response { conn: ConnId, slot: u64, frame: Vec<u8> },
-    Address { node: NodeId, channel: kq::engine::Channel, port: u16 },
+    Address { node: NodeId, channel: kq_step::Channel, port: u16 },
 }
 
 pub struct Node {

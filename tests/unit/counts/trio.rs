@@ -1,9 +1,9 @@
 //! Three nodes and a client. Each message takes one pass, and nothing is left to chance.
 
 use crate::node::{CONTROLLER_PORT, Node, Output};
-use kq::engine::{Channel, Input};
-use kq::event::Peer;
-use kq::types::{ConnId, Millis, NodeId};
+use kq_base::event::Peer;
+use kq_base::types::{ConnId, Millis, NodeId};
+use kq_step::{Channel, Input};
 use std::collections::{BTreeMap, VecDeque};
 
 pub const PASSES_PER_MS: u64 = 4;

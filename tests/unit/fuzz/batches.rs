@@ -5,7 +5,8 @@ use crate::damage::damage;
 use crate::guided::batches::seal;
 use crate::lines::unhex;
 use crate::rng::Rng;
-use kq::record::{Codec, batches, check, decode, records::recompress};
+use kq_base::record::records::recompress;
+use kq_base::record::{Codec, batches, check, decode};
 
 /// Mutated batches per run.
 const ROUNDS: usize = 20_000;

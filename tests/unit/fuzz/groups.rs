@@ -4,12 +4,11 @@
 use crate::counting;
 use crate::damage::damage;
 use crate::rng::Rng;
-use kq::config::{BrokerSettings, GroupSettings, parse_properties};
-use kq::error::ErrorCode;
-use kq::group::command::{Commit, CommitTopic, Identity, Join, Sync};
-use kq::group::{Cx, GroupCommand, GroupRecord, GroupReply, NO_OVERRIDES, Shard, Topics, replay_batches};
-use kq::record::{Builder, Codec};
-use kq::types::{Millis, TopicId, Uuid};
+use kq_base::record::{Builder, Codec};
+use kq_base::types::{ErrorCode, Millis, TopicId, Uuid};
+use kq_config::{BrokerSettings, GroupSettings, parse_properties};
+use kq_group::command::{Commit, CommitTopic, Identity, Join, Sync};
+use kq_group::{Cx, GroupCommand, GroupRecord, GroupReply, NO_OVERRIDES, Shard, Topics, replay_batches};
 use std::time::{Duration, Instant};
 
 /// Mutated inputs per run.
@@ -55,7 +54,7 @@ impl Harness {
 
     fn with_shard(
         &mut self,
-        work: impl FnOnce(&mut Shard, &Cx<'_>, u64) -> kq::group::GroupOutcome,
+        work: impl FnOnce(&mut Shard, &Cx<'_>, u64) -> kq_group::GroupOutcome,
     ) -> Vec<(u64, GroupReply)> {
         self.token += 1;
         let fresh = Uuid(u128::from(self.token).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes());

@@ -17,7 +17,7 @@ mod seeds;
 
 use damage::damage;
 use kq::api::TABLE;
-use kq::wire::{Message, Writer};
+use kq_base::wire::{Message, Writer};
 use lines::{Job, Kind, LISTS, lines, recode, with_type};
 use rng::Rng;
 

@@ -1,9 +1,9 @@
 //! Parses the golden lines and round-trips their bytes through kq's codec. Shared with `tests/unit/fuzz`.
 
 use kq::api::{self, Api, Visitor};
-use kq::wire::consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
-use kq::wire::header::{RequestHeader, decode_response, encode_response};
-use kq::wire::{Message, Reader, WireError, Writer};
+use kq_base::wire::consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
+use kq_base::wire::header::{RequestHeader, decode_response, encode_response};
+use kq_base::wire::{Message, Reader, WireError, Writer};
 use std::marker::PhantomData;
 
 /// The kind of message in a golden line.
@@ -158,7 +158,7 @@ macro_rules! records {
 
 records! {
     /// The metadata record types that kq declares.
-    RECORDS, with_record, kq::meta::record:
+    RECORDS, with_record, kq_meta::record:
     RegisterBrokerRecord<'a>,
     UnregisterBrokerRecord,
     TopicRecord<'a>,
@@ -173,7 +173,7 @@ records! {
 
 records! {
     /// The `__consumer_offsets` key types that kq declares for consumer groups (KIP-848).
-    OFFSETS_KEYS, with_offsets_key, kq::group::consumer::record:
+    OFFSETS_KEYS, with_offsets_key, kq_group::consumer::record:
     ConsumerGroupMetadataKey<'a>,
     ConsumerGroupPartitionMetadataKey<'a>,
     ConsumerGroupMemberMetadataKey<'a>,
@@ -185,7 +185,7 @@ records! {
 
 records! {
     /// The corresponding value types. Type 4 is only written as a tombstone.
-    OFFSETS_VALUES, with_offsets_value, kq::group::consumer::record:
+    OFFSETS_VALUES, with_offsets_value, kq_group::consumer::record:
     ConsumerGroupMetadataValue,
     ConsumerGroupMemberMetadataValue<'a>,
     ConsumerGroupTargetAssignmentMetadataValue,
@@ -196,12 +196,12 @@ records! {
 
 records! {
     /// The key types of `__transaction_state`.
-    TXN_KEYS, with_txn_key, kq::txn::record: TransactionLogKey<'a>,
+    TXN_KEYS, with_txn_key, kq_txn::record: TransactionLogKey<'a>,
 }
 
 records! {
     /// The value types of `__transaction_state`.
-    TXN_VALUES, with_txn_value, kq::txn::record: TransactionLogValue<'a>,
+    TXN_VALUES, with_txn_value, kq_txn::record: TransactionLogValue<'a>,
 }
 
 /// The message kinds that are not in the API table, each with its declared keys.

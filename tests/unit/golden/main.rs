@@ -16,8 +16,8 @@ mod schema;
 mod stale;
 
 use kq::api::TABLE;
-use kq::wire::consumer_protocol::VERSION;
-use kq::wire::{Message, Writer};
+use kq_base::wire::consumer_protocol::VERSION;
+use kq_base::wire::{Message, Writer};
 use lines::{Job, Kind, LISTS, PROTOCOLS, lines, recode, with_type};
 use std::collections::BTreeSet;
 

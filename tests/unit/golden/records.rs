@@ -3,9 +3,9 @@
 
 use crate::lines::unhex;
 use crate::stale::{golden_java, kafka};
-use kq::record::producer::Producers;
-use kq::record::records::recompress;
-use kq::record::{BatchHeader, Builder, Codec};
+use kq_base::record::producer::Producers;
+use kq_base::record::records::recompress;
+use kq_base::record::{BatchHeader, Builder, Codec};
 use std::fmt::Write as _;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
@@ -34,7 +34,10 @@ fn kafka_reads_every_codec_that_we_write() {
             if let Some(batch) = line.strip_prefix("batch ") {
                 let (name, hex) = batch.split_once(' ').expect("a name and bytes");
                 let bytes = unhex(hex).expect("bytes in hex");
-                was = kq::record::check(&bytes).and_then(|header| header.codec()).expect("a valid batch").to_string();
+                was = kq_base::record::check(&bytes)
+                    .and_then(|header| header.codec())
+                    .expect("a valid batch")
+                    .to_string();
                 let ours =
                     recompress(&bytes, codec, None, &mut { UNPACKED_BYTES_MAX }).expect("the batch decompresses");
                 writeln!(sent, "batch {name}-as-{codec} {}", crate::hex(&ours)).expect("memory");

@@ -3,7 +3,7 @@
 
 use crate::lines::{Job, Kind, LISTS, with_type};
 use kq::api::{self, Api, Row, TABLE, Visitor};
-use kq::wire::{FieldInfo, Message, StructInfo};
+use kq_base::wire::{FieldInfo, Message, StructInfo};
 
 const KAFKA_SCHEMAS: &str = include_str!("schema.txt");
 /// Suffix of the title line of a message whose latest version Kafka declares but does not serve.
@@ -167,7 +167,10 @@ fn every_declaration_is_kafkas() {
             wrong += &format!("{title}\n  missing: {}\n", missing.trim());
         }
     }
-    assert!(wrong.is_empty(), "declarations in src/api, src/meta/record.rs and src/wire differ from Kafka's:\n{wrong}");
+    assert!(
+        wrong.is_empty(),
+        "declarations in src/api, src/meta/record.rs and src/base/wire differ from Kafka's:\n{wrong}"
+    );
 }
 
 /// The versions of an API that Kafka 4 serves.

@@ -4,7 +4,7 @@ use crate::installed::installed;
 use crate::lines::{Job, LISTS, with_type};
 use crate::schema::kafka_versions;
 use kq::api::{Row, TABLE};
-use kq::wire::Message;
+use kq_base::wire::Message;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 

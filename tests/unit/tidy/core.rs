@@ -1,7 +1,7 @@
-//! What the core may depend on: nothing that opens a socket, runs tasks or reads a clock.
+//! The manifests of the core. It depends on nothing that opens a socket, runs tasks or reads a clock, and is optimized.
 
 use crate::none;
-use crate::tree::root;
+use crate::tree::{crate_folders, root};
 
 /// Crates, or name prefixes, that only the daemon and the CLI may use.
 const IO_CRATES: [&str; 22] = [
@@ -29,19 +29,43 @@ const IO_CRATES: [&str; 22] = [
     "tokio",
 ];
 
+fn manifest(folder: &str) -> toml::Table {
+    let text = std::fs::read_to_string(root().join(folder).join("Cargo.toml")).expect("the manifest");
+    text.parse().expect("a manifest in TOML")
+}
+
+/// The folders of the core's manifests. The first crate's is the root.
+fn core_folders() -> Vec<String> {
+    [vec![String::new()], crate_folders("src/")].concat()
+}
+
 #[test]
 fn the_core_depends_on_no_io_crate() {
-    let text = std::fs::read_to_string(root().join("Cargo.toml")).expect("the manifest");
-    let manifest: toml::Table = text.parse().expect("a manifest in TOML");
-    let dependencies = manifest["dependencies"].as_table().expect("the core's dependencies");
     let mut wrong = Vec::new();
-    for name in dependencies.keys() {
-        let matches = |start: &&str| name == *start || name.starts_with(&format!("{start}-"));
-        if let Some(start) = IO_CRATES.iter().find(|start| matches(start)) {
-            wrong.push(format!("Cargo.toml: the core depends on {name} ({start} is for the daemon and the CLI)"));
+    for folder in core_folders() {
+        for name in manifest(&folder)["dependencies"].as_table().expect("the dependencies").keys() {
+            let matches = |start: &&str| name == *start || name.starts_with(&format!("{start}-"));
+            if let Some(start) = IO_CRATES.iter().find(|start| matches(start)) {
+                wrong.push(format!("{folder}Cargo.toml: depends on {name} ({start} is for the daemon and the CLI)"));
+            }
         }
     }
     none(&wrong, "let the daemon or the CLI do it, and pass the result to the core");
+}
+
+/// A crate that the profile does not list is optimized only lightly.
+#[test]
+fn the_release_optimizes_every_crate_of_the_core() {
+    let workspace = manifest("");
+    let levels = &workspace["profile"]["release"]["package"];
+    let mut wrong = Vec::new();
+    for folder in core_folders() {
+        let name = manifest(&folder)["package"]["name"].as_str().expect("a name").to_owned();
+        if levels.get(&name).and_then(|settings| settings["opt-level"].as_integer()) != Some(3) {
+            wrong.push(name);
+        }
+    }
+    none(&wrong, "list the crate in [profile.release.package] and [profile.ci.package] of Cargo.toml");
 }
 
 /// The lints that keep I/O out of the core apply to it alone.

@@ -1,4 +1,4 @@
-//! Checks of the repository's structure: layers, broker components, leftovers and the core's dependencies.
+//! Checks of the repository's structure: layers inside crates, broker components, leftovers and the core's dependencies.
 
 #![allow(clippy::disallowed_methods, reason = "it reads the repository's files")]
 

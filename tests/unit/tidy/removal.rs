@@ -15,5 +15,5 @@ fn records_are_removed_only_with_evidence() {
         let found = RESERVED.iter().filter(|(call, owner)| code.contains(call) && !file.path.starts_with(owner));
         wrong.extend(found.map(|(call, _)| format!("{}: {call}", file.path)));
     }
-    none(&wrong, "use a constructor in src/removal that takes the evidence");
+    none(&wrong, "use a constructor in src/log/removal that takes the evidence");
 }

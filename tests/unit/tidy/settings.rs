@@ -3,7 +3,7 @@
 
 use crate::none;
 use crate::tree::rust;
-use kq::config::{client, group_config, table, topic};
+use kq_config::{client, group_config, table, topic};
 use regex::Regex;
 
 const PRODUCT: [&str; 3] = ["src/", "daemon/src/", "cli/src/"];

@@ -49,6 +49,14 @@ pub fn rust() -> Vec<File> {
     files().into_iter().filter(|file| file.ending() == "rs").collect()
 }
 
+/// The folders directly under `parent` that are crates. Like `parent`, each ends with a slash.
+pub fn crate_folders(parent: &str) -> Vec<String> {
+    let entries = fs::read_dir(root().join(parent)).expect("a readable folder");
+    let names = entries.map(|entry| entry.expect("a readable entry").file_name());
+    let folders = names.map(|name| format!("{parent}{}/", name.to_string_lossy()));
+    folders.filter(|folder| root().join(folder).join("Cargo.toml").exists()).collect()
+}
+
 fn collect(dir: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(dir).expect("a readable folder") {
         let entry = entry.expect("a readable entry");

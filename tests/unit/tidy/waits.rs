@@ -1,4 +1,4 @@
-//! The CLI polls, retries and pauses through `cli/src/wait.rs`, so that deadlines and Ctrl-C work in one way.
+//! The CLI polls, retries and pauses through `cli/src/base/wait.rs`, so that deadlines and Ctrl-C work in one way.
 
 use crate::none;
 use crate::tree::{code, rust};
@@ -7,7 +7,7 @@ const SLEEP_FUNCTIONS: [&str; 3] = ["sleep", "sleep_until", "park_timeout"];
 
 /// The files of `cli/src` that sleep by themselves, with the number of their sleeps and the reason.
 const EXEMPT: [(&str, usize, &str); 7] = [
-    ("wait.rs", 1, "it implements the wait"),
+    ("base/wait.rs", 1, "it implements the wait"),
     ("client/connection/zookeeper.rs", 1, "async code must not block its runtime"),
     ("web/server.rs", 1, "async code must not block its runtime"),
     ("fleet/distribute/mod.rs", 1, "another thread unparks the progress thread"),
@@ -55,7 +55,7 @@ fn the_cli_has_one_way_to_wait() {
             wrong.push(format!("cli/src/{path}: exempt, but does not exist"));
         }
     }
-    none(&wrong, "use `Wait` or a pause from cli/src/wait.rs, or correct EXEMPT in tests/unit/tidy/waits.rs");
+    none(&wrong, "use `Wait` or a pause from cli/src/base/wait.rs, or correct EXEMPT in tests/unit/tidy/waits.rs");
 }
 
 #[test]

@@ -1,15 +1,19 @@
 //! Script runner: turns script lines into inputs, and effects into transcript lines.
 
 use crate::node::{node_config, parse_settings};
-use kq::api::{create_topics::*, delete_records::*, delete_topics::*, fetch::*, produce::*};
-use kq::engine::{Effect, Engine, Input};
-use kq::error::ErrorCode;
-use kq::event::*;
-use kq::record::builder::Builder;
-use kq::record::compress::Codec;
-use kq::types::*;
-use kq::wire::header::{RequestHeader, decode_response};
-use kq::wire::{Chunk, Message, Reader, Records, Writer};
+use kq::api::create_topics::*;
+use kq::api::delete_records::*;
+use kq::api::delete_topics::*;
+use kq::api::fetch::*;
+use kq::api::produce::*;
+use kq::engine::Engine;
+use kq_base::event::*;
+use kq_base::record::builder::Builder;
+use kq_base::record::compress::Codec;
+use kq_base::types::{ErrorCode, *};
+use kq_base::wire::header::{RequestHeader, decode_response};
+use kq_base::wire::{Chunk, Message, Reader, Records, Writer};
+use kq_step::{Effect, Input};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -233,7 +237,7 @@ impl ScriptRunner {
                     self.logs.insert(log, ScriptedLog { name, generation, end: 0 });
                     if log == LogId(0) {
                         let content = self.metadata.clone();
-                        let last = kq::record::batch::batches(&content).last().and_then(Result::ok);
+                        let last = kq_base::record::batch::batches(&content).last().and_then(Result::ok);
                         let end = last.map_or(0, |(header, _)| header.next_offset());
                         self.step(Input::Opened {
                             log,
@@ -245,7 +249,7 @@ impl ScriptRunner {
                     }
                 }
                 Effect::Append { log, generation, base_offset, batch, .. } => {
-                    let header = kq::record::batch::BatchHeader::peek(&batch).expect("a batch");
+                    let header = kq_base::record::batch::BatchHeader::peek(&batch).expect("a batch");
                     let told = self.logs.get_mut(&log).expect("an open log");
                     told.end = base_offset + i64::from(header.last_offset_delta) + 1;
                     let end = told.end;
@@ -255,7 +259,7 @@ impl ScriptRunner {
                         self.step(Input::Appended { log, generation, result: Err(fault) });
                     } else if log == LogId(0) {
                         let mut batch = batch.into_owned();
-                        kq::record::batch::patch(&mut batch, base_offset, 0);
+                        kq_base::record::batch::patch(&mut batch, base_offset, 0);
                         self.metadata.extend(batch);
                         self.step(Input::Appended { log, generation, result: Ok(Appended { end, rolled: false }) });
                     }

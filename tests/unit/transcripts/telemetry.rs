@@ -9,10 +9,9 @@ use kq::api::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigs, IncrementalAlterConfigsRequest,
 };
 use kq::api::push_telemetry::{PushTelemetry, PushTelemetryRequest};
-use kq::engine::ConnectionFact;
-use kq::error::ErrorCode;
-use kq::record::Codec;
-use kq::types::{ConnId, NodeId, Uuid};
+use kq_base::record::Codec;
+use kq_base::types::{ConnId, ErrorCode, NodeId, Uuid};
+use kq_step::ConnectionFact;
 
 const COLLECTOR: &str = "telemetry.otlp.endpoint=http://collector:4318\ntelemetry.max.bytes=10\n";
 const INSTANCE: Uuid = Uuid([7; 16]);

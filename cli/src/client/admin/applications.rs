@@ -1,15 +1,14 @@
 //! The connections of all brokers, grouped by application, and the clients that the brokers have refused.
 
-use crate::client::connection::{Kafka, To, check, unknown_broker};
-use crate::failure::Failure;
-use crate::time::format_age;
+use crate::connection::{Kafka, To, check, unknown_broker};
 use kq::api::describe_clients::{
     ClientConnection, DescribeClients, DescribeClientsRequest, MIRROR_CLIENT_ID, RefusedClient,
 };
-use kq::collections::{CollectMap, SharedSort};
-use kq::config::excerpt;
-use kq::error::ErrorCode;
-use kq::types::{NodeId, TopicId};
+use kq_base::collections::{CollectMap, SharedSort};
+use kq_base::types::{ErrorCode, NodeId, TopicId};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::format_age;
+use kq_config::excerpt;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -121,7 +120,7 @@ impl Application {
 
 impl Clients {
     /// For each topic that is in use, a phrase that names its first few clients. A mirror's reading does not count.
-    pub fn mentions(&self) -> BTreeMap<&str, String> {
+    pub(crate) fn mentions(&self) -> BTreeMap<&str, String> {
         let mut by_topic: BTreeMap<&str, Vec<&Application>> = BTreeMap::new();
         for application in &self.applications {
             let is_mirror = application.identity.client_id == MIRROR_CLIENT_ID;

@@ -1,14 +1,13 @@
 //! The state of a cluster's own backup, uploads on demand, and checks of the bucket.
 
 use super::remote_logs::has_remote_store;
-use crate::client::connection::{Kafka, To, check};
-use crate::failure::Failure;
-use crate::wait::Wait;
+use crate::connection::{Kafka, To, check};
 use kq::api::alter_backup::{AlterBackup, AlterBackupRequest};
 use kq::api::describe_backup::{DescribeBackup, DescribeBackupRequest};
 use kq::api::verify_backup::{VerifyBackup, VerifyBackupRequest};
-use kq::error::ErrorCode;
-use kq::types::Uuid;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::wait::Wait;
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -158,7 +157,7 @@ pub fn back_up_now(kafka: &mut Kafka) -> Result<Option<Status>, Failure> {
 ///
 /// # Errors
 /// The broker or the store fails.
-pub fn verify_backup(kafka: &mut Kafka, to: To, request: &VerifyBackupRequest) -> Result<Findings, Failure> {
+pub(crate) fn verify_backup(kafka: &mut Kafka, to: To, request: &VerifyBackupRequest) -> Result<Findings, Failure> {
     if kafka.link(to)?.connection().version_of::<VerifyBackup>().is_err() {
         return Ok(Findings::default());
     }

@@ -1,13 +1,13 @@
 //! Lists the brokers, including fenced ones, with their partition counts and log directories.
 
 use super::demotion::{DemotionKind, list_demotions};
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
+use crate::connection::{Kafka, To};
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
 use kq::api::describe_log_dirs::{DescribeLogDirs, DescribeLogDirsRequest, DescribeLogDirsResult};
 use kq::client::Broker;
-use kq::collections::CollectMap;
-use kq::error::ErrorCode;
+use kq_base::collections::CollectMap;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeMap;
 
 /// A broker and its partition counts.
@@ -70,7 +70,7 @@ pub fn rows_with_demotions(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
 ///
 /// # Errors
 /// If no broker is reachable.
-pub fn reports_fenced_brokers(kafka: &mut Kafka) -> Result<bool, Failure> {
+pub(crate) fn reports_fenced_brokers(kafka: &mut Kafka) -> Result<bool, Failure> {
     let version = kafka.link(To::Any)?.connection().version_of::<DescribeCluster>();
     Ok(version.is_ok_and(|version| version >= 2))
 }
@@ -79,7 +79,7 @@ pub fn reports_fenced_brokers(kafka: &mut Kafka) -> Result<bool, Failure> {
 ///
 /// # Errors
 /// If no broker is reachable.
-pub fn are_all_up(kafka: &mut Kafka) -> Result<bool, Failure> {
+pub(crate) fn are_all_up(kafka: &mut Kafka) -> Result<bool, Failure> {
     Ok(reports_fenced_brokers(kafka)? && fenced(kafka)?.is_empty())
 }
 

@@ -2,15 +2,15 @@
 
 use super::acls::explain::Policy;
 use super::tokens::find_token;
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
+use crate::connection::{Kafka, To};
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
-use kq::config::security::Credentials;
-use kq::security::acl::Operation;
-use kq::security::principal::Principal;
+use kq_cli_base::failure::Failure;
+use kq_config::security::Credentials;
+use kq_security::acl::Operation;
+use kq_security::principal::Principal;
 
 /// The principal of this client's login, unless that depends on the brokers' mapping rules.
-pub fn own_principal(kafka: &mut Kafka, policy: &Policy) -> Option<String> {
+pub(crate) fn own_principal(kafka: &mut Kafka, policy: &Policy) -> Option<String> {
     let security = kafka.settings().security.config().clone();
     match (security.sasl, security.tls.and_then(|tls| tls.keystore)) {
         (Some(Credentials::Password { username, .. }), _) => Some(Principal::user(&username).as_str().to_owned()),
@@ -30,7 +30,7 @@ pub fn own_principal(kafka: &mut Kafka, policy: &Policy) -> Option<String> {
 ///
 /// # Errors
 /// Those of [`Kafka::call`].
-pub fn is_allowed_on_cluster(kafka: &mut Kafka, operation: Operation) -> Result<Option<bool>, Failure> {
+pub(crate) fn is_allowed_on_cluster(kafka: &mut Kafka, operation: Operation) -> Result<Option<bool>, Failure> {
     if kafka.link(To::Any)?.connection().version_of::<DescribeCluster>().is_err() {
         return Ok(None);
     }

@@ -3,8 +3,7 @@
 
 use super::propagation::await_propagation;
 use super::security_changes::batch_with_controller;
-use crate::client::connection::{Kafka, Outcomes, To, check};
-use crate::failure::Failure;
+use crate::connection::{Kafka, Outcomes, To, check};
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
 use kq::api::describe_configs::{
     DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
@@ -14,16 +13,16 @@ use kq::api::incremental_alter_configs::{
 };
 use kq::api::list_config_resources::{ListConfigResources, ListConfigResourcesRequest};
 use kq::client::Broker;
-use kq::collections::SharedSort;
-use kq::config::setting::list;
-use kq::config::{Use, group_config, table, topic};
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::collections::SharedSort;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
+use kq_config::setting::list;
+use kq_config::{Use, group_config, table, topic};
 use std::collections::BTreeMap;
 use std::fmt;
 
 /// Maximum resources in one DescribeConfigs request.
-pub const RESOURCES_PER_REQUEST_MAX: usize = 500;
+pub(crate) const RESOURCES_PER_REQUEST_MAX: usize = 500;
 /// DescribeCluster's endpoint type for controllers.
 const CONTROLLER_ENDPOINTS: i8 = 2;
 
@@ -321,7 +320,7 @@ pub fn describe_configs_at(
 ///
 /// # Errors
 /// Those of [`Kafka::call`].
-pub fn describe_named_configs(
+pub(crate) fn describe_named_configs(
     kafka: &mut Kafka,
     to: To,
     entities: &[Entity],
@@ -389,7 +388,7 @@ pub fn check_names<'a>(
     entity: &Entity,
     names: impl IntoIterator<Item = &'a str>,
 ) -> Result<(), Failure> {
-    match names.into_iter().find_map(|name| kq::config::change::check_broker_name(name).err()) {
+    match names.into_iter().find_map(|name| kq_config::change::check_broker_name(name).err()) {
         Some(error) if matches!(entity, Entity::Broker(_) | Entity::Cluster) && kafka.is_kqd() => {
             Err(Failure::from_error_code(ErrorCode::InvalidConfig, entity.to_string(), Some(&error.to_string())))
         }
@@ -428,7 +427,7 @@ pub fn alter_configs_through(
 ///
 /// # Errors
 /// If no broker is reachable.
-pub fn alter_many_configs(
+pub(crate) fn alter_many_configs(
     kafka: &mut Kafka,
     bootstrap: Bootstrap,
     batch: &[(&Entity, &[Alteration])],

@@ -1,11 +1,11 @@
 //! Demotes and promotes brokers, and lists their marks.
 
-use crate::client::connection::{Kafka, To, check, unknown_broker};
-use crate::failure::Failure;
+use crate::connection::{Kafka, To, check, unknown_broker};
 use kq::api::alter_demotion::{AlterDemotion, AlterDemotionRequest};
 use kq::api::describe_demotions::{DescribeDemotions, DescribeDemotionsRequest};
-use kq::collections::CollectMap;
-use kq::error::ErrorCode;
+use kq_base::collections::CollectMap;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeMap;
 
 /// Who has demoted a broker.
@@ -38,7 +38,7 @@ pub fn list_demotions(kafka: &mut Kafka) -> Result<BTreeMap<i32, DemotionKind>, 
     Ok(response.brokers.iter().map(|broker| (broker.broker_id, mark(broker.is_manual))).collect_map())
 }
 
-pub fn alter_demotion(kafka: &mut Kafka, broker_id: i32, is_demoted: bool) -> Result<(), Failure> {
+pub(crate) fn alter_demotion(kafka: &mut Kafka, broker_id: i32, is_demoted: bool) -> Result<(), Failure> {
     if kafka.link(To::Any)?.connection().version_of::<AlterDemotion>().is_err() {
         return Err(Failure::new(ErrorCode::UnsupportedVersion.name(), "this cluster cannot demote brokers")
             .hint("all nodes must run kqd 0.4.0 or later"));

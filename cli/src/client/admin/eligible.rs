@@ -1,10 +1,11 @@
 //! Fetches eligible leader replicas (KIP-966) from brokers that report them.
 
-use crate::client::connection::{Kafka, To, TopicPartition};
-use crate::failure::Failure;
-use kq::api::describe_topic_partitions::DescribeTopicPartitions;
-use kq::api::describe_topic_partitions::{Cursor, DescribeTopicPartitionsRequest, TopicRequest};
-use kq::collections::CollectMap;
+use crate::connection::{Kafka, To, TopicPartition};
+use kq::api::describe_topic_partitions::{
+    Cursor, DescribeTopicPartitions, DescribeTopicPartitionsRequest, TopicRequest,
+};
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeMap;
 
 /// Maximum partitions per response.

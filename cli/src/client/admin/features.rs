@@ -1,12 +1,11 @@
 //! Reads and updates cluster-wide feature levels.
 
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
-use kq::api::api_versions::ApiVersions;
-use kq::api::api_versions::ApiVersionsRequest;
+use crate::connection::{Kafka, To};
+use kq::api::api_versions::{ApiVersions, ApiVersionsRequest};
 use kq::api::update_features::{FeatureUpdateKey, UpdateFeatures, UpdateFeaturesRequest};
-use kq::collections::SharedSort;
-use kq::error::ErrorCode;
+use kq_base::collections::SharedSort;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
 
 /// A feature's finalized level and the levels that the broker supports.
 pub struct Row {

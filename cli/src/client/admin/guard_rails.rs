@@ -1,11 +1,11 @@
 //! Reads the guard rails, so that a command can name one before or after a broker refuses.
 
 use super::configs::{Documented, Entity, Setting, describe_configs};
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
-use kq::collections::CollectMap;
-use kq::config::guard_rails::{Configs, PROTECTION, is_protected, protection_message};
-use kq::error::ErrorCode;
+use crate::connection::Kafka;
+use kq_base::collections::CollectMap;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_config::guard_rails::{Configs, PROTECTION, is_protected, protection_message};
 use std::collections::BTreeMap;
 
 /// The settings that have a value, by name.

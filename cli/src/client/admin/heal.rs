@@ -1,9 +1,9 @@
 //! The state of self-healing, and its switches.
 
-use crate::client::connection::{Kafka, To, check};
-use crate::failure::Failure;
+use crate::connection::{Kafka, To, check};
 use kq::api::heal_cluster::{HealCluster, HealClusterRequest, HealClusterResponse};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
 
 pub struct Status {
     pub is_enabled: bool,

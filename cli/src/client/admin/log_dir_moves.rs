@@ -1,13 +1,13 @@
 //! Moves replicas between the log directories of one broker (KIP-113).
 
 use super::brokers::log_dirs;
-use crate::client::connection::{Kafka, Retry, To, TopicPartition};
-use crate::failure::Failure;
+use crate::connection::{Kafka, Retry, To, TopicPartition};
 use kq::api::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirs, AlterReplicaLogDirsRequest,
 };
-use kq::collections::CollectSet;
-use kq::error::ErrorCode;
+use kq_base::collections::CollectSet;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

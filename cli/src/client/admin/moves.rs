@@ -1,8 +1,7 @@
 //! Partition reassignments (KIP-455), leader elections and broker unregistration.
 
 use super::quorum;
-use crate::client::connection::{DISCONNECTED, Kafka, Retry, To, TopicPartition};
-use crate::failure::Failure;
+use crate::connection::{DISCONNECTED, Kafka, Retry, To, TopicPartition};
 use kq::api::Api;
 use kq::api::alter_partition_reassignments::{
     AlterPartitionReassignments, AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
@@ -11,7 +10,8 @@ use kq::api::elect_leaders::{ElectLeaders, ElectLeadersRequest, TopicPartitions}
 use kq::api::list_partition_reassignments::{ListPartitionReassignments, ListPartitionReassignmentsRequest};
 use kq::api::unregister_broker::{UnregisterBroker, UnregisterBrokerRequest};
 use kq::client::{Partition, Response, Topic, Verdict, verdict};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeMap;
 
 /// A reassignment in progress.
@@ -67,7 +67,7 @@ pub fn under_replicated(topic: &Topic, moves: &Reassignments) -> usize {
 }
 
 /// Whether acks=all is rejected: the ISR is smaller than `min_isr`, capped at the replication factor.
-pub fn is_under_min_isr(partition: &Partition, min_isr: usize, moving: Option<&Reassignment>) -> bool {
+pub(crate) fn is_under_min_isr(partition: &Partition, min_isr: usize, moving: Option<&Reassignment>) -> bool {
     partition.isr.len() < min_isr.min(replication_factor(partition, moving))
 }
 

@@ -1,24 +1,24 @@
 //! Reads and changes the record of who manages which resources and settings.
 
-use crate::client::connection::{Kafka, To, check};
-use crate::failure::Failure;
+use crate::connection::{Kafka, To, check};
 use kq::api::alter_owners::{AlterOwners, AlterOwnersRequest, CHANGES_MAX, OwnerChange};
 use kq::api::describe_owners::{DescribeOwners, DescribeOwnersRequest};
-use kq::error::ErrorCode;
-use kq::meta::owners::{Claim, OwnedKind};
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_meta::owners::{Claim, OwnedKind};
 use std::collections::BTreeMap;
 
 /// The owner of the group settings that `--delay` and its like have set.
-pub const WORKER_FLAGS: &str = "worker-flags";
+pub(crate) const WORKER_FLAGS: &str = "worker-flags";
 
 const PROBE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// The value that each claim's owner wants.
-pub type Claims = BTreeMap<Claim, String>;
+pub(crate) type Claims = BTreeMap<Claim, String>;
 
 /// The claims to resources of these kinds that the caller may describe. Also returns whether the cluster can
 /// record more, which needs 0.5.0 on every broker.
-pub fn list_claims(kafka: &mut Kafka, kinds: &[OwnedKind]) -> Result<(Claims, bool), Failure> {
+pub(crate) fn list_claims(kafka: &mut Kafka, kinds: &[OwnedKind]) -> Result<(Claims, bool), Failure> {
     let has_owners =
         |kafka: &mut Kafka, to| Ok::<_, Failure>(kafka.link(to)?.connection().version_of::<DescribeOwners>().is_ok());
     let mut to = has_owners(kafka, To::Any)?.then_some(To::Any);
@@ -46,7 +46,7 @@ pub fn list_claims(kafka: &mut Kafka, kinds: &[OwnedKind]) -> Result<(Claims, bo
 }
 
 /// Records claims with these values, and releases those without one.
-pub fn alter_claims(
+pub(crate) fn alter_claims(
     kafka: &mut Kafka,
     changes: &[(Claim, Option<String>)],
     validate_only: bool,

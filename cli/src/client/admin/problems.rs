@@ -1,10 +1,9 @@
 //! Asks all brokers and the active controller for their problems, in parallel.
 
-use crate::client::connection::{Kafka, To};
-use crate::failure::{Failure, Kind};
+use crate::connection::{Kafka, To};
 use kq::api::describe_health::{DescribeHealth, DescribeHealthRequest};
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::{Failure, Kind};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -17,7 +16,7 @@ pub const NO_RESPONSE: &str = "no_response";
 /// The kind of problem of a broker that finds the cluster's metadata missing from ZooKeeper.
 pub const METADATA_LOST: &str = "metadata_lost";
 
-/// See [`kq::health::Problem`].
+/// See [`kq_base::monitoring::health::Problem`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Problem {
     pub node: NodeId,
@@ -39,7 +38,7 @@ impl fmt::Display for Problem {
 ///
 /// # Errors
 /// If no broker is reachable, or the user may not describe the cluster.
-pub fn list_problems(kafka: &mut Kafka, controller: Option<NodeId>) -> Result<Vec<Problem>, Failure> {
+pub(crate) fn list_problems(kafka: &mut Kafka, controller: Option<NodeId>) -> Result<Vec<Problem>, Failure> {
     if kafka.link(To::Any)?.connection().version_of::<DescribeHealth>().is_err() {
         return Ok(Vec::new());
     }

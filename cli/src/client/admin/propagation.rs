@@ -1,10 +1,10 @@
 //! Waits until brokers have applied a committed metadata change, so that the next command sees it on any of them.
 
-use crate::client::connection::{Kafka, To, TopicPartition, request_topics};
-use crate::client::records::offsets::{EARLIEST, PartitionResults, call_leaders, offsets_at};
-use crate::failure::Failure;
+use crate::connection::{Kafka, To, TopicPartition, request_topics};
+use crate::records::offsets::{EARLIEST, PartitionResults, call_leaders, offsets_at};
 use kq::api::metadata::{Metadata, MetadataRequest};
-use kq::types::NodeId;
+use kq_base::types::NodeId;
+use kq_cli_base::failure::Failure;
 use std::time::Duration;
 
 /// Maximum wait for all brokers together.
@@ -31,7 +31,7 @@ pub(super) fn await_propagation(
 
 /// Waits until the leaders serve all partitions of these cached topics. A broker lists a new partition in its
 /// metadata before it has created the log. The partitions exist, so no failure of this check is an error.
-pub(crate) fn await_logs<S: AsRef<str>>(kafka: &mut Kafka, topics: &[S]) {
+pub fn await_logs<S: AsRef<str>>(kafka: &mut Kafka, topics: &[S]) {
     let mut partitions: Vec<TopicPartition> = Vec::new();
     for topic in topics.iter().filter_map(|name| kafka.topic(name.as_ref()).ok()) {
         partitions.extend(topic.partitions.iter().map(|partition| (topic.name.clone(), partition.index)));

@@ -1,15 +1,14 @@
 //! Describes the metadata quorum: its leader and the replication progress of its members.
 
 use super::configs::{Documented, Entity, describe_configs};
-use crate::client::connection::{Kafka, To, is_no_response};
-use crate::failure::{Failure, PROTOCOL_ERROR};
+use crate::connection::{Kafka, To, is_no_response};
 use kq::api::describe_quorum::{
     DescribeQuorum, DescribeQuorumRequest, DescribeQuorumResponse, PartitionData, PartitionResult, TopicData,
 };
-use kq::collections::SharedSort;
-use kq::error::ErrorCode;
-use kq::meta::METADATA_TOPIC;
-use kq::types::Uuid;
+use kq_base::collections::SharedSort;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_cli_base::failure::{Failure, PROTOCOL_ERROR};
+use kq_meta::METADATA_TOPIC;
 use std::time::{Duration, Instant};
 
 /// A live leader responds immediately, and electing a new one takes less than this.
@@ -121,7 +120,7 @@ fn describe_at(kafka: &mut Kafka, to: To) -> Result<Description, Failure> {
     };
     let mut found = members(&response, quorum, SILENCE_MS_MIN);
     if found.iter().any(|member| member.silent_ms > Some(SILENCE_MS_MIN))
-        && let Some(value) = broker_setting(kafka, kq::declared!(Broker, "controller.quorum.fetch.timeout.ms"))
+        && let Some(value) = broker_setting(kafka, kq_config::declared!(Broker, "controller.quorum.fetch.timeout.ms"))
         && let Ok(timeout_ms) = value.trim().parse::<i64>()
     {
         found = members(&response, quorum, timeout_ms.max(SILENCE_MS_MIN));
@@ -174,7 +173,8 @@ fn ask_other_brokers(kafka: &mut Kafka) -> Option<Description> {
 /// Whether the brokers have `zookeeper.connect` set. Unlike [`describe`], this works without a controller. Returns
 /// false if no broker responds.
 pub fn uses_zookeeper(kafka: &mut Kafka) -> bool {
-    broker_setting(kafka, kq::declared!(Broker, "zookeeper.connect")).is_some_and(|value| !value.trim().is_empty())
+    broker_setting(kafka, kq_config::declared!(Broker, "zookeeper.connect"))
+        .is_some_and(|value| !value.trim().is_empty())
 }
 
 /// Returns a setting of the first broker that responds.

@@ -2,13 +2,13 @@
 
 use super::configs::Bootstrap;
 use super::security_changes::{await_all_nodes, batch_with_controller, missing_result};
-use crate::client::connection::{Kafka, Outcomes, To, check};
-use crate::failure::Failure;
+use crate::connection::{Kafka, Outcomes, To, check};
 use kq::api::alter_client_quotas::{AlterClientQuotas, AlterClientQuotasRequest, EntityData, EntryData, OpData};
 use kq::api::describe_client_quotas::{
     ComponentData, DescribeClientQuotas, DescribeClientQuotasRequest, MATCH_ANY, MATCH_DEFAULT, MATCH_EXACT,
 };
-use kq::security::quota_config::{IP, QuotaKind};
+use kq_cli_base::failure::Failure;
+use kq_security::quota_config::{IP, QuotaKind};
 use std::fmt;
 
 /// The clients that a quota applies to: entity types and names. The empty name is the default entity of its type.
@@ -57,7 +57,7 @@ impl fmt::Display for Entity {
 pub type Limits = Vec<(String, f64)>;
 
 /// Quotas to set, or to delete if the limit is `None`.
-pub type LimitChanges<'a> = Vec<(&'a str, Option<f64>)>;
+pub(crate) type LimitChanges<'a> = Vec<(&'a str, Option<f64>)>;
 
 /// Whether a filter also selects entities that have further entity types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,7 +128,7 @@ pub fn alter_quotas(
 ///
 /// # Errors
 /// Those of [`Kafka::call`].
-pub fn alter_many_quotas(
+pub(crate) fn alter_many_quotas(
     kafka: &mut Kafka,
     bootstrap: Bootstrap,
     batch: &[(&Entity, LimitChanges<'_>)],

@@ -1,12 +1,11 @@
 //! Fetches the state of the remote store, and of the partitions that are tiered or backed up, from their leaders.
 
 use super::backup::backup_status;
-use crate::client::connection::{Kafka, To, TopicPartition};
-use crate::failure::Failure;
+use crate::connection::{Kafka, To, TopicPartition};
 use kq::api::describe_remote_logs::{DescribeRemoteLogs, DescribeRemoteLogsRequest};
-use kq::collections::CollectSet;
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::collections::CollectSet;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -43,7 +42,7 @@ struct BrokerStatus {
 
 impl RemoteLog {
     /// One of the partition's sizes, or `None` if an error has kept the leader from measuring it.
-    pub(crate) fn measured(&self, size: i64) -> Option<i64> {
+    pub fn measured(&self, size: i64) -> Option<i64> {
         (size != 0 || self.remote_end.is_some() || self.error.is_none()).then_some(size)
     }
 }
@@ -98,7 +97,7 @@ pub fn describe_remote_logs(
 ///
 /// # Errors
 /// If no broker is reachable.
-pub fn remote_problems(kafka: &mut Kafka) -> Result<Vec<String>, Failure> {
+pub(crate) fn remote_problems(kafka: &mut Kafka) -> Result<Vec<String>, Failure> {
     let mut problems = Vec::new();
     if kafka.link(To::Any)?.connection().version_of::<DescribeRemoteLogs>().is_err() {
         return Ok(problems);
@@ -128,7 +127,7 @@ pub fn remote_problems(kafka: &mut Kafka) -> Result<Vec<String>, Failure> {
 }
 
 /// The error that the connected broker reports for its remote store, if it responds in time.
-pub(crate) fn remote_store_error(kafka: &mut Kafka) -> Option<String> {
+pub fn remote_store_error(kafka: &mut Kafka) -> Option<String> {
     kafka.with_timeout(BROKER_TIMEOUT, |kafka| remote_status(kafka, To::Any, Some(&[]))).ok()?.store_error
 }
 

@@ -2,10 +2,9 @@
 
 use super::configs::{Bootstrap, refresh_nodes};
 use super::propagation::await_propagation;
-use crate::client::connection::{Kafka, Outcomes, To};
-use crate::failure::Failure;
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use crate::connection::{Kafka, Outcomes, To};
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
 
 /// Finds the controller and runs `send`, again if the controller has changed.
 pub(super) fn with_controller<T>(

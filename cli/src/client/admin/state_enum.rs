@@ -2,6 +2,7 @@
 
 /// Declares an enum with the text of each variant. It converts from `&str`, and is displayed and serialized as its
 /// text. Any other text, such as a state that a newer broker reports, is kept unchanged in the variant `Other`.
+#[macro_export]
 macro_rules! state_enum {
     ($(#[$doc:meta])* pub enum $name:ident { $($(#[$variant_doc:meta])* $variant:ident = $text:literal,)* }) => {
         $(#[$doc])*
@@ -43,11 +44,9 @@ macro_rules! state_enum {
     };
 }
 
-pub(crate) use state_enum;
-
 #[cfg(test)]
 mod tests {
-    use crate::client::admin::groups::GroupState;
+    use crate::admin::groups::GroupState;
     use serde_json::json;
 
     #[test]

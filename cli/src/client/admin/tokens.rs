@@ -2,8 +2,7 @@
 
 use super::configs::Bootstrap;
 use super::security_changes::{await_all_nodes, with_controller};
-use crate::client::connection::{Kafka, To, check};
-use crate::failure::Failure;
+use crate::connection::{Kafka, To, check};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kq::api::create_delegation_token::{CreatableRenewers, CreateDelegationToken, CreateDelegationTokenRequest};
@@ -12,11 +11,11 @@ use kq::api::describe_delegation_token::{
 };
 use kq::api::expire_delegation_token::{ExpireDelegationToken, ExpireDelegationTokenRequest};
 use kq::api::renew_delegation_token::{RenewDelegationToken, RenewDelegationTokenRequest};
-use kq::collections::SharedSort;
-use kq::config::excerpt;
-use kq::error::ErrorCode;
-use kq::types::Millis;
-use kq::wire::Str;
+use kq_base::collections::SharedSort;
+use kq_base::types::{ErrorCode, Millis};
+use kq_base::wire::Str;
+use kq_cli_base::failure::Failure;
+use kq_config::excerpt;
 
 /// A token. It holds a secret, and therefore does not implement `Debug`.
 pub struct Token {

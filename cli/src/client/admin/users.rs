@@ -2,9 +2,7 @@
 
 use super::configs::Bootstrap;
 use super::security_changes::{await_all_nodes, missing_result, with_controller};
-use crate::client::connection::{self, Kafka, To, check};
-use crate::failure::Failure;
-use crate::password::random_bytes;
+use crate::connection::{self, Kafka, To, check};
 use kq::api::alter_user_scram_credentials::{
     AlterUserScramCredentials, AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
 };
@@ -12,10 +10,12 @@ use kq::api::describe_user_scram_credentials::{
     DescribeUserScramCredentials, DescribeUserScramCredentialsRequest, UserName,
 };
 use kq::api::export_scram_credentials::{ExportScramCredentials, ExportScramCredentialsRequest};
-use kq::config::security::{Mechanism, Secret};
-use kq::error::ErrorCode;
-use kq::meta::SCRAM_MECHANISMS;
-use kq::security::sasl::scram::{self, ITERATIONS_MAX, ITERATIONS_MIN};
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::password::random_bytes;
+use kq_config::security::{Mechanism, Secret};
+use kq_meta::SCRAM_MECHANISMS;
+use kq_security::sasl::scram::{self, ITERATIONS_MAX, ITERATIONS_MIN};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What a broker reveals about one credential.
@@ -124,7 +124,7 @@ fn alter_credential(
 }
 
 /// The users that have a credential for another password than the given one. It needs `ALTER` on the cluster.
-pub fn users_with_other_password(
+pub(crate) fn users_with_other_password(
     kafka: &mut Kafka,
     passwords: &BTreeMap<String, Secret>,
 ) -> Result<BTreeSet<String>, Failure> {
@@ -136,7 +136,7 @@ pub fn users_with_other_password(
     let mut users = BTreeSet::new();
     connection::check(response.error_code, "reading the stored credentials", None)?;
     for stored in &response.credentials {
-        let mechanism = kq::meta::SCRAM_MECHANISMS.into_iter().find(|(code, _)| *code == stored.mechanism);
+        let mechanism = kq_meta::SCRAM_MECHANISMS.into_iter().find(|(code, _)| *code == stored.mechanism);
         let Some(((_, mechanism), password)) = mechanism.zip(passwords.get(&*stored.user)) else { continue };
         let salted = scram::salted_password(mechanism, password.expose(), &stored.salt, stored.iterations);
         let wanted =

@@ -5,16 +5,16 @@
 //! so the broker is asked about one name of each class. That needs neither the login's principal nor the broker's settings.
 
 use super::acls::list_acls;
-use crate::client::connection::{Kafka, To, request_topics};
-use crate::failure::Failure;
+use crate::connection::{Kafka, To, request_topics};
 use kq::api::describe_acls::DescribeAcls;
 use kq::api::describe_transactions::{DescribeTransactions, DescribeTransactionsRequest};
 use kq::api::metadata::{Metadata, MetadataRequest};
-use kq::collections::CollectSet;
-use kq::error::ErrorCode;
-use kq::group::OFFSETS_TOPIC;
-use kq::security::acl::{Acl, AclFilter, PatternType, ResourceKind, WILDCARD};
-use kq::txn::STATE_TOPIC;
+use kq_base::collections::CollectSet;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_group::OFFSETS_TOPIC;
+use kq_security::acl::{Acl, AclFilter, PatternType, ResourceKind, WILDCARD};
+use kq_txn::STATE_TOPIC;
 use std::collections::BTreeSet;
 
 /// The characters of a topic's name. One of them sets a probe apart from the longer names in the ACLs.
@@ -43,7 +43,7 @@ pub fn sees_all_transactional_ids(kafka: &mut Kafka) -> Result<(), Failure> {
 
 /// # Errors
 /// ListGroups may omit a group. It shows all of them to a login that may describe the cluster.
-pub fn sees_all_groups(kafka: &mut Kafka) -> Result<(), Failure> {
+pub(crate) fn sees_all_groups(kafka: &mut Kafka) -> Result<(), Failure> {
     acls_of(kafka, ResourceKind::Cluster, "group")?;
     sees_all_coordinators(kafka, OFFSETS_TOPIC)
 }
@@ -52,7 +52,7 @@ pub fn sees_all_groups(kafka: &mut Kafka) -> Result<(), Failure> {
 ///
 /// # Errors
 /// No broker answers.
-pub fn hidden_topics(kafka: &mut Kafka, names: &[String]) -> Result<Vec<String>, Failure> {
+pub(crate) fn hidden_topics(kafka: &mut Kafka, names: &[String]) -> Result<Vec<String>, Failure> {
     let request =
         MetadataRequest { topics: Some(request_topics(names)), allow_auto_topic_creation: false, ..Default::default() };
     let answer = kafka.call::<Metadata>(To::Any, &request)?;

@@ -1,14 +1,13 @@
 //! Changes the voters of the metadata quorum.
 
 use super::quorum::{Member, MemberRole, describe};
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
+use crate::connection::{Kafka, To};
 use kq::api::add_raft_voter::{AddRaftVoter, AddRaftVoterRequest, Listener};
 use kq::api::remove_raft_voter::{RemoveRaftVoter, RemoveRaftVoterRequest};
 use kq::api::transfer_quorum_leader::{TransferQuorumLeader, TransferQuorumLeaderRequest};
 use kq::api::unregister_controller::{UnregisterController, UnregisterControllerRequest};
-use kq::error::ErrorCode;
-use kq::types::Uuid;
+use kq_base::types::{ErrorCode, Uuid};
+use kq_cli_base::failure::Failure;
 use std::time::{Duration, Instant};
 
 /// How long the broker may wait for the quorum before it responds.
@@ -93,7 +92,7 @@ pub fn remove(kafka: &mut Kafka, voter: &Member) -> Result<(), Failure> {
 }
 
 /// Removes the registration that Kafka keeps of a former voter.
-pub(crate) fn unregister(kafka: &mut Kafka, id: i32) -> Result<(), Failure> {
+pub fn unregister(kafka: &mut Kafka, id: i32) -> Result<(), Failure> {
     let request = UnregisterControllerRequest { controller_id: id };
     call_with_retries(kafka, id, |kafka| {
         let answer = kafka.call::<UnregisterController>(To::Any, &request)?;

@@ -3,13 +3,13 @@
 
 use super::profile::{JAAS_SETTING, scram_jaas_config};
 use super::{Settings, host_port};
-use crate::failure::Failure;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kq::config::security::{Mechanism, Secret};
+use kq_cli_base::failure::Failure;
+use kq_config::security::{Mechanism, Secret};
 use std::path::Path;
 
-pub const TRUST_SETTING: &str = kq::declared!(Client, "ssl.truststore.certificates");
+pub const TRUST_SETTING: &str = kq_config::declared!(Client, "ssl.truststore.certificates");
 /// The length of the lines of a PEM file.
 const PEM_LINE_BYTES: usize = 64;
 
@@ -66,11 +66,11 @@ impl ClientAccess {
     pub fn librdkafka_file(&self, login: &ClientLogin<'_>, authority: &Path) -> Result<String, Failure> {
         let path = authority.display().to_string();
         let mut settings = vec![
-            (kq::declared!(Client, "sasl.username"), login.user),
-            (kq::declared!(Client, "sasl.password"), login.password.expose()),
+            (kq_config::declared!(Client, "sasl.username"), login.user),
+            (kq_config::declared!(Client, "sasl.password"), login.password.expose()),
         ];
         if self.authority.is_some() {
-            settings.push((kq::declared!(Client, "ssl.ca.location"), &path));
+            settings.push((kq_config::declared!(Client, "ssl.ca.location"), &path));
         }
         let mut text = self.common_lines(login);
         for (name, value) in settings {

@@ -5,12 +5,11 @@
 //! version allows it.
 
 use super::{Kafka, To};
-use crate::failure::{Failure, Kind};
 use kq::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};
 use kq::client::{Verdict, verdict};
-use kq::collections::{CollectMap, CollectSet};
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::collections::{CollectMap, CollectSet};
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::{Failure, Kind};
 use std::collections::BTreeMap;
 
 /// First FindCoordinator version that accepts multiple keys (KIP-699).
@@ -19,7 +18,7 @@ const FIND_BATCH_FROM: i16 = 4;
 const KEY_TYPE_GROUP: i8 = 0;
 
 /// Per-group results from one broker.
-pub type GroupResults<T> = Vec<(String, Result<T, GroupError>)>;
+pub(crate) type GroupResults<T> = Vec<(String, Result<T, GroupError>)>;
 
 /// An error code and optional message for one group.
 #[derive(Clone, Debug)]
@@ -115,7 +114,7 @@ impl Kafka {
     }
 
     /// Calls `ask` once per coordinator with that coordinator's groups, and retries the groups with retriable errors.
-    pub fn call_coordinators<T>(
+    pub(crate) fn call_coordinators<T>(
         &mut self,
         groups: &[String],
         mut ask: impl FnMut(&mut Kafka, NodeId, &[String]) -> Result<GroupResults<T>, Failure>,

@@ -1,12 +1,12 @@
 //! Keeps a silent broker from delaying the requests to the others.
 
 use super::{Kafka, Link, To};
-use crate::failure::Failure;
-use crate::signal::is_stopping;
-use crate::stall;
-use crate::time::now_ms;
 use kq::api::metadata::{Metadata, MetadataRequest};
-use kq::types::NodeId;
+use kq_base::types::NodeId;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::signal::is_stopping;
+use kq_cli_base::stall;
+use kq_cli_base::time::now_ms;
 use std::time::{Duration, Instant};
 
 /// The interval at which a client that waits for a silent broker asks another one about it.
@@ -14,7 +14,7 @@ const SILENCE_CHECK: Duration = Duration::from_secs(1);
 
 impl Kafka {
     /// Calls `ask` for each broker in the metadata, with a client that knows only that broker.
-    pub fn ask_each_broker<T: Send>(
+    pub(crate) fn ask_each_broker<T: Send>(
         &mut self,
         timeout: Duration,
         ask: impl Fn(&mut Kafka, To) -> T + Sync,
@@ -66,7 +66,7 @@ impl Kafka {
     ///
     /// # Errors
     /// The connection is broken, or the cluster has fenced the broker.
-    pub fn await_broker(&mut self, id: NodeId, link: &mut Link, deadline: Instant) -> Result<(), Failure> {
+    pub(crate) fn await_broker(&mut self, id: NodeId, link: &mut Link, deadline: Instant) -> Result<(), Failure> {
         let began = Instant::now();
         while link.throttle_time().is_zero()
             && !is_stopping()
@@ -82,7 +82,7 @@ impl Kafka {
     }
 
     /// Sends the requests for [`To::Any`] to a broker that is connected.
-    pub fn prefer_broker(&mut self, id: NodeId) {
+    pub(crate) fn prefer_broker(&mut self, id: NodeId) {
         self.seed = self.links.remove(&id).or(self.seed.take());
     }
 }

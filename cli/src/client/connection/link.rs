@@ -5,13 +5,13 @@
 
 use super::security::{SECURITY_PROTOCOL_MISMATCH, handshake_failure, unauthenticated};
 use super::{DISCONNECTED, Settings, Stream, UNREACHABLE, host_port, probe};
-use crate::failure::{Failure, INTERRUPTED, Kind, PROTOCOL_ERROR};
-use crate::signal::is_stopping;
-use crate::stall;
 use kq::api::Api;
 use kq::api::transfer_quorum_leader::TransferQuorumLeader;
 use kq::client::{ClientError, Connection, Login, Response, frame_length};
-use kq::wire::STRING_BYTES_MAX;
+use kq_base::wire::STRING_BYTES_MAX;
+use kq_cli_base::failure::{Failure, INTERRUPTED, Kind, PROTOCOL_ERROR};
+use kq_cli_base::signal::is_stopping;
+use kq_cli_base::stall;
 use kq_connect::client::{ConnectError, Race, allow_full_window, is_timeout, log_in, negotiate};
 use rustls::ClientConnection;
 use std::collections::VecDeque;
@@ -131,7 +131,7 @@ impl Link {
     }
 
     /// Returns this end's address. The broker sees the same one, unless a router translates it.
-    pub fn local_ip(&self) -> Option<std::net::IpAddr> {
+    pub(crate) fn local_ip(&self) -> Option<std::net::IpAddr> {
         self.reader.get_ref().socket().local_addr().ok().map(|address| address.ip())
     }
 
@@ -141,7 +141,7 @@ impl Link {
     }
 
     /// Returns the remaining time for which a quota keeps the broker from reading requests.
-    pub fn throttle_time(&self) -> Duration {
+    pub(crate) fn throttle_time(&self) -> Duration {
         self.throttled_until.saturating_duration_since(Instant::now())
     }
 
@@ -186,7 +186,11 @@ impl Link {
     ///
     /// # Errors
     /// See [`Link::send`].
-    pub fn send_without_response<A: Api>(&mut self, request: &A::Request<'_>, version_max: i16) -> Result<(), Failure> {
+    pub(crate) fn send_without_response<A: Api>(
+        &mut self,
+        request: &A::Request<'_>,
+        version_max: i16,
+    ) -> Result<(), Failure> {
         self.send_up_to::<A>(request, version_max)?;
         self.connection.forget_last();
         Ok(())
@@ -259,7 +263,7 @@ impl Link {
     ///
     /// # Errors
     /// If the buffered requests cannot be sent, or the connection is broken.
-    pub fn poll_response(&mut self, timeout: Duration) -> Result<bool, Failure> {
+    pub(crate) fn poll_response(&mut self, timeout: Duration) -> Result<bool, Failure> {
         self.flush()?;
         Ok(!self.read_ahead.is_empty() || self.has_input(timeout)?)
     }

@@ -5,7 +5,7 @@ pub mod client_file;
 pub mod coordinator;
 mod each_broker;
 mod link;
-pub mod probe;
+pub(crate) mod probe;
 pub mod profile;
 mod retry;
 mod security;
@@ -15,21 +15,20 @@ pub mod transient;
 pub mod zookeeper;
 
 pub use link::Link;
-pub use retry::Retry;
+pub(crate) use retry::Retry;
+pub(crate) use settings::{BOOTSTRAP_DEFAULT, Origin};
 pub use settings::{
-    BOOTSTRAP_DEFAULT, Origin, SettingSources, Settings, URL_SETTING, check_name, key_value, known_settings,
-    parse_seeds, read_client_config,
+    SettingSources, Settings, URL_SETTING, check_name, key_value, known_settings, parse_seeds, read_client_config,
 };
 pub use stream::Stream;
 
-use crate::failure::{Failure, Kind};
-use crate::time::now_ms;
 use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
 use kq::api::{Api, ServedBy};
 use kq::client::{Cluster, Partition, Response, Topic, Verdict, verdict};
-use kq::config::security::ClientSecurity;
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::time::now_ms;
+use kq_config::security::ClientSecurity;
 use kq_connect::client::prefetch;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -222,7 +221,7 @@ impl Kafka {
     }
 
     /// Whether a destination has a version of `A` from `version_min` on.
-    pub fn supports<A: Api>(&mut self, to: To, version_min: i16) -> Result<bool, Failure> {
+    pub(crate) fn supports<A: Api>(&mut self, to: To, version_min: i16) -> Result<bool, Failure> {
         Ok(self.link_with_fallback(to)?.connection().version_of::<A>().is_ok_and(|version| version >= version_min))
     }
 
@@ -283,7 +282,7 @@ impl Kafka {
     ///
     /// # Errors
     /// See [`Kafka::open`].
-    pub fn open_with(&self, id: NodeId, settings: &Settings) -> Result<Link, Failure> {
+    pub(crate) fn open_with(&self, id: NodeId, settings: &Settings) -> Result<Link, Failure> {
         let broker = self.cluster.brokers.get(&id).ok_or_else(|| unknown_broker(id))?;
         self.cluster.brokers.values().take(PREFETCHED_BROKERS_MAX).for_each(|other| prefetch(&other.host));
         Link::open(&broker.host, broker.port, settings, self.deadline).map_err(|mut failure| {
@@ -391,7 +390,7 @@ impl Kafka {
                 if code == ErrorCode::UnknownTopicOrPartition {
                     failure = failure.hint(format!(
                         "create it with `kq topic create {}`, or run `kq topic list` to see the existing topics",
-                        crate::shell::quoted(&name)
+                        kq_cli_base::shell::quoted(&name)
                     ));
                 } else if waits {
                     failure.kind = Kind::TimedOut;
@@ -516,7 +515,7 @@ pub fn unknown_broker(id: NodeId) -> Failure {
     Failure::new("BROKER_NOT_AVAILABLE", format!("broker {id} is not part of the cluster")).hint("see `kq broker list`")
 }
 
-pub fn request_topics<S: AsRef<str>>(topics: &[S]) -> Vec<MetadataRequestTopic<'_>> {
+pub(crate) fn request_topics<S: AsRef<str>>(topics: &[S]) -> Vec<MetadataRequestTopic<'_>> {
     topics.iter().map(|name| MetadataRequestTopic { name: Some(name.as_ref().into()), ..Default::default() }).collect()
 }
 

@@ -3,15 +3,15 @@
 
 use super::security::{SECURITY_PROTOCOL_MISMATCH, Security, unauthenticated};
 use super::{Link, Settings};
-use crate::failure::Failure;
 use kq::api::sasl_handshake::{SaslHandshake, SaslHandshakeRequest};
-use kq::config::excerpt;
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_config::excerpt;
 use std::time::Instant;
 
 /// Returns a failure if the listener requires SASL and `settings` have none. Such a listener answers ApiVersions, and
 /// closes the connection at the next request without giving a reason.
-pub fn missing_sasl(host: &str, port: u16, settings: &Settings, deadline: Instant) -> Option<Failure> {
+pub(crate) fn missing_sasl(host: &str, port: u16, settings: &Settings, deadline: Instant) -> Option<Failure> {
     let config = settings.security.config();
     if config.sasl.is_some() {
         return None;

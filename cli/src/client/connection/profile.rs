@@ -1,10 +1,10 @@
 //! Profiles: named clusters with their client settings, in `profiles.toml` under `~/.config/kq` (or `KQ_CONFIG_HOME`).
 
-use crate::failure::Failure;
-use kq::collections::CollectMap;
-use kq::config::security::{Mechanism, Secret};
-use kq::config::text::LineIndex;
-use kq::config::{client, excerpt, jaas};
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::Failure;
+use kq_config::security::{Mechanism, Secret};
+use kq_config::text::LineIndex;
+use kq_config::{client, excerpt, jaas};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,9 +14,9 @@ use std::path::{Path, PathBuf};
 /// Replaces a secret in output.
 const HIDDEN: &str = "[hidden]";
 
-pub const JAAS_SETTING: &str = kq::declared!(Client, "sasl.jaas.config");
-const USER_SETTING: &str = kq::declared!(Client, "sasl.username");
-const PASSWORD_SETTING: &str = kq::declared!(Client, "sasl.password");
+pub const JAAS_SETTING: &str = kq_config::declared!(Client, "sasl.jaas.config");
+const USER_SETTING: &str = kq_config::declared!(Client, "sasl.username");
+const PASSWORD_SETTING: &str = kq_config::declared!(Client, "sasl.password");
 
 /// The contents of `profiles.toml`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,8 +60,8 @@ impl Profile {
         let module = get(JAAS_SETTING).and_then(|text| jaas::parse_entry(text).ok());
         let jaas_user = module.as_ref().and_then(|module| module.options.get("username")).map(Secret::expose);
         let own_user = get(PASSWORD_SETTING).and(get(USER_SETTING)).or(jaas_user);
-        let own_mechanism =
-            get(kq::declared!(Client, "sasl.mechanisms")).or(get(kq::declared!(Client, "sasl.mechanism")));
+        let own_mechanism = get(kq_config::declared!(Client, "sasl.mechanisms"))
+            .or(get(kq_config::declared!(Client, "sasl.mechanism")));
         own_user == Some(user) && own_mechanism.is_some_and(|name| name.eq_ignore_ascii_case(mechanism.name()))
     }
 
@@ -95,7 +95,7 @@ impl fmt::Debug for Profile {
 }
 
 /// The value of `sasl.jaas.config` for a SCRAM login.
-pub fn scram_jaas_config(user: &str, password: &Secret) -> String {
+pub(crate) fn scram_jaas_config(user: &str, password: &Secret) -> String {
     let escape = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"");
     format!(
         "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"{}\" password=\"{}\";",

@@ -1,10 +1,9 @@
 //! Pauses between the attempts of a request, and explains them if they last.
 
-use crate::failure::Failure;
-use crate::stall;
-use crate::time::now_ms;
-use crate::wait;
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_ms;
+use kq_cli_base::{stall, wait};
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 

@@ -1,22 +1,21 @@
 //! The TLS configuration and SASL credentials of a command's connections, and the failures that they cause.
 
 use super::DISCONNECTED;
-use crate::failure::{Failure, Kind};
 use kq::client::{Login, LoginError};
-use kq::config::excerpt;
-use kq::config::security::{ClientSecurity, Credentials, EndpointOptions, OAuthClient, Secret};
-use kq::config::text::suspicious_value;
-use kq::error::ErrorCode;
-use kq::types::Millis;
+use kq_base::types::{ErrorCode, Millis};
+use kq_cli_base::failure::{Failure, Kind};
+use kq_config::excerpt;
+use kq_config::security::{ClientSecurity, Credentials, EndpointOptions, OAuthClient, Secret};
+use kq_config::text::suspicious_value;
 use kq_connect::client::{new_login, tls_session};
 use rustls::ClientConnection;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Failure code for a rejected certificate or another failed TLS handshake.
-pub const TLS_HANDSHAKE_FAILED: &str = "TLS_HANDSHAKE_FAILED";
+pub(crate) const TLS_HANDSHAKE_FAILED: &str = "TLS_HANDSHAKE_FAILED";
 /// Failure code for a listener whose security protocol is not the client's.
-pub const SECURITY_PROTOCOL_MISMATCH: &str = "SECURITY_PROTOCOL_MISMATCH";
+pub(crate) const SECURITY_PROTOCOL_MISMATCH: &str = "SECURITY_PROTOCOL_MISMATCH";
 
 /// Connections that are opened within this time share one OAuth token.
 const TOKEN_REUSE_MAX: Duration = Duration::from_secs(5);
@@ -47,7 +46,7 @@ impl Security {
     }
 
     /// Sets the options for the OAuth token endpoint.
-    pub fn with_token_options(self, options: EndpointOptions) -> Security {
+    pub(crate) fn with_token_options(self, options: EndpointOptions) -> Security {
         Security { token_options: Arc::new(options), ..self }
     }
 
@@ -60,7 +59,7 @@ impl Security {
         shared_token(&self.token, client, &self.token_options, TOKEN_REUSE_MAX)
     }
 
-    pub fn token_options(&self) -> &EndpointOptions {
+    pub(crate) fn token_options(&self) -> &EndpointOptions {
         &self.token_options
     }
 
@@ -191,7 +190,7 @@ fn shared_token(
     if let Some((token, _)) = latest.as_ref().filter(|(_, fetched_at)| fetched_at.elapsed() < reuse_max) {
         return Ok(token.clone());
     }
-    let token = kq_connect::oauth::fetch_token_with(client, options).map_err(|error| {
+    let token = kq_connect::oauth::fetch_token(client, options).map_err(|error| {
         unauthenticated("OAUTH_TOKEN", "cannot get an OAuth token")
             .because(error)
             .hint("check sasl.oauthbearer.token.endpoint.url, the client id and the client secret")
@@ -222,11 +221,11 @@ fn explained(failure: Failure, text: &str, default_hint: &str) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::connection::profile::Profiles;
-    use crate::client::connection::{SettingSources, Settings};
+    use crate::connection::profile::Profiles;
+    use crate::connection::{SettingSources, Settings};
     use base64::Engine;
     use base64::engine::general_purpose::STANDARD;
-    use kq::config::security::Mechanism;
+    use kq_config::security::Mechanism;
     use std::io::{BufRead, BufReader};
     use std::net::TcpListener;
 

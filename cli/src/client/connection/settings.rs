@@ -1,21 +1,21 @@
 //! Resolves and validates client settings from flags, files, profiles and the environment.
 
-pub use client::BOOTSTRAP_DEFAULT;
+pub(crate) use client::BOOTSTRAP_DEFAULT;
 
 use super::profile::{Profile, Profiles};
 use super::security::Security;
-use crate::failure::{Failure, Kind};
-use kq::collections::CollectMap;
-use kq::config::security::ClientSecurity;
-use kq::config::setting::list;
-use kq::config::{ConfigError, Entry, client, excerpt, provider};
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_config::security::ClientSecurity;
+use kq_config::setting::list;
+use kq_config::{ConfigError, Entry, client, excerpt, provider};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-const BOOTSTRAP_SERVERS: &str = kq::declared!(Client, "bootstrap.servers");
-const SECURITY_PROTOCOL: &str = kq::declared!(Client, "security.protocol");
+const BOOTSTRAP_SERVERS: &str = kq_config::declared!(Client, "bootstrap.servers");
+const SECURITY_PROTOCOL: &str = kq_config::declared!(Client, "security.protocol");
 
 /// Default timeout of a command.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
@@ -27,7 +27,7 @@ const UNKNOWN_MAX: usize = 500;
 const FROM_FLAG: &str = "flag -b";
 
 /// Returns the client settings that kq uses, sorted by name.
-pub fn known_settings() -> impl Iterator<Item = &'static kq::config::Setting> {
+pub fn known_settings() -> impl Iterator<Item = &'static kq_config::Setting> {
     client::all().iter().filter(|setting| client::is_used(setting.name))
 }
 
@@ -56,7 +56,7 @@ pub fn key_value<'a>(flag: &str, text: &'a str) -> Result<(&'a str, &'a str), Fa
 }
 
 /// The client setting that names the registry.
-pub const URL_SETTING: &str = kq::declared!(Client, "schema.registry.url");
+pub const URL_SETTING: &str = kq_config::declared!(Client, "schema.registry.url");
 
 /// The caller's choice of a cluster and of client settings.
 #[derive(Clone, Debug, Default)]
@@ -194,7 +194,11 @@ impl Settings {
             set(BOOTSTRAP_SERVERS, servers, FROM_FLAG);
         }
         if let Some(timeout) = timeout {
-            set(kq::declared!(Client, "default.api.timeout.ms"), &timeout.as_millis().to_string(), "flag --timeout");
+            set(
+                kq_config::declared!(Client, "default.api.timeout.ms"),
+                &timeout.as_millis().to_string(),
+                "flag --timeout",
+            );
         }
         let mut all: BTreeMap<String, Origin> = given.iter().cloned().collect_map();
         if let Some(failure) = no_address.filter(|_| !all.contains_key(BOOTSTRAP_SERVERS)) {
@@ -202,7 +206,7 @@ impl Settings {
         }
         for (name, origin) in &mut all {
             // kq's `codec:level` syntax, such as `zstd:9`, is validated where it is used.
-            if name != kq::declared!(Client, "compression.type") || !origin.value.contains(':') {
+            if name != kq_config::declared!(Client, "compression.type") || !origin.value.contains(':') {
                 origin.value = client::check(name, &origin.value).map_err(|error| invalid(&origin.from, error))?;
             }
         }
@@ -227,11 +231,11 @@ impl Settings {
             security: client_security(&given)?,
             warnings,
         };
-        settings.timeout = settings.millis(kq::declared!(Client, "default.api.timeout.ms"), settings.timeout)?;
+        settings.timeout = settings.millis(kq_config::declared!(Client, "default.api.timeout.ms"), settings.timeout)?;
         settings.request_timeout =
-            settings.millis(kq::declared!(Client, "request.timeout.ms"), settings.request_timeout)?;
-        settings.connect_timeout =
-            settings.millis(kq::declared!(Client, "socket.connection.setup.timeout.ms"), settings.connect_timeout)?;
+            settings.millis(kq_config::declared!(Client, "request.timeout.ms"), settings.request_timeout)?;
+        settings.connect_timeout = settings
+            .millis(kq_config::declared!(Client, "socket.connection.setup.timeout.ms"), settings.connect_timeout)?;
         Ok(settings)
     }
 
@@ -246,7 +250,7 @@ impl Settings {
     }
 
     /// What to do if no bootstrap server is reachable.
-    pub fn unreachable_hint(&self) -> String {
+    pub(crate) fn unreachable_hint(&self) -> String {
         let source = match self.all.get(BOOTSTRAP_SERVERS) {
             None => {
                 let profiles = Profiles::load().unwrap_or_default().profiles;
@@ -277,7 +281,7 @@ impl Settings {
 
     /// Returns `client.id`.
     pub fn client_id(&self) -> &str {
-        self.get(kq::declared!(Client, "client.id")).unwrap_or("kq")
+        self.get(kq_config::declared!(Client, "client.id")).unwrap_or("kq")
     }
 
     /// Returns a setting in milliseconds as a duration.
@@ -333,14 +337,14 @@ fn withheld_settings(
 fn client_security(given: &[(String, Origin)]) -> Result<Security, Failure> {
     let last = |wanted: &str| given.iter().rposition(|(name, _)| name == wanted);
     // `sasl.username` wins over `sasl.jaas.config`, except when it comes from a source of lower precedence.
-    let is_user_replaced = last(kq::declared!(Client, "sasl.username"))
-        .zip(last(kq::declared!(Client, "sasl.jaas.config")))
+    let is_user_replaced = last(kq_config::declared!(Client, "sasl.username"))
+        .zip(last(kq_config::declared!(Client, "sasl.jaas.config")))
         .is_some_and(|(user, jaas)| user < jaas && given[user].1.from != given[jaas].1.from);
     // An entry's line is its position in `given`, which leads from an error to the source.
     let entries: Vec<Entry> = (1..)
         .zip(given)
         .map(|(line, (name, origin))| Entry { line, key: name.clone(), value: origin.value.clone() })
-        .filter(|entry| !(is_user_replaced && entry.key == kq::declared!(Client, "sasl.username")))
+        .filter(|entry| !(is_user_replaced && entry.key == kq_config::declared!(Client, "sasl.username")))
         .collect();
     let (config, options) =
         ClientSecurity::with_token_options(&entries, &kq_connect::input::Process).map_err(|error| {
@@ -403,7 +407,7 @@ pub fn parse_seeds(text: &str) -> Result<Vec<(String, u16)>, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::config::security::Credentials;
+    use kq_config::security::Credentials;
 
     fn from_file(bytes: &[u8]) -> Result<Settings, Failure> {
         let file = tempfile::NamedTempFile::new().unwrap();

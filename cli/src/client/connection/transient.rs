@@ -2,8 +2,8 @@
 //! or an open transaction holds the offsets of the group.
 
 use super::{UNREACHABLE, is_no_response};
-use crate::failure::Failure;
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
 
 const CODES: [ErrorCode; 8] = [
     ErrorCode::BrokerNotAvailable,

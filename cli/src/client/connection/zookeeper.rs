@@ -1,9 +1,9 @@
 //! Looks up the brokers that are registered in ZooKeeper. kqd and Apache Kafka register in the same format.
 
 use super::UNREACHABLE;
-use crate::failure::{Failure, Kind};
-use kq::config::security::{KerberosLogin, ZooKeeperSecurity};
-use kq::config::{BrokerSettings, Entry, ZooKeeperSettings, excerpt};
+use kq_cli_base::failure::{Failure, Kind};
+use kq_config::security::{KerberosLogin, ZooKeeperSecurity};
+use kq_config::{BrokerSettings, Entry, ZooKeeperSettings, excerpt};
 use kqd::{ZOOKEEPER_TOO_OLD, ZOOKEEPER_UPGRADE_HINT};
 use serde_json::Value;
 use std::path::Path;
@@ -81,7 +81,7 @@ pub fn registered_brokers(
 /// # Errors
 /// A usage failure if it is invalid.
 pub fn parse_connect(connect: &str) -> Result<ZooKeeperSettings, Failure> {
-    let entry = Entry { line: 1, key: kq::declared!(Broker, "zookeeper.connect").into(), value: connect.into() };
+    let entry = Entry { line: 1, key: kq_config::declared!(Broker, "zookeeper.connect").into(), value: connect.into() };
     let ensemble = BrokerSettings::load(&[entry]).ok().and_then(|(settings, _)| settings.cluster.zookeeper);
     ensemble.ok_or_else(|| {
         Failure::usage(format!("'{}' is not a ZooKeeper connection string", excerpt(connect)))
@@ -111,7 +111,7 @@ fn look_up(
 
 /// Runs `work` in a new session, which is not confined to the chroot. `work` is repeated if the connection is lost.
 /// `action` completes the error message "cannot … ZooKeeper".
-pub fn with_session<T: Send>(
+pub(crate) fn with_session<T: Send>(
     ensemble: &ZooKeeperSettings,
     security: &ZooKeeperSecurity,
     timeout: Duration,
@@ -147,7 +147,7 @@ async fn run_in_new_session<T>(
         .map_err(|error| Failure::usage("cannot set up the connection to ZooKeeper").because(error))?
         .with_connection_timeout(timeout / attempts)
         .with_fail_eagerly();
-    let _wait = crate::stall::blocked(format!("ZooKeeper at {servers} has not responded"));
+    let _wait = kq_cli_base::stall::blocked(format!("ZooKeeper at {servers} has not responded"));
     let run = async {
         loop {
             let connected = if security.tls.is_some() {

@@ -1,11 +1,11 @@
 //! Samples the brokers, topics and groups of a cluster, with rates computed from earlier samples.
 
 use super::throughput::{Meter, growth};
-use crate::client::admin::brokers;
-use crate::client::admin::groups::lag::sum;
-use crate::client::admin::groups::positions::{fetch_group_offsets, named_or_all};
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::failure::Failure;
+use crate::admin::brokers;
+use crate::admin::groups::lag::sum;
+use crate::admin::groups::positions::{fetch_group_offsets, named_or_all};
+use crate::connection::{Kafka, TopicPartition};
+use kq_cli_base::failure::Failure;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 

@@ -2,17 +2,17 @@
 
 use super::placement::{Assignments, Storage};
 use super::reassignment::{self, MoveState, Row, format_partitions};
-use crate::client::admin::brokers;
-use crate::client::admin::moves::{Reassignments, ReplicationFactorPolicy, Results, alter_reassignments, list_moves};
-use crate::client::admin::visibility::{hidden_topics, sees_all_topics};
-use crate::client::connection::{Kafka, TopicPartition, unknown_broker};
-use crate::failure::Failure;
-use crate::report::Reporter;
-use crate::safety::Safety;
-use crate::wait::Wait;
-use kq::collections::{CollectMap, CollectSet};
-use kq::config::excerpt;
-use kq::meta::METADATA_TOPIC;
+use crate::admin::brokers;
+use crate::admin::moves::{Reassignments, ReplicationFactorPolicy, Results, alter_reassignments, list_moves};
+use crate::admin::visibility::{hidden_topics, sees_all_topics};
+use crate::connection::{Kafka, TopicPartition, unknown_broker};
+use kq_base::collections::{CollectMap, CollectSet};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_cli_base::safety::Safety;
+use kq_cli_base::wait::Wait;
+use kq_config::excerpt;
+use kq_meta::METADATA_TOPIC;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

@@ -1,14 +1,14 @@
 //! Demotes or promotes a broker, and waits for the new leaders.
 
 use super::handover::{Pending, await_handovers};
-use crate::client::admin::demotion::{DemotionKind, alter_demotion, list_demotions};
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::failure::{Failure, Kind, TIMED_OUT};
+use crate::admin::demotion::{DemotionKind, alter_demotion, list_demotions};
+use crate::connection::{Kafka, TopicPartition};
 use kq::client::Partition;
+use kq_cli_base::failure::{Failure, Kind, TIMED_OUT};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of leadership after a demotion or a promotion.
-pub(crate) struct Leadership {
+pub struct Leadership {
     /// Partitions that the broker leads and will not hand over.
     pub kept: Vec<TopicPartition>,
     /// Handovers from or to the broker.
@@ -19,7 +19,7 @@ pub(crate) struct Leadership {
 ///
 /// # Errors
 /// The cluster has no demotion, the controller refuses, or the change does not appear in time.
-pub(crate) fn set_demoted(kafka: &mut Kafka, id: i32, is_demoted: bool) -> Result<Leadership, Failure> {
+pub fn set_demoted(kafka: &mut Kafka, id: i32, is_demoted: bool) -> Result<Leadership, Failure> {
     // Promoting a broker that is not demoted starts no election.
     let moves_leaders = is_demoted || list_demotions(kafka)?.contains_key(&id);
     alter_demotion(kafka, id, is_demoted)?;
@@ -82,7 +82,7 @@ fn expects_handover(partition: &Partition, id: i32, marks: &BTreeMap<i32, Demoti
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::error::ErrorCode;
+    use kq_base::types::ErrorCode;
 
     #[test]
     fn a_handover_needs_a_better_or_preferred_replica_in_sync() {

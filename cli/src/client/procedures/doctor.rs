@@ -1,25 +1,25 @@
 //! Connectivity checks from this machine to the cluster: DNS, ports, TLS, SASL, leaders and a round trip.
 
-use crate::client::admin::configs::{Documented, Entity, describe_configs};
-use crate::client::admin::guard_rails::{broker_values, values};
-use crate::client::admin::moves::{moves_if_under_replicated, under_replicated};
-use crate::client::connection::{
+use crate::admin::configs::{Documented, Entity, describe_configs};
+use crate::admin::guard_rails::{broker_values, values};
+use crate::admin::moves::{moves_if_under_replicated, under_replicated};
+use crate::connection::{
     BOOTSTRAP_DEFAULT, DISCONNECTED, FETCH_VERSION_MAX, Kafka, Link, PRODUCE_VERSION_MAX, Settings, To, TopicPartition,
     UNREACHABLE, host_port, probe, profile,
 };
-use crate::client::records::offsets::{LATEST, list_offsets};
-use crate::failure::{Failure, TIMED_OUT};
-use crate::time::{format_time, now_ms};
+use crate::records::offsets::{LATEST, list_offsets};
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
-use kq::collections::CollectSet;
-use kq::config::excerpt;
-use kq::config::guard_rails::Configs;
-use kq::config::security::{Credentials, Mechanism};
-use kq::error::ErrorCode;
-use kq::health::RENEWAL_DAYS;
-use kq::record::{BatchHeader, Builder, Codec};
-use kq::wire::Records;
+use kq_base::collections::CollectSet;
+use kq_base::monitoring::health::RENEWAL_DAYS;
+use kq_base::record::{BatchHeader, Builder, Codec};
+use kq_base::types::ErrorCode;
+use kq_base::wire::Records;
+use kq_cli_base::failure::{Failure, TIMED_OUT};
+use kq_cli_base::time::{format_time, now_ms};
+use kq_config::excerpt;
+use kq_config::guard_rails::Configs;
+use kq_config::security::{Credentials, Mechanism};
 use rustls::pki_types::CertificateDer;
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
@@ -88,8 +88,11 @@ impl Report {
 /// Runs all checks. With a topic, also writes one record to it and reads it back.
 pub fn diagnose(kafka: &mut Kafka, topic: Option<&str>) -> Vec<Row> {
     let mut report = Report::default();
-    let origin =
-        kafka.settings().all.get(kq::declared!(Client, "bootstrap.servers")).map(|o| (o.value.clone(), o.from.clone()));
+    let origin = kafka
+        .settings()
+        .all
+        .get(kq_config::declared!(Client, "bootstrap.servers"))
+        .map(|o| (o.value.clone(), o.from.clone()));
     let (servers, from) = origin.unwrap_or_else(|| (BOOTSTRAP_DEFAULT.into(), "default".into()));
     report.pass("bootstrap servers", format!("{servers} ({from})"));
     secret_files(&mut report, kafka.settings());
@@ -320,7 +323,7 @@ fn leaders(report: &mut Report, kafka: &mut Kafka) {
 
 /// Warns of topics that allow records which a broker does not read. The settings need rights that a client can do without.
 fn record_sizes(report: &mut Report, kafka: &mut Kafka) {
-    const REQUEST_BYTES_MAX: &str = kq::declared!(Broker, "socket.request.max.bytes");
+    const REQUEST_BYTES_MAX: &str = kq_config::declared!(Broker, "socket.request.max.bytes");
     let number = |settings: &Configs, name: &str| settings.get(name)?.parse::<i64>().ok();
     let Some(limit) = number(&broker_values(kafka), REQUEST_BYTES_MAX) else { return };
 
@@ -328,7 +331,8 @@ fn record_sizes(report: &mut Report, kafka: &mut Kafka) {
     let topics: Vec<Entity> = names.iter().cloned().map(Entity::Topic).collect();
     let mut larger = Vec::new();
     for (name, settings) in names.iter().zip(describe_configs(kafka, &topics, Documented::No).unwrap_or_default()) {
-        let allowed = settings.ok().and_then(|all| number(&values(&all), kq::declared!(Topic, "max.message.bytes")));
+        let allowed =
+            settings.ok().and_then(|all| number(&values(&all), kq_config::declared!(Topic, "max.message.bytes")));
         if allowed.is_some_and(|allowed| allowed > limit) {
             larger.push(name.as_str());
         }

@@ -5,11 +5,11 @@
 
 use super::reassignment::format_partitions;
 use super::topics::elect::Kind;
-use crate::client::admin::moves::{Results, list_moves};
-use crate::client::connection::{Kafka, Retry, TopicPartition};
-use crate::failure::Failure;
-use crate::report::Reporter;
-use kq::collections::CollectSet;
+use crate::admin::moves::{Results, list_moves};
+use crate::connection::{Kafka, Retry, TopicPartition};
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -19,7 +19,7 @@ pub(super) const HANDOVER_WAIT_MAX: Duration = Duration::from_secs(10);
 const RESERVED_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// Partitions whose planned change of leader has not happened yet.
-pub(crate) type Pending = BTreeSet<TopicPartition>;
+pub type Pending = BTreeSet<TopicPartition>;
 
 /// Returns the partitions for which the controller accepted a request.
 pub(crate) fn accepted(results: &Results) -> Pending {
@@ -27,7 +27,7 @@ pub(crate) fn accepted(results: &Results) -> Pending {
 }
 
 /// Describes the pending handovers, if there are any.
-pub(crate) fn describe_pending(pending: &Pending) -> Option<String> {
+pub fn describe_pending(pending: &Pending) -> Option<String> {
     if pending.is_empty() {
         return None;
     }
@@ -36,14 +36,14 @@ pub(crate) fn describe_pending(pending: &Pending) -> Option<String> {
     Some(format!("leadership of {names} has not moved yet: it moves when the successor has caught up"))
 }
 
-pub(crate) fn warn_of_pending(reporter: &dyn Reporter, pending: &Pending) {
+pub fn warn_of_pending(reporter: &dyn Reporter, pending: &Pending) {
     if let Some(warning) = describe_pending(pending) {
         reporter.warn(&warning);
     }
 }
 
 /// Waits until the metadata shows the leaders of these accepted elections. Returns those that it does not show.
-pub(crate) fn await_elections(kafka: &mut Kafka, kind: Kind, elections: Pending) -> Result<Pending, Failure> {
+pub fn await_elections(kafka: &mut Kafka, kind: Kind, elections: Pending) -> Result<Pending, Failure> {
     await_handovers(kafka, elections, |kafka, pending| {
         let mut topics: Vec<String> = pending.iter().map(|partition| partition.0.clone()).collect();
         topics.dedup();
@@ -55,7 +55,7 @@ pub(crate) fn await_elections(kafka: &mut Kafka, kind: Kind, elections: Pending)
 
 /// Waits until cancelled reassignments have ended, which takes a handover if an added replica leads. Returns those
 /// that are still in progress.
-pub(crate) fn await_cancellations(kafka: &mut Kafka, results: &Results) -> Result<Pending, Failure> {
+pub fn await_cancellations(kafka: &mut Kafka, results: &Results) -> Result<Pending, Failure> {
     await_handovers(kafka, accepted(results), |kafka, pending| {
         let moves = list_moves(kafka)?;
         pending.retain(|partition| moves.contains_key(partition));

@@ -1,15 +1,15 @@
 //! Collects a cluster's health summary and lists its problems.
 
-use crate::client::admin::brokers::{Row, rows};
-use crate::client::admin::configs::{Documented, Entity, Setting, describe_configs};
-use crate::client::admin::moves::{Reassignments, is_under_min_isr, moves_if_supported, under_replicated};
-use crate::client::admin::problems::{NO_RESPONSE, Problem, list_problems};
-use crate::client::admin::{quorum, remote_logs};
-use crate::client::connection::Kafka;
-use crate::failure::{Failure, PROTOCOL_ERROR};
-use kq::collections::CollectMap;
-use kq::config::setting::parse_bool;
-use kq::group::OFFSETS_TOPIC;
+use crate::admin::brokers::{Row, rows};
+use crate::admin::configs::{Documented, Entity, Setting, describe_configs};
+use crate::admin::moves::{Reassignments, is_under_min_isr, moves_if_supported, under_replicated};
+use crate::admin::problems::{NO_RESPONSE, Problem, list_problems};
+use crate::admin::{quorum, remote_logs};
+use crate::connection::Kafka;
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::{Failure, PROTOCOL_ERROR};
+use kq_config::setting::parse_bool;
+use kq_group::OFFSETS_TOPIC;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -192,8 +192,8 @@ fn unmet_offsets_factor(kafka: &mut Kafka, controller: Option<i32>, brokers: usi
     let settings = describe_configs(kafka, &[Entity::Broker(broker)], Documented::No).ok()?.pop()?.ok()?;
     let value = |name: &str| settings.iter().find(|setting| setting.name == name)?.value.as_deref();
     let allows_fewer =
-        value(kq::declared!(Broker, "internal.topics.allow.fewer.replicas")).and_then(parse_bool) == Some(true);
-    value(kq::declared!(Broker, "offsets.topic.replication.factor"))?
+        value(kq_config::declared!(Broker, "internal.topics.allow.fewer.replicas")).and_then(parse_bool) == Some(true);
+    value(kq_config::declared!(Broker, "offsets.topic.replication.factor"))?
         .parse::<usize>()
         .ok()
         .filter(|factor| *factor > brokers && !allows_fewer)
@@ -207,7 +207,8 @@ pub fn min_isr(kafka: &mut Kafka, topics: &[String]) -> Result<BTreeMap<String, 
     let entities: Vec<Entity> = topics.iter().map(|name| Entity::Topic(name.clone())).collect();
     let settings = describe_configs(kafka, &entities, Documented::No)?;
     let value = |settings: &Vec<Setting>| {
-        let setting = settings.iter().find(|setting| setting.name == kq::declared!(Broker, "min.insync.replicas"))?;
+        let setting =
+            settings.iter().find(|setting| setting.name == kq_config::declared!(Broker, "min.insync.replicas"))?;
         setting.value.as_ref()?.parse().ok()
     };
     let known = topics.iter().zip(settings).filter_map(|(name, settings)| {

@@ -2,9 +2,9 @@
 //! offsets. Reassignment plans are in [`super::reassignment_file`].
 
 use super::plan_file::read_plan;
-use crate::client::connection::TopicPartition;
-use crate::failure::{Failure, json_error};
-use kq::config::excerpt;
+use crate::connection::TopicPartition;
+use kq_cli_base::failure::{Failure, json_error};
+use kq_config::excerpt;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! Reads the files that describe a change to many partitions.
 
-use kq::config::text::Legacy;
+use kq_config::text::Legacy;
 use std::path::Path;
 
 /// The largest reassignment plan or offsets file, in bytes: about a million partitions.

@@ -1,13 +1,13 @@
 //! Shared by the commands that reassign partitions: their results, and waiting for completion.
 
 use super::placement::{Assignments, CandidateBroker};
-use crate::client::admin::moves::list_moves;
-use crate::client::admin::state_enum::state_enum;
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::failure::Failure;
-use crate::report::Reporter;
-use crate::wait::Wait;
-use kq::collections::CollectMap;
+use crate::admin::moves::list_moves;
+use crate::connection::{Kafka, TopicPartition};
+use crate::state_enum;
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_cli_base::wait::Wait;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -65,7 +65,7 @@ pub fn assignments<'a>(kafka: &Kafka, topics: impl IntoIterator<Item = &'a Strin
 ///
 /// # Errors
 /// If the deadline passes or no broker is reachable.
-pub fn wait(
+pub(crate) fn wait(
     reporter: &dyn Reporter,
     kafka: &mut Kafka,
     wanted: &Assignments,

@@ -3,11 +3,11 @@
 
 use super::json_files::{self, VERSION, check_version};
 use super::placement::Assignments;
-use crate::client::admin::log_dir_moves::ReplicaDirs;
-use crate::client::connection::TopicPartition;
-use crate::failure::{Failure, json_error};
-use kq::collections::CollectSet;
-use kq::config::excerpt;
+use crate::admin::log_dir_moves::ReplicaDirs;
+use crate::connection::TopicPartition;
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::{Failure, json_error};
+use kq_config::excerpt;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::fs::File;
@@ -47,7 +47,7 @@ struct Part {
 ///
 /// # Errors
 /// If the file is unreadable or invalid.
-pub fn read(path: &Path) -> Result<Assignments, Failure> {
+pub(crate) fn read(path: &Path) -> Result<Assignments, Failure> {
     json_files::read(path, EXAMPLE, parse)
 }
 

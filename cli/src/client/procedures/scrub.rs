@@ -1,11 +1,10 @@
 //! Runs a scrub on several brokers, and follows it until their repairs have ended.
 
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
+use crate::connection::{Kafka, To};
 use kq::api::scrub_logs::{LostRange, RangeState, ScrubLogs, ScrubLogsRequest};
-use kq::collections::{CollectMap, CollectSet};
-use kq::error::ErrorCode;
-use kq::types::{NodeId, Uuid};
+use kq_base::collections::{CollectMap, CollectSet};
+use kq_base::types::{ErrorCode, NodeId, Uuid};
+use kq_cli_base::failure::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 

@@ -10,26 +10,26 @@
 //! Reassignments share a broker's rate. A command does not raise or remove a rate that another's reassignments use.
 
 use super::placement::Assignments;
-use crate::client::admin::configs::{
+use crate::admin::configs::{
     Alteration, Bootstrap, Change, Documented, Entity, Setting, Source, ValidateOnly, alter_configs,
     alter_many_configs, describe_configs,
 };
-use crate::client::admin::moves::{Reassignments, list_moves};
-use crate::client::connection::{Kafka, Retry};
-use crate::failure::Failure;
-use crate::report::Reporter;
-use kq::collections::CollectSet;
-use kq::error::ErrorCode;
+use crate::admin::moves::{Reassignments, list_moves};
+use crate::connection::{Kafka, Retry};
+use kq_base::collections::CollectSet;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const REPLICATION_RATES: &[&str] = &[
-    kq::declared!(Broker, "leader.replication.throttled.rate"),
-    kq::declared!(Broker, "follower.replication.throttled.rate"),
+    kq_config::declared!(Broker, "leader.replication.throttled.rate"),
+    kq_config::declared!(Broker, "follower.replication.throttled.rate"),
 ];
-const LOG_DIR_RATE: &str = kq::declared!(Broker, "replica.alter.log.dirs.io.max.bytes.per.second");
-pub const LEADER_REPLICAS: &str = kq::declared!(Topic, "leader.replication.throttled.replicas");
-pub const FOLLOWER_REPLICAS: &str = kq::declared!(Topic, "follower.replication.throttled.replicas");
+const LOG_DIR_RATE: &str = kq_config::declared!(Broker, "replica.alter.log.dirs.io.max.bytes.per.second");
+pub(crate) const LEADER_REPLICAS: &str = kq_config::declared!(Topic, "leader.replication.throttled.replicas");
+pub(crate) const FOLLOWER_REPLICAS: &str = kq_config::declared!(Topic, "follower.replication.throttled.replicas");
 
 const RATE_MARK_MODULUS: u64 = 1_000;
 /// Highest rate in bytes per second. The setting is a signed 64-bit number.
@@ -47,7 +47,7 @@ const REQUEST_TOPICS_MAX: usize = 200;
 const BROKER_SOURCE: Source = Source(2);
 
 /// The throttled replicas of each topic, on the leader side and on the follower side.
-pub type Lists = BTreeMap<String, [Vec<String>; 2]>;
+pub(crate) type Lists = BTreeMap<String, [Vec<String>; 2]>;
 
 /// The throttles that are set in the cluster.
 pub struct Inspection {
@@ -156,7 +156,7 @@ impl RateChange {
 
 /// Returns the replicas to throttle, as `partition:broker` pairs: the current ones on the leader side, and the new ones
 /// on the follower side.
-pub fn replicas(before: &Assignments, after: &Assignments) -> Lists {
+pub(crate) fn replicas(before: &Assignments, after: &Assignments) -> Lists {
     let mut topics = Lists::new();
     for (topic_partition, target) in after {
         let (topic, partition) = topic_partition;
@@ -195,7 +195,7 @@ pub fn inspect(kafka: &mut Kafka, rate: Option<u64>, drain: &[i32]) -> Result<In
 ///
 /// # Errors
 /// If a request fails, other than one to a drained broker.
-pub fn set_rebalance_rate(kafka: &mut Kafka, rate: Option<u64>, drain: &[i32]) -> Result<(), Failure> {
+pub(crate) fn set_rebalance_rate(kafka: &mut Kafka, rate: Option<u64>, drain: &[i32]) -> Result<(), Failure> {
     kafka.refresh::<&str>(&[])?;
     let brokers = live_brokers(kafka);
     RateChange::of_rebalance(kafka, rate)?.apply(kafka, REPLICATION_RATES, &brokers, drain).map(drop)
@@ -206,7 +206,7 @@ pub fn set_rebalance_rate(kafka: &mut Kafka, rate: Option<u64>, drain: &[i32]) -
 ///
 /// # Errors
 /// If a request fails.
-pub fn set_for_move(
+pub(crate) fn set_for_move(
     kafka: &mut Kafka,
     rate: u64,
     before: &Assignments,
@@ -241,7 +241,12 @@ pub fn set_log_dir_rate(kafka: &mut Kafka, rate: Option<u64>, brokers: &[i32]) -
 ///
 /// # Errors
 /// If a request fails, or a list would be too long.
-pub fn set_lists(kafka: &mut Kafka, topics: &[String], added: &Lists, moves: &Reassignments) -> Result<bool, Failure> {
+pub(crate) fn set_lists(
+    kafka: &mut Kafka,
+    topics: &[String],
+    added: &Lists,
+    moves: &Reassignments,
+) -> Result<bool, Failure> {
     let mut changed = false;
     for chunk in topics.chunks(REQUEST_TOPICS_MAX) {
         let resources = list_changes(kafka, chunk, added, moves)?;

@@ -1,13 +1,12 @@
 //! Derives throughput from the growth of the leaders' end offsets and log sizes. Any Kafka cluster reports both.
 
-use crate::client::admin::brokers::{self, Row};
-use crate::client::connection::{Kafka, To};
-use crate::client::records::offsets::LATEST;
-use crate::failure::Failure;
+use crate::admin::brokers::{self, Row};
+use crate::connection::{Kafka, To};
+use crate::records::offsets::LATEST;
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
-use kq::collections::CollectMap;
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::collections::CollectMap;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

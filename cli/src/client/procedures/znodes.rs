@@ -1,9 +1,9 @@
 //! Identifies the cluster that a ZooKeeper path holds, and deletes the znodes of a kq cluster.
 
-use crate::client::connection::zookeeper::{parse_connect, with_session};
-use crate::failure::Failure;
-use kq::config::security::ZooKeeperSecurity;
-use kq::meta::zookeeper::{CLUSTER_ID, cluster_id_of};
+use crate::connection::zookeeper::{parse_connect, with_session};
+use kq_cli_base::failure::Failure;
+use kq_config::security::ZooKeeperSecurity;
+use kq_meta::zookeeper::{CLUSTER_ID, cluster_id_of};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use zookeeper_client::{Acls, Client, Error};

@@ -1,17 +1,16 @@
 //! Committed offsets, and commits by a client that is not a member of the group.
 
-use crate::client::connection::coordinator::{GroupError, explain};
-use crate::client::connection::{Kafka, OFFSET_COMMIT_VERSION_MAX, To, TopicPartition};
-use crate::failure::Failure;
+use crate::connection::coordinator::{GroupError, explain};
+use crate::connection::{Kafka, OFFSET_COMMIT_VERSION_MAX, To, TopicPartition};
 use kq::api::offset_commit::{
     OffsetCommit, OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use kq::collections::CollectMap;
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::collections::CollectMap;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeMap;
 
-pub const NO_METADATA: &str = "";
+pub(crate) const NO_METADATA: &str = "";
 
 /// A committed offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,7 +56,7 @@ pub fn commit_offsets(
 }
 
 /// Sends a request with per-partition error codes to one group's coordinator.
-pub fn call_coordinator(
+pub(crate) fn call_coordinator(
     kafka: &mut Kafka,
     group: &str,
     mut ask: impl FnMut(&mut Kafka, NodeId) -> Result<Result<Vec<(TopicPartition, i16)>, GroupError>, Failure>,
@@ -87,7 +86,7 @@ pub fn call_coordinator(
 }
 
 /// Groups offsets by topic for an OffsetCommit request.
-pub fn commit_topics(offsets: &Offsets) -> Vec<OffsetCommitRequestTopic<'_>> {
+pub(crate) fn commit_topics(offsets: &Offsets) -> Vec<OffsetCommitRequestTopic<'_>> {
     let mut topics: Vec<OffsetCommitRequestTopic<'_>> = Vec::new();
     for ((topic, partition_index), committed) in offsets {
         if topics.last().is_none_or(|last| last.name != topic.as_str()) {

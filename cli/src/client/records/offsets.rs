@@ -1,12 +1,11 @@
 //! ListOffsets for many partitions, batched by leader and retried on leader changes.
 
-use crate::client::connection::{DISCONNECTED, Kafka, To, TopicPartition, UNREACHABLE};
-use crate::failure::Failure;
+use crate::connection::{DISCONNECTED, Kafka, To, TopicPartition, UNREACHABLE};
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use kq::client::{Verdict, verdict};
-use kq::collections::CollectSet;
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::collections::CollectSet;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Requests the log start offset.
@@ -20,7 +19,7 @@ pub const MAX_TIMESTAMP: i64 = -3;
 pub type OffsetAndTimestamp = (i64, i64);
 
 /// Per-partition results from one leader.
-pub type PartitionResults<T> = Vec<(TopicPartition, Result<T, ErrorCode>)>;
+pub(crate) type PartitionResults<T> = Vec<(TopicPartition, Result<T, ErrorCode>)>;
 
 /// Looks up each partition's offset for `timestamp`: [`EARLIEST`], [`LATEST`], [`MAX_TIMESTAMP`], or a time in
 /// milliseconds to find the first record at or after it. The topics must be in the metadata ([`Kafka::refresh`]).
@@ -36,7 +35,7 @@ pub fn list_offsets(
 }
 
 /// Makes an idempotent `call` to each leader for its partitions, and retries those whose leader has changed.
-pub fn call_leaders<T>(
+pub(crate) fn call_leaders<T>(
     kafka: &mut Kafka,
     partitions: &[TopicPartition],
     call: impl Fn(&mut Kafka, NodeId, &[TopicPartition]) -> Result<PartitionResults<T>, Failure>,
@@ -82,7 +81,7 @@ pub fn call_leaders<T>(
     }
 }
 
-pub fn offsets_at(
+pub(crate) fn offsets_at(
     kafka: &mut Kafka,
     leader: NodeId,
     asked: &[TopicPartition],

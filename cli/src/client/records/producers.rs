@@ -1,12 +1,11 @@
 //! The producers that partition leaders know (KIP-664).
 
 use super::transactions::{check, with_retries};
-use crate::client::connection::{Kafka, To, TopicPartition, unknown_broker};
-use crate::failure::Failure;
-use crate::time::now_ms;
+use crate::connection::{Kafka, To, TopicPartition, unknown_broker};
 use kq::api::describe_producers::{DescribeProducers, DescribeProducersRequest, TopicRequest};
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_ms;
 use std::collections::BTreeMap;
 
 /// Selects partitions. A field that is `None` matches all.

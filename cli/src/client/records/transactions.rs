@@ -1,11 +1,10 @@
 //! Sends requests to transaction coordinators, and explains their errors.
 
-use crate::client::connection::transient::is_transient;
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
+use crate::connection::transient::is_transient;
+use crate::connection::{Kafka, To};
 use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
 use std::fmt::Display;
 
 /// The FindCoordinator key type for transactional ids.
@@ -14,7 +13,7 @@ const KEY_TYPE_TRANSACTION: i8 = 1;
 const INIT_PRODUCER_ID_VERSION_MAX: i16 = 5;
 
 /// The errors of a producer that can no longer commit its transaction.
-pub const NOT_COMMITTABLE: [ErrorCode; 5] = [
+pub(crate) const NOT_COMMITTABLE: [ErrorCode; 5] = [
     ErrorCode::InvalidProducerEpoch,
     ErrorCode::InvalidProducerIdMapping,
     ErrorCode::InvalidTxnState,
@@ -23,7 +22,7 @@ pub const NOT_COMMITTABLE: [ErrorCode; 5] = [
 ];
 
 /// Converts the error code of a transactional request to a failure with a hint.
-pub fn explain(code: ErrorCode, what: impl Display, words: Option<&str>) -> Failure {
+pub(crate) fn explain(code: ErrorCode, what: impl Display, words: Option<&str>) -> Failure {
     let failure = Failure::from_error_code(code, what, words);
     match code {
         code if NOT_COMMITTABLE.contains(&code) => failure.hint(
@@ -44,7 +43,7 @@ pub fn explain(code: ErrorCode, what: impl Display, words: Option<&str>) -> Fail
 ///
 /// # Errors
 /// The result of [`explain`], unless the code is zero.
-pub fn check(code: i16, what: impl Display) -> Result<(), Failure> {
+pub(crate) fn check(code: i16, what: impl Display) -> Result<(), Failure> {
     match ErrorCode::from_code(code) {
         ErrorCode::None => Ok(()),
         code => Err(explain(code, what, None)),
@@ -52,7 +51,7 @@ pub fn check(code: i16, what: impl Display) -> Result<(), Failure> {
 }
 
 /// Whether a later attempt may succeed.
-pub fn is_retriable(failure: &Failure) -> bool {
+pub(crate) fn is_retriable(failure: &Failure) -> bool {
     let codes = [ErrorCode::ConcurrentTransactions, ErrorCode::KafkaStorageError, ErrorCode::NetworkException];
     is_transient(failure) || failure.is_any(&codes)
 }
@@ -62,7 +61,7 @@ pub fn is_retriable(failure: &Failure) -> bool {
 ///
 /// # Errors
 /// The last failure.
-pub fn call_transaction_coordinator<T>(
+pub(crate) fn call_transaction_coordinator<T>(
     kafka: &mut Kafka,
     id: &str,
     mut attempt: impl FnMut(&mut Kafka, NodeId) -> Result<T, Failure>,
@@ -100,7 +99,7 @@ pub fn init_transactional_id(kafka: &mut Kafka, id: &str, timeout_ms: i32) -> Re
 }
 
 /// Repeats `attempt` after retriable failures, until the command's deadline.
-pub fn with_retries<T>(
+pub(crate) fn with_retries<T>(
     kafka: &mut Kafka,
     mut attempt: impl FnMut(&mut Kafka) -> Result<T, Failure>,
 ) -> Result<T, Failure> {

@@ -2,13 +2,13 @@
 
 use super::{COLUMNS, GrantArgs, Row};
 use crate::args::CommonArgs;
-use crate::client::admin::acls::{check_principal, create_acls, list_acls};
-use crate::client::admin::configs::Bootstrap;
-use crate::client::connection::To;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{OutputSchema, Ui};
-use kq::security::acl::{Acl, AclFilter, ResourceKind};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::acls::{check_principal, create_acls, list_acls};
+use kq_client::admin::configs::Bootstrap;
+use kq_client::connection::To;
+use kq_security::acl::{Acl, AclFilter, ResourceKind};
 
 /// Allow or deny operations on resources
 #[derive(clap::Args, Debug)]
@@ -17,7 +17,7 @@ use kq::security::acl::{Acl, AclFilter, ResourceKind};
          kq acl add bob --consumer --topic billing- --group billing- --prefixed\n  \
          kq acl add audit --operation describe --topic '*' --group '*' --kafka-cluster\n  \
          kq acl add '*' --deny --operation delete --topic orders")]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     grant: GrantArgs,
     /// Show the ACLs without adding them
@@ -27,11 +27,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let grant = args.grant.get();
     let wanted = grant.acls()?;
     if grant.operations.consumer && wanted.iter().all(|acl| acl.kind != ResourceKind::Group) {

@@ -2,14 +2,14 @@
 
 use super::{OperationArgs, ResourceArgs};
 use crate::args::CommonArgs;
-use crate::client::admin::acls::check_principal;
-use crate::client::admin::acls::explain::{Explanation, Policy, Request};
-use crate::client::admin::acls::grant::{Operations, parse_host, parse_principal, require_resource};
 use crate::cmd::Ctx;
-use crate::failure::{Failure, Kind};
 use crate::output::{Column, OutputSchema, Ui};
-use kq::collections::CollectSet;
-use kq::security::acl::{Operation, ResourceKind};
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_client::admin::acls::check_principal;
+use kq_client::admin::acls::explain::{Explanation, Policy, Request};
+use kq_client::admin::acls::grant::{Operations, parse_host, parse_principal, require_resource};
+use kq_security::acl::{Operation, ResourceKind};
 use serde_json::json;
 use std::collections::BTreeSet;
 
@@ -21,7 +21,7 @@ use std::collections::BTreeSet;
          --producer does not require create.\n\nExamples:\n  kq acl check alice --topic orders\n  \
          kq acl check bob --consumer --topic orders --group billing --host 192.0.2.7\n  \
          kq acl check alice --operation alter --kafka-cluster")]
-pub struct Args {
+pub(crate) struct Args {
     /// A user's name, or TYPE:NAME. A name with a colon needs the type: User:a:b
     #[arg(value_name = "PRINCIPAL", value_parser = parse_principal)]
     principal: String,
@@ -52,11 +52,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::wide("caveats", "array of strings: what could reverse the decision", |r| json!(r.explanation.caveats)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let resources = args.resources.get();
     let operations = args.operations.get();
     require_resource(&resources)?;

@@ -2,19 +2,19 @@
 
 use super::{COLUMNS, ResourceArgs, Row};
 use crate::args::CommonArgs;
-use crate::client::admin::acls::grant::{parse_principal, why_unmatched};
-use crate::client::admin::acls::list_acls;
-use crate::client::connection::To;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{OutputSchema, Ui, without_result};
-use kq::security::acl::{AclFilter, WILDCARD_PRINCIPAL};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::acls::grant::{parse_principal, why_unmatched};
+use kq_client::admin::acls::list_acls;
+use kq_client::connection::To;
+use kq_security::acl::{AclFilter, WILDCARD_PRINCIPAL};
 
 /// List ACLs
 #[derive(clap::Args, Debug)]
 #[command(after_help = "With principals or resources, lists the ACLs that apply to them, including wildcard and \
          prefixed ones.\n\nExamples:\n  kq acl list\n  kq acl list alice\n  kq acl list --topic orders -o json")]
-pub struct Args {
+pub(crate) struct Args {
     /// Only ACLs that apply to these principals: a user's name, or TYPE:NAME
     #[arg(value_name = "PRINCIPAL", value_parser = parse_principal)]
     principals: Vec<String>,
@@ -24,11 +24,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(without_result(COLUMNS))
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut acls = list_acls(&mut kafka, To::Any, &AclFilter::default())?;
     if !args.principals.is_empty() {

@@ -6,15 +6,15 @@ mod list;
 mod remove;
 
 use super::{Ctx, perform};
-use crate::client::admin::acls::grant::{Grant, Operations, parse_host, parse_operation, parse_principal};
 use crate::output::Column;
 use clap::Subcommand;
-use kq::security::acl::{Acl, CLUSTER_NAME, Operation, Permission, ResourceKind};
+use kq_client::admin::acls::grant::{Grant, Operations, parse_host, parse_operation, parse_principal};
+use kq_security::acl::{Acl, CLUSTER_NAME, Operation, Permission, ResourceKind};
 use serde_json::json;
 
 /// Subcommands of `kq acl`.
 #[derive(Subcommand, Debug)]
-pub enum Verb {
+pub(crate) enum Verb {
     #[command(alias = "ls")]
     List(list::Args),
     Add(add::Args),
@@ -25,7 +25,7 @@ pub enum Verb {
 
 impl Verb {
     /// Runs the subcommand and returns the exit code.
-    pub fn run(self, ctx: &Ctx) -> u8 {
+    pub(crate) fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::List(args) => {
                 perform("acl.list", args.common.settings(), list::schema(), |ui| list::run(ui, ctx, &args))

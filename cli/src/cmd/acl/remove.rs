@@ -2,13 +2,13 @@
 
 use super::{COLUMNS, GrantArgs, Row};
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::admin::acls::{delete_acls, exactly, list_acls};
-use crate::client::admin::configs::Bootstrap;
-use crate::client::connection::To;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{OutputSchema, Ui};
-use kq::security::acl::AclFilter;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::acls::{delete_acls, exactly, list_acls};
+use kq_client::admin::configs::Bootstrap;
+use kq_client::connection::To;
+use kq_security::acl::AclFilter;
 
 /// Remove ACLs
 #[derive(clap::Args, Debug)]
@@ -16,7 +16,7 @@ use kq::security::acl::AclFilter;
          them. DENY ACLs are removed only with --deny. Asks for confirmation; without a terminal, -y is required.\n\n\
          Examples:\n  kq acl remove alice --producer --topic orders\n  kq acl remove alice --dry-run\n  \
          kq acl remove '*' --deny --topic orders -y")]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     grant: GrantArgs,
     /// Do not fail if no ACL matches
@@ -28,11 +28,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let grant = args.grant.get();
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut acls = list_acls(&mut kafka, To::Any, &AclFilter::default())?;

@@ -3,19 +3,19 @@
 use super::flags::{DialArgs, KafkaArgs, TOPIC, cpu_seconds};
 use super::interrupted;
 use crate::args::CommonArgs;
-use crate::client::connection::{FETCH_VERSION_MAX, Kafka, Stream, TopicPartition};
-use crate::client::records::offsets::{EARLIEST, LATEST, list_offsets};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Format, OutputSchema, Ui};
-use crate::perf::engine::Engine;
-use crate::perf::reader::{AtEnd, ConsumeLoad, ConsumerConnection, PartitionCursor, Plan, Verify};
-use crate::perf::stats;
-use crate::perf::stats::{CONSUMER_COLUMNS, CONSUMER_TIME_FORMAT, Consumed, Stats, consumer_time, summarize_errors};
-use crate::perf::targets::ConnectionTarget;
-use crate::signal::stop_flag;
-use crate::time::now_ms;
 use kq::api::fetch::Fetch;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::signal::stop_flag;
+use kq_cli_base::time::now_ms;
+use kq_client::connection::{FETCH_VERSION_MAX, Kafka, Stream, TopicPartition};
+use kq_client::records::offsets::{EARLIEST, LATEST, list_offsets};
+use kq_perf::engine::Engine;
+use kq_perf::reader::{AtEnd, ConsumeLoad, ConsumerConnection, PartitionCursor, Plan, Verify};
+use kq_perf::stats;
+use kq_perf::stats::{CONSUMER_COLUMNS, CONSUMER_TIME_FORMAT, Consumed, Stats, consumer_time, summarize_errors};
+use kq_perf::targets::ConnectionTarget;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,7 +25,7 @@ use std::time::Duration;
 #[command(after_help = "Examples:\n  \
         kq bench consume -t orders --connections 4 --fetch-size 1048576\n  \
         kq bench consume -t orders --repeat --duration 3s   # reread from the cache")]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic to read
     #[arg(short = 't', long, value_name = "NAME", default_value = TOPIC)]
     topic: String,
@@ -41,7 +41,7 @@ pub struct Args {
     #[arg(long)]
     repeat: bool,
     /// Stop after this long
-    #[arg(long, value_name = "TIME", value_parser = crate::time::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = kq_cli_base::time::parse_duration)]
     duration: Option<Duration>,
     /// Verify the checksum of every batch
     #[arg(long)]
@@ -58,11 +58,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::Text(stats::SCHEMA.to_owned())
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.repeat && args.num_records.is_none() && args.duration.is_none() {
         return Err(Failure::usage("--repeat requires --num-records or --duration"));
     }
@@ -132,7 +132,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 
 fn plan(args: &Args, kafka: &Kafka) -> Result<Plan, Failure> {
     let settings = kafka.settings();
-    let answer_bytes_max = settings.number(kq::declared!(Client, "fetch.max.bytes"))?.unwrap_or(50 << 20);
+    let answer_bytes_max = settings.number(kq_config::declared!(Client, "fetch.max.bytes"))?.unwrap_or(50 << 20);
     Ok(Plan {
         topic: args.topic.clone(),
         client_id: settings.client_id().into(),

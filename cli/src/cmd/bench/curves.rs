@@ -2,11 +2,11 @@
 //! IDs or log size. A curve is flat if no point costs more than 15 percent above the first.
 
 use crate::args::OutputArgs;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
-use crate::perf::compare::bench::{Bench, RunArgs};
-use crate::perf::compare::target::median;
-use crate::perf::curves::{Curve, point};
+use kq_cli_base::failure::Failure;
+use kq_perf::compare::bench::{Bench, RunArgs};
+use kq_perf::compare::target::median;
+use kq_perf::curves::{Curve, point};
 use serde_json::json;
 
 /// Maximum cost of a point, relative to the first point, on a flat curve.
@@ -15,7 +15,7 @@ const FLAT: f64 = 1.15;
 /// Measure kqd's CPU cost per request as partitions, connections, producers and log size grow
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq bench curves --curve partitions --rounds 3")]
-pub struct Args {
+pub(crate) struct Args {
     /// Measure only this curve; may be repeated [default: all]
     #[arg(long = "curve", value_name = "NAME")]
     curves: Vec<Curve>,
@@ -66,14 +66,14 @@ const COLUMNS: &[Column<Point>] = &[
     Column::wide("runs", "array of numbers: CPU microseconds per request in each run", |point| json!(point.cpu_us)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let bench = Bench::new(&args.site, None)?;
     // The broker inherits the limit, and gets up to ten thousand connections.
-    crate::fleet::host::open_files::raise_limit();
+    kq_fleet::host::open_files::raise_limit();
     let mut points: Vec<Point> = Vec::new();
     let mut failed = None;
     for curve in Curve::ALL.into_iter().filter(|curve| args.curves.is_empty() || args.curves.contains(curve)) {

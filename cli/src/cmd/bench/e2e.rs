@@ -3,21 +3,21 @@
 use super::flags::{KafkaArgs, TopicArgs};
 use super::{interrupted, response_deadline};
 use crate::args::CommonArgs;
-use crate::client::connection::{FETCH_VERSION_MAX, Link, PRODUCE_VERSION_MAX, TopicPartition};
-use crate::client::records::offsets::{LATEST, list_offsets};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Format, OutputSchema, Ui};
-use crate::perf::engine::disable_timer_slack;
-use crate::perf::histogram::Histogram;
-use crate::perf::payload;
-use crate::signal::stop_flag;
-use crate::time::now_ms;
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
-use kq::error::ErrorCode;
-use kq::record::{BatchHeader, Builder, Codec};
-use kq::wire::Records;
+use kq_base::record::{BatchHeader, Builder, Codec};
+use kq_base::types::ErrorCode;
+use kq_base::wire::Records;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::signal::stop_flag;
+use kq_cli_base::time::now_ms;
+use kq_client::connection::{FETCH_VERSION_MAX, Link, PRODUCE_VERSION_MAX, TopicPartition};
+use kq_client::records::offsets::{LATEST, list_offsets};
+use kq_perf::engine::disable_timer_slack;
+use kq_perf::histogram::Histogram;
+use kq_perf::payload;
 use serde_json::json;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -25,7 +25,7 @@ use std::time::{Duration, Instant};
 /// Measure end-to-end latency from producing a record to consuming it, one record at a time
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq bench e2e --num-records 1000 --record-size 100 --acks all")]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     topic: TopicArgs,
     /// Number of records to send
@@ -53,11 +53,11 @@ min_ms, max_ms  number
 p50_ms, p90_ms, p95_ms, p99_ms, p999_ms, p9999_ms  number: latency percentiles
 ";
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::Text(SCHEMA.to_owned())
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let stop = stop_flag()?;
     let connect = args.kafka.connect(ui, &args.common.connect)?;
     let mut kafka = ctx.kafka(ui, &connect, args.common.timeout.get())?;

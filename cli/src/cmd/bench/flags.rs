@@ -1,24 +1,24 @@
 //! Flags shared by the benchmarks.
 
 use crate::args::{ConnectArgs, key_value};
-use crate::client::admin::topics::create::ensure_topic;
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
 use crate::output::{Ui, Verbosity};
-use crate::perf::stats::Reporter;
-use crate::perf::targets::{self, ConnectionTarget};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::topics::create::ensure_topic;
+use kq_client::connection::Kafka;
+use kq_perf::stats::Reporter;
+use kq_perf::targets::{self, ConnectionTarget};
 use rustix::net::sockopt::set_tcp_congestion;
 use std::net::TcpStream;
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// The default topic.
-pub const TOPIC: &str = "kq-bench";
+pub(crate) const TOPIC: &str = "kq-bench";
 
 /// Flags that select the topic and control its creation.
 #[derive(clap::Args, Debug)]
-pub struct TopicArgs {
+pub(crate) struct TopicArgs {
     /// Topic to use. `kq-bench` is created automatically; other topics need --create-topic
     #[arg(short = 't', long, value_name = "NAME", default_value = TOPIC)]
     pub topic: String,
@@ -35,7 +35,7 @@ pub struct TopicArgs {
 
 /// Flags for compatibility with Kafka's performance tools.
 #[derive(clap::Args, Debug)]
-pub struct KafkaArgs {
+pub(crate) struct KafkaArgs {
     /// Client setting, like -X, except that unknown settings are ignored
     #[arg(
         long,
@@ -60,12 +60,12 @@ impl KafkaArgs {
     ///
     /// # Errors
     /// Returns a usage error for a property that is not NAME=VALUE.
-    pub fn connect(&self, ui: &Ui, flags: &ConnectArgs) -> Result<ConnectArgs, Failure> {
+    pub(crate) fn connect(&self, ui: &Ui, flags: &ConnectArgs) -> Result<ConnectArgs, Failure> {
         let mut connect = flags.clone();
         let mut settings = Vec::new();
         for text in &self.command_property {
             let (name, _) = key_value("--command-property", text)?;
-            if kq::config::client::is_used(name) {
+            if kq_config::client::is_used(name) {
                 settings.push(text.clone());
             } else {
                 ui.warn(format!("--command-property {name}: ignored, because kq's clients do not use this setting"));
@@ -78,7 +78,7 @@ impl KafkaArgs {
     }
 
     /// Shows a progress bar up to `total` records, and a line for each reporting interval.
-    pub fn reporter(&self, ui: &Ui, label: &str, total: u64) -> Reporter {
+    pub(crate) fn reporter(&self, ui: &Ui, label: &str, total: u64) -> Reporter {
         let progress = ui.progress(label, total);
         let prints_lines = ui.verbosity() > Verbosity::Quiet;
         Reporter::new(Duration::from_millis(self.reporting_interval), move |done, line| {
@@ -92,7 +92,7 @@ impl KafkaArgs {
 
 /// Flags that control the benchmark's connections.
 #[derive(clap::Args, Debug)]
-pub struct DialArgs {
+pub(crate) struct DialArgs {
     /// Number of connections
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     pub connections: u16,
@@ -109,7 +109,7 @@ impl DialArgs {
     ///
     /// # Errors
     /// Fails if a partition does not exist or has no leader.
-    pub fn targets(&self, ui: &Ui, kafka: &Kafka, topic: &str) -> Result<Vec<ConnectionTarget>, Failure> {
+    pub(crate) fn targets(&self, ui: &Ui, kafka: &Kafka, topic: &str) -> Result<Vec<ConnectionTarget>, Failure> {
         let broker_targets = targets::for_topic(kafka, topic, self.partition, usize::from(self.connections))?;
         if broker_targets.len() > usize::from(self.connections) {
             ui.note(format!("using {} connections, one for each broker that leads a partition", broker_targets.len()));
@@ -121,7 +121,7 @@ impl DialArgs {
     ///
     /// # Errors
     /// Fails if the congestion control algorithm is not available.
-    pub fn prepare(&self, stream: &TcpStream) -> Result<(), Failure> {
+    pub(crate) fn prepare(&self, stream: &TcpStream) -> Result<(), Failure> {
         let Some(name) = &self.tcp_congestion else { return Ok(()) };
         set_tcp_congestion(stream, name).map_err(|error| {
             Failure::usage(format!("--tcp-congestion {name}: rejected by the kernel"))
@@ -136,7 +136,7 @@ impl TopicArgs {
     ///
     /// # Errors
     /// Fails if the topic does not exist or cannot be created.
-    pub fn ensure(&self, ui: &Ui, kafka: &mut Kafka) -> Result<(), Failure> {
+    pub(crate) fn ensure(&self, ui: &Ui, kafka: &mut Kafka) -> Result<(), Failure> {
         let topic = self.topic.as_str();
         kafka.refresh(&[topic])?;
         let known = kafka.cluster.topics.get(topic);
@@ -158,7 +158,7 @@ impl TopicArgs {
 }
 
 /// CPU time of this process in seconds, which shows whether the client is the bottleneck.
-pub fn cpu_seconds() -> Option<f64> {
+pub(crate) fn cpu_seconds() -> Option<f64> {
     let text = std::fs::read_to_string("/proc/self/schedstat").ok()?;
     text.split_whitespace().next()?.parse().ok().map(|ns: f64| ns / 1e9)
 }

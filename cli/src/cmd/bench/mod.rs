@@ -1,16 +1,16 @@
 //! `kq bench`: throughput and latency benchmarks, a comparison of kqd with Apache Kafka, and scalability curves.
 
-pub mod compare;
+pub(crate) mod compare;
 mod consume;
-pub mod curves;
+pub(crate) mod curves;
 mod e2e;
 mod flags;
 mod produce;
 
 use super::{Ctx, perform};
-use crate::failure::{Failure, INTERRUPTED, Kind};
 use crate::output::{Settings, Verbosity};
 use clap::Subcommand;
+use kq_cli_base::failure::{Failure, INTERRUPTED, Kind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -19,7 +19,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The `kq bench` subcommands.
 #[derive(Subcommand, Debug)]
-pub enum Verb {
+pub(crate) enum Verb {
     Produce(Box<produce::Args>),
     Consume(Box<consume::Args>),
     E2e(Box<e2e::Args>),
@@ -29,7 +29,7 @@ pub enum Verb {
 
 impl Verb {
     /// Runs the subcommand and returns the exit code.
-    pub fn run(self, ctx: &Ctx) -> u8 {
+    pub(crate) fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::Produce(args) => {
                 perform("bench.produce", args.common.settings(), produce::schema(), |ui| produce::run(ui, ctx, &args))

@@ -4,23 +4,23 @@
 use super::flags::{DialArgs, KafkaArgs, TopicArgs, cpu_seconds};
 use super::interrupted;
 use crate::args::CommonArgs;
-use crate::client::connection::Kafka;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Format, OutputSchema, Ui};
-use crate::perf::engine::{Engine, disable_timer_slack};
-use crate::perf::payload::Values;
-use crate::perf::stats;
-use crate::perf::writer::{Plan, ProduceLoad};
-use crate::signal::stop_flag;
 use clap::ValueEnum;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::signal::stop_flag;
+use kq_client::connection::Kafka;
+use kq_perf::engine::{Engine, disable_timer_slack};
+use kq_perf::payload::Values;
+use kq_perf::stats;
+use kq_perf::writer::{Plan, ProduceLoad};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// Which partitions a connection writes to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub enum Spread {
+pub(crate) enum Spread {
     /// Each connection cycles through all partitions that its broker leads
     RoundRobin,
     /// Each connection writes to a single partition
@@ -34,7 +34,7 @@ pub enum Spread {
         kq bench produce --connections 16 --in-flight 5 --batch-size 64K --acks all\n  \
         # An open loop, whose latency counts from the scheduled send time:\n  \
         kq bench produce --throughput 2000 --records-per-batch 1")]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     topic: TopicArgs,
     /// Number of records to write [default: 1000000, or unlimited with --duration]
@@ -79,7 +79,7 @@ pub struct Args {
     #[arg(long, value_name = "N", default_value_t = 0)]
     warmup_records: u64,
     /// Stop sending after this long
-    #[arg(long, value_name = "TIME", value_parser = crate::time::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = kq_cli_base::time::parse_duration)]
     duration: Option<Duration>,
     /// Print the latency histogram to stderr for every output format, not only for tables
     #[arg(long)]
@@ -102,11 +102,11 @@ records_per_batch  integer
 request_bytes      integer: size of a full request
 ";
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::Text(format!("{}{SCHEMA}", stats::SCHEMA))
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let stop = stop_flag()?;
     let connect = args.kafka.connect(ui, &args.common.connect)?;
     let mut kafka = ctx.kafka(ui, &connect, args.common.timeout.get())?;
@@ -119,7 +119,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     args.topic.ensure(ui, &mut kafka)?;
     let mut broker_targets = args.dial.targets(ui, &kafka, &args.topic.topic)?;
     let idempotent =
-        args.idempotent || kafka.settings().get(kq::declared!(Client, "enable.idempotence")) == Some("true");
+        args.idempotent || kafka.settings().get(kq_config::declared!(Client, "enable.idempotence")) == Some("true");
     if idempotent && plan.fixed.acks != -1 {
         return Err(Failure::usage("--idempotent requires --acks all"));
     }

@@ -1,17 +1,17 @@
 //! `kq broker api-versions`.
 
 use crate::args::CommonArgs;
-use crate::client::connection::{To, api_keys};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
 use kq::client::Version;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::{To, api_keys};
 use serde_json::json;
 
 /// Show the APIs and versions that a broker supports
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq broker api-versions 1")]
-pub struct Args {
+pub(crate) struct Args {
     /// Broker id [default: any broker]
     #[arg(value_name = "ID")]
     id: Option<i32>,
@@ -43,11 +43,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::wide("kq_max", "integer or null: highest version kq supports", |r| json!(r.ours().map(|ours| ours.1))),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let to = match args.id {
         Some(id) => {

@@ -1,22 +1,22 @@
 //! `kq broker decommission`.
 
 use crate::args::{CommonArgs, UncheckedArgs};
-use crate::client::admin::moves::{Results, unregister_broker};
-use crate::client::admin::quorum;
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::procedures::decommission::{
+use crate::cmd::Ctx;
+use crate::output::reassignment::COLUMNS;
+use crate::output::{OutputSchema, Ui};
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::moves::{Results, unregister_broker};
+use kq_client::admin::quorum;
+use kq_client::connection::{Kafka, TopicPartition};
+use kq_client::procedures::decommission::{
     DecommissionState, await_leaders, cancel_moves, check_hidden_replicas, fetch_state, leaving, move_replicas,
     plan_remaining,
 };
-use crate::client::procedures::handover::{await_cancellations, warn_of_pending};
-use crate::client::procedures::placement::Assignments;
-use crate::client::procedures::reassignment::{MoveState, Row, format_partitions};
-use crate::client::procedures::throttle;
-use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::output::reassignment::COLUMNS;
-use crate::output::{OutputSchema, Ui};
-use kq::collections::CollectMap;
+use kq_client::procedures::handover::{await_cancellations, warn_of_pending};
+use kq_client::procedures::placement::Assignments;
+use kq_client::procedures::reassignment::{MoveState, Row, format_partitions};
+use kq_client::procedures::throttle;
 
 /// Move all replicas off a broker and unregister it. Shows the plan; -y runs it
 #[derive(clap::Args, Debug)]
@@ -26,7 +26,7 @@ use kq::collections::CollectMap;
          interruption, run the command again to continue.\n\nExamples:\n  kq broker decommission 3\n  kq broker \
          decommission 3 -y\n  kq broker decommission 3 --status\n  kq broker decommission 3 --cancel -y"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Broker id
     #[arg(value_name = "ID")]
     id: i32,
@@ -48,11 +48,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let state = match args.cancel || args.status {
         true => fetch_state(&mut kafka, args.id)?,

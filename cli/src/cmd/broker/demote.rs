@@ -2,19 +2,19 @@
 
 use super::list::COLUMNS;
 use crate::args::CommonArgs;
-use crate::client::admin::brokers::rows_with_demotions;
-use crate::client::procedures::demotion::set_demoted;
-use crate::client::procedures::handover::warn_of_pending;
-use crate::client::procedures::reassignment::format_partitions;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{OutputSchema, Ui};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::brokers::rows_with_demotions;
+use kq_client::procedures::demotion::set_demoted;
+use kq_client::procedures::handover::warn_of_pending;
+use kq_client::procedures::reassignment::format_partitions;
 
 /// Move leadership off a broker, and keep it off until the broker is promoted
 #[derive(clap::Args, Debug)]
 #[command(after_help = "The broker keeps its replicas, and leads a partition only if no other replica can. The mark \
                         survives restarts.\n\nExample:\n  kq broker demote 3")]
-pub struct DemoteArgs {
+pub(crate) struct DemoteArgs {
     /// Broker id
     #[arg(value_name = "ID")]
     id: i32,
@@ -25,7 +25,7 @@ pub struct DemoteArgs {
 /// End a broker's demotion, and move leadership back to it
 #[derive(clap::Args, Debug)]
 #[command(after_help = "A broker that still has a fault is demoted again.\n\nExample:\n  kq broker promote 3")]
-pub struct PromoteArgs {
+pub(crate) struct PromoteArgs {
     /// Broker id
     #[arg(value_name = "ID")]
     id: i32,
@@ -33,15 +33,15 @@ pub struct PromoteArgs {
     pub common: CommonArgs,
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn demote(ui: &mut Ui, ctx: &Ctx, args: &DemoteArgs) -> Result<(), Failure> {
+pub(crate) fn demote(ui: &mut Ui, ctx: &Ctx, args: &DemoteArgs) -> Result<(), Failure> {
     run(ui, ctx, &args.common, args.id, true)
 }
 
-pub fn promote(ui: &mut Ui, ctx: &Ctx, args: &PromoteArgs) -> Result<(), Failure> {
+pub(crate) fn promote(ui: &mut Ui, ctx: &Ctx, args: &PromoteArgs) -> Result<(), Failure> {
     run(ui, ctx, &args.common, args.id, false)
 }
 

@@ -2,18 +2,18 @@
 
 use super::{list, logdirs};
 use crate::args::CommonArgs;
-use crate::client::admin::brokers;
-use crate::client::admin::configs::{Documented, Entity, Setting, Source, describe_configs};
-use crate::client::connection::unknown_broker;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui, section};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::brokers;
+use kq_client::admin::configs::{Documented, Entity, Setting, Source, describe_configs};
+use kq_client::connection::unknown_broker;
 use serde_json::json;
 
 /// Show a broker's address, load, log directories and settings
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq broker describe 1")]
-pub struct Args {
+pub(crate) struct Args {
     /// Broker id
     #[arg(value_name = "ID")]
     id: i32,
@@ -27,7 +27,7 @@ const SETTINGS: &[Column<Setting>] = &[
     Column::new("source", "string: source of the value", |s| json!(s.source.name())),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::sections(&[
         section("summary", list::COLUMNS, &[]),
         section("logdirs", logdirs::DIRS, &[]),
@@ -35,7 +35,7 @@ pub fn schema() -> OutputSchema {
     ])
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut brokers = brokers::rows_with_demotions(&mut kafka)?;
     brokers.retain(|row| row.broker.id == args.id);

@@ -1,23 +1,23 @@
 //! `kq broker list`.
 
 use crate::args::CommonArgs;
-use crate::client::admin::brokers::{Row, rows_with_demotions};
-use crate::client::admin::demotion::DemotionKind;
 use crate::cmd::{Ctx, quorum};
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::brokers::{Row, rows_with_demotions};
+use kq_client::admin::demotion::DemotionKind;
 use serde_json::json;
 
 /// List the cluster's brokers
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq broker list -o wide")]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     pub common: CommonArgs,
 }
 
 /// Columns of the broker table.
-pub const COLUMNS: &[Column<Row>] = &[
+pub(crate) const COLUMNS: &[Column<Row>] = &[
     Column::new("id", "integer: broker id", |r| json!(r.broker.id)),
     Column::new("host", "string: advertised host", |r| json!(r.broker.host)),
     Column::new("port", "integer: advertised port", |r| json!(r.broker.port)),
@@ -36,11 +36,11 @@ pub const COLUMNS: &[Column<Row>] = &[
     }),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let rows = rows_with_demotions(&mut kafka)?;
     quorum::check_leader(ui, &mut kafka);

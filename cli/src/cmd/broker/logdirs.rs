@@ -1,12 +1,12 @@
 //! `kq broker logdirs`.
 
 use crate::args::CommonArgs;
-use crate::client::admin::brokers::{LogDir, ReplicaLog, log_dirs};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
 use clap::ValueEnum;
-use kq::collections::SharedSort;
+use kq_base::collections::SharedSort;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::brokers::{LogDir, ReplicaLog, log_dirs};
 use serde_json::json;
 
 /// How rows are grouped.
@@ -34,7 +34,7 @@ enum Sort {
 /// Show log directories and their disk usage
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  kq broker logdirs\n  kq broker logdirs 1 --by topic --sort size")]
-pub struct Args {
+pub(crate) struct Args {
     /// Show only these brokers
     #[arg(value_name = "ID")]
     ids: Vec<i32>,
@@ -63,7 +63,7 @@ struct Topic {
 }
 
 /// Columns of the log directory table.
-pub const DIRS: &[Column<LogDir>] = &[
+pub(crate) const DIRS: &[Column<LogDir>] = &[
     Column::new("broker", "integer: broker id", |d| json!(d.broker)),
     Column::new("log_dir", "string: path of the log directory", |d| json!(d.path)),
     Column::new("state", "string: online, or the Kafka error name", |d| {
@@ -89,7 +89,7 @@ const TOPICS: &[Column<Topic>] = &[
     Column::new("bytes", "integer: total log size of all replicas", |t| json!(t.bytes)),
 ];
 
-pub fn schema(args: &Args) -> OutputSchema {
+pub(crate) fn schema(args: &Args) -> OutputSchema {
     match args.by {
         By::Dir => OutputSchema::rows(DIRS),
         By::Partition => OutputSchema::rows(REPLICAS),
@@ -97,7 +97,7 @@ pub fn schema(args: &Args) -> OutputSchema {
     }
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     kafka.refresh::<&str>(&[])?;
     let ids = if args.ids.is_empty() { kafka.cluster.brokers.keys().copied().collect() } else { args.ids.clone() };

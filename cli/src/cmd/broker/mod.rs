@@ -4,15 +4,15 @@ mod api_versions;
 mod decommission;
 mod demote;
 mod describe;
-pub mod list;
-pub mod logdirs;
+pub(crate) mod list;
+pub(crate) mod logdirs;
 
 use super::{Ctx, perform};
 use clap::Subcommand;
 
 /// Subcommands of `kq broker`.
 #[derive(Subcommand, Debug)]
-pub enum Verb {
+pub(crate) enum Verb {
     #[command(alias = "ls")]
     List(list::Args),
     Describe(describe::Args),
@@ -26,7 +26,7 @@ pub enum Verb {
 
 impl Verb {
     /// Runs the subcommand and returns the exit code.
-    pub fn run(self, ctx: &Ctx) -> u8 {
+    pub(crate) fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::List(args) => {
                 perform("broker.list", args.common.settings(), list::schema(), |ui| list::run(ui, ctx, &args))

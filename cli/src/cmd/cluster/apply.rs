@@ -4,14 +4,14 @@ use super::fleet::{FleetArgs, WaitArgs};
 use super::restart::sort_for_rolling_restart;
 use crate::args::DeployLossArgs;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::fleet::config_change::preview;
-use crate::fleet::plan::Plan;
-use crate::fleet::step::{
+use crate::output::Ui;
+use kq_cli_base::failure::Failure;
+use kq_fleet::config_change::preview;
+use kq_fleet::plan::Plan;
+use kq_fleet::step::{
     CheckSecurity, CreateAdmin, ElectLeaders, Hooks, IsRelease, IssueCertificate, Prepare, PushConfig, Restart,
     RestartPolicy, Service, UpdateConfig,
 };
-use crate::output::Ui;
 
 /// Apply cluster.toml to the hosts: show the changes, reload them, and restart only the nodes that need it
 #[derive(clap::Args, Debug)]
@@ -21,7 +21,7 @@ use crate::output::Ui;
          a dynamic override hides.\n\nExit codes: the same as for restart.\n\nExamples:\n  kq cluster apply \
          --dry-run\n  kq cluster apply"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Only write the files; they take effect at the next start
     #[arg(long)]
     no_restart: bool,
@@ -38,7 +38,7 @@ pub struct Args {
     pub fleet: FleetArgs,
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.topology(ui)?;
     topology.warnings.iter().for_each(|warning| ui.warn(warning));
     topology.require_secrets()?;

@@ -2,15 +2,15 @@
 
 use super::fleet::FleetArgs;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::fleet::plan::Plan;
-use crate::fleet::step::Boot;
 use crate::output::Ui;
+use kq_cli_base::failure::Failure;
+use kq_fleet::plan::Plan;
+use kq_fleet::step::Boot;
 
 /// Start kqd automatically when the host boots
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Uses systemd, or cron on hosts without systemd.\n\nExample:\n  kq cluster enable")]
-pub struct EnableArgs {
+pub(crate) struct EnableArgs {
     #[command(flatten)]
     pub fleet: FleetArgs,
 }
@@ -18,16 +18,16 @@ pub struct EnableArgs {
 /// Do not start kqd automatically when the host boots
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq cluster disable -N kq3")]
-pub struct DisableArgs {
+pub(crate) struct DisableArgs {
     #[command(flatten)]
     pub fleet: FleetArgs,
 }
 
-pub fn enable(ui: &mut Ui, ctx: &Ctx, args: &EnableArgs) -> Result<(), Failure> {
+pub(crate) fn enable(ui: &mut Ui, ctx: &Ctx, args: &EnableArgs) -> Result<(), Failure> {
     run(ui, ctx, &args.fleet, "enable", Boot::Enabled)
 }
 
-pub fn disable(ui: &mut Ui, ctx: &Ctx, args: &DisableArgs) -> Result<(), Failure> {
+pub(crate) fn disable(ui: &mut Ui, ctx: &Ctx, args: &DisableArgs) -> Result<(), Failure> {
     run(ui, ctx, &args.fleet, "disable", Boot::Disabled)
 }
 

@@ -3,16 +3,16 @@
 
 use crate::args::OutputArgs;
 use crate::cmd::Ctx;
-use crate::failure::{Failure, Kind};
-use crate::fleet::check::collect::{HostFacts, collect, repair};
-use crate::fleet::check::evaluate::{Verdict, evaluate};
-use crate::fleet::check::{Category, Fix, Row};
-use crate::fleet::host::each;
-use crate::fleet::plan::{Intent, Record};
-use crate::fleet::revision::RevisionArgs;
-use crate::fleet::topology::{HostArgs, Topology, by_hosts};
 use crate::output::{Column, OutputSchema, Ui};
-use crate::target;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_fleet::check::collect::{HostFacts, collect, repair};
+use kq_fleet::check::evaluate::{Verdict, evaluate};
+use kq_fleet::check::{Category, Fix, Row};
+use kq_fleet::host::each;
+use kq_fleet::plan::{Intent, Record};
+use kq_fleet::revision::RevisionArgs;
+use kq_fleet::target;
+use kq_fleet::topology::{HostArgs, Topology, by_hosts};
 use serde_json::json;
 use std::io::{IsTerminal, stdout};
 use std::time::Instant;
@@ -24,7 +24,7 @@ use std::time::Instant;
          the exit code.\n\nExamples:\n  kq cluster check\n  kq cluster check --fix\n  kq cluster check --category \
          disk,time -o wide"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Apply the safe fixes (directories, user, kernel settings), then check again
     #[arg(long)]
     fix: bool,
@@ -57,11 +57,11 @@ const COLUMNS: &[Column<Row>] = &[
     }),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = target::topology(ui, &args.hosts)?;
     let hosts: Vec<String> = args.hosts.choose(Some(&topology))?.into_iter().map(|target| target.host).collect();
     args.revision.check(ui, &topology, &args.hosts)?;

@@ -4,13 +4,13 @@ use super::fleet::FleetArgs;
 use super::start::{self, StartArgs};
 use crate::args::DeployLossArgs;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::fleet::plan::Plan;
-use crate::fleet::release::Release;
-use crate::fleet::release_change::check_release;
-use crate::fleet::step::certificate::check_other_hosts;
-use crate::fleet::step::{Check, CheckSecurity, IssueCertificate, Prepare, PushConfig, PushRelease, Service, Switch};
 use crate::output::Ui;
+use kq_cli_base::failure::Failure;
+use kq_fleet::plan::Plan;
+use kq_fleet::release::Release;
+use kq_fleet::release_change::check_release;
+use kq_fleet::step::certificate::check_other_hosts;
+use kq_fleet::step::{Check, CheckSecurity, IssueCertificate, Prepare, PushConfig, PushRelease, Service, Switch};
 
 /// Install the release, configuration and service on the hosts
 #[derive(clap::Args, Debug)]
@@ -19,7 +19,7 @@ use crate::output::Ui;
          error.\n\nExamples:\n  kq cluster deploy --start\n  kq cluster deploy 0.3.1 -N kq3\n  kq cluster deploy \
          --dry-run"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Release to deploy [default: the topology's version, else the active local release, else the binaries shipped
     /// with kq]
     version: Option<String>,
@@ -34,7 +34,7 @@ pub struct Args {
     pub fleet: FleetArgs,
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.topology(ui)?;
     topology.warnings.iter().for_each(|warning| ui.warn(warning));
     let nodes = args.fleet.hosts.nodes(&topology)?;

@@ -2,21 +2,20 @@
 
 use super::fleet::{FleetArgs, WaitArgs};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::fleet::known_cluster::KnownCluster;
-use crate::fleet::plan::Plan;
-use crate::fleet::step::Drain;
-use crate::fleet::step::{Remove, RemoveZnodes, Stop};
-use crate::fleet::topology::Topology;
 use crate::output::Ui;
-use crate::target;
+use kq_cli_base::failure::Failure;
+use kq_fleet::known_cluster::KnownCluster;
+use kq_fleet::plan::Plan;
+use kq_fleet::step::{Drain, Remove, RemoveZnodes, Stop};
+use kq_fleet::target;
+use kq_fleet::topology::Topology;
 
 /// Stop the cluster and remove it from its hosts, including all data
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Removes the releases, configuration, service, data and server logs. The user account and \
          unrelated files are kept. If all nodes are destroyed with their data, the cluster's metadata in ZooKeeper is \
          removed too.\n\nExamples:\n  kq cluster destroy --dry-run\n  kq cluster destroy --yes-name prod")]
-pub struct Args {
+pub(crate) struct Args {
     /// Keep the data directories
     #[arg(long)]
     keep_data: bool,
@@ -38,7 +37,7 @@ pub struct Args {
     pub fleet: FleetArgs,
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     // The current profile is not enough to select what is destroyed.
     target::find(args.fleet.hosts.topology.as_deref(), args.fleet.hosts.cluster.as_deref())?;
     let topology = args.fleet.topology(ui)?;

@@ -1,25 +1,25 @@
 //! Arguments and helpers shared by the subcommands.
 
 use crate::args::{CommonArgs, DeployLossArgs, OutputArgs};
-use crate::client::connection::Kafka;
 use crate::cmd::Ctx;
 use crate::cmd::plan_output::run_and_print;
-use crate::failure::Failure;
-use crate::fleet::agent::backup::BackUpNow;
-use crate::fleet::agent::health::{Health, HealthReport};
-use crate::fleet::agent::service::State;
-use crate::fleet::plan::{Plan, RunOptions, start_agent_read_only, start_client_agent};
-use crate::fleet::revision::RevisionArgs;
-use crate::fleet::topology::{HostArgs, Node, Role, Topology};
 use crate::output::{Settings, Ui};
-use crate::target;
-use crate::time::parse_duration;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::parse_duration;
+use kq_client::connection::Kafka;
+use kq_fleet::agent::backup::BackUpNow;
+use kq_fleet::agent::health::{Health, HealthReport};
+use kq_fleet::agent::service::State;
+use kq_fleet::plan::{Plan, RunOptions, start_agent_read_only, start_client_agent};
+use kq_fleet::revision::RevisionArgs;
+use kq_fleet::target;
+use kq_fleet::topology::{HostArgs, Node, Role, Topology};
 use std::path::Path;
 use std::time::Duration;
 
 /// Host selection, dry-run and output flags.
 #[derive(clap::Args, Debug)]
-pub struct FleetArgs {
+pub(crate) struct FleetArgs {
     /// Show the plan and its pending steps without changing anything
     #[arg(long)]
     pub dry_run: bool,
@@ -33,7 +33,7 @@ pub struct FleetArgs {
 
 /// Flags for subcommands that wait for kqd.
 #[derive(clap::Args, Clone, Copy, Debug)]
-pub struct WaitArgs {
+pub(crate) struct WaitArgs {
     /// Timeout for each step that waits for kqd or the cluster
     #[arg(long = "wait", value_name = "TIME", value_parser = parse_duration, default_value = "120s")]
     pub within: Duration,
@@ -41,7 +41,7 @@ pub struct WaitArgs {
 
 impl FleetArgs {
     /// Returns the output settings.
-    pub fn settings(&self) -> Settings {
+    pub(crate) fn settings(&self) -> Settings {
         self.output.settings()
     }
 
@@ -49,7 +49,7 @@ impl FleetArgs {
     ///
     /// # Errors
     /// The file is missing, invalid or outdated.
-    pub fn topology(&self, ui: &Ui) -> Result<Topology, Failure> {
+    pub(crate) fn topology(&self, ui: &Ui) -> Result<Topology, Failure> {
         let topology = target::topology(ui, &self.hosts)?;
         self.revision.check(ui, &topology, &self.hosts)?;
         Ok(topology)
@@ -59,7 +59,7 @@ impl FleetArgs {
     ///
     /// # Errors
     /// The error of the first step that failed.
-    pub fn execute(&self, ui: &mut Ui, ctx: &Ctx, plan: &Plan) -> Result<(), Failure> {
+    pub(crate) fn execute(&self, ui: &mut Ui, ctx: &Ctx, plan: &Plan) -> Result<(), Failure> {
         self.deploy(ui, ctx, plan, DeployLossArgs::default())
     }
 
@@ -67,7 +67,7 @@ impl FleetArgs {
     ///
     /// # Errors
     /// Also fails if the user does not accept what the new configurations cost.
-    pub fn deploy(&self, ui: &mut Ui, ctx: &Ctx, plan: &Plan, loss: DeployLossArgs) -> Result<(), Failure> {
+    pub(crate) fn deploy(&self, ui: &mut Ui, ctx: &Ctx, plan: &Plan, loss: DeployLossArgs) -> Result<(), Failure> {
         let consent = loss.consent(self.dry_run);
         let options =
             RunOptions { hosts: &self.hosts, dry_run: self.dry_run, resumes: ctx.resumes.as_deref(), consent };
@@ -75,7 +75,7 @@ impl FleetArgs {
     }
 
     /// Reports controllers that are not voters. A controller that joins an existing cluster starts as an observer.
-    pub fn report_observers(&self, ui: &Ui, topology: &Topology) {
+    pub(crate) fn report_observers(&self, ui: &Ui, topology: &Topology) {
         let observers = self.cluster_state(topology).map(|picture| picture.health.observers).unwrap_or_default();
         for node in topology.nodes.iter().filter(|node| node.is(Role::Controller) && observers.contains(&node.id)) {
             ui.note(format!(
@@ -87,7 +87,7 @@ impl FleetArgs {
     }
 
     /// Returns the release running on the first unselected node that responds.
-    pub fn release_of_others(&self, topology: &Topology, chosen: &[&Node]) -> Option<String> {
+    pub(crate) fn release_of_others(&self, topology: &Topology, chosen: &[&Node]) -> Option<String> {
         let mut others = topology.nodes.iter().filter(|node| !chosen.iter().any(|chosen| chosen.id == node.id));
         others.find_map(|node| {
             let (mut agent, deployment) = start_agent_read_only(topology, node, self.hosts.connect_options()).ok()?;
@@ -96,7 +96,7 @@ impl FleetArgs {
     }
 
     /// Uploads what the bucket lacks before `nodes` stop, if they are the whole cluster.
-    pub fn back_up(&self, ui: &Ui, topology: &Topology, nodes: &[&Node], within: Duration) {
+    pub(crate) fn back_up(&self, ui: &Ui, topology: &Topology, nodes: &[&Node], within: Duration) {
         const UPLOAD_TIME_MAX: Duration = Duration::from_secs(60);
         let has_store = nodes.iter().any(|node| topology.remote_store(node).is_some());
         if !has_store || self.dry_run || nodes.len() < topology.nodes.len() {
@@ -117,7 +117,7 @@ impl FleetArgs {
     }
 
     /// Returns the cluster state from the first host that responds, or `None` if the cluster is down.
-    pub fn cluster_state(&self, topology: &Topology) -> Option<HealthReport> {
+    pub(crate) fn cluster_state(&self, topology: &Topology) -> Option<HealthReport> {
         topology.nodes.iter().find_map(|node| {
             let request = Health { access: topology.access(node), brokers: Vec::new(), within: Duration::ZERO };
             start_client_agent(topology, node, self.hosts.connect_options()).ok()?.call(&request).ok()
@@ -130,7 +130,7 @@ impl FleetArgs {
 ///
 /// # Errors
 /// The topology is missing or invalid, or a client setting is invalid.
-pub fn connect_to_topology(
+pub(crate) fn connect_to_topology(
     ui: &Ui,
     ctx: &Ctx,
     common: &CommonArgs,

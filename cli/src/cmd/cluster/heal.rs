@@ -2,11 +2,11 @@
 
 use super::fleet::connect_to_topology;
 use crate::args::CommonArgs;
-use crate::client::admin::heal::{Move, Status, Wait, heal};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui, section};
 use kq::api::heal_cluster::{DESCRIBE, HealClusterRequest, PAUSE, RESUME};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::heal::{Move, Status, Wait, heal};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -19,7 +19,7 @@ Examples:
   kq cluster heal status
   kq cluster heal pause
   kq cluster heal resume")]
-pub struct Args {
+pub(crate) struct Args {
     /// One of status, pause and resume
     #[arg(value_enum, default_value_t = Action::Status, hide_possible_values = true)]
     action: Action,
@@ -64,7 +64,7 @@ const WAITING: &[Column<Wait>] = &[
     Column::new("hint", "string: the next command", |w| json!(w.hint)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::sections(&[
         section("summary", SUMMARY, &[]),
         section("moves", MOVES, &[]),
@@ -72,7 +72,7 @@ pub fn schema() -> OutputSchema {
     ])
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let (mut kafka, _) = connect_to_topology(ui, ctx, &args.common, args.topology.as_deref())?;
     let action = match args.action {
         Action::Status => DESCRIBE,

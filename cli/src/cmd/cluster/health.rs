@@ -2,18 +2,18 @@
 
 use super::fleet::connect_to_topology;
 use crate::args::CommonArgs;
-use crate::client::admin::problems::METADATA_LOST;
-use crate::client::admin::quorum::ZOOKEEPER_HINT;
-use crate::client::procedures::health::{Health, fetch_health};
 use crate::cmd::Ctx;
-use crate::failure::{Failure, INTERRUPTED, Kind};
 use crate::output::{Column, Format, OutputSchema, Ui, section};
-use crate::shell::quoted;
-use crate::signal::stop_flag_on;
-use crate::stall;
-use crate::target;
-use crate::time::parse_duration;
-use crate::wait::{self, PauseEnd};
+use kq_cli_base::failure::{Failure, INTERRUPTED, Kind};
+use kq_cli_base::shell::quoted;
+use kq_cli_base::signal::stop_flag_on;
+use kq_cli_base::stall;
+use kq_cli_base::time::parse_duration;
+use kq_cli_base::wait::{self, PauseEnd};
+use kq_client::admin::problems::METADATA_LOST;
+use kq_client::admin::quorum::ZOOKEEPER_HINT;
+use kq_client::procedures::health::{Health, fetch_health};
+use kq_fleet::target;
 use serde_json::{Value, json};
 use signal_hook::consts::SIGINT;
 use std::io::{self, IsTerminal};
@@ -32,7 +32,7 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
          (with --exit-when-healthy).\n\nExamples:\n  kq cluster health\n  kq cluster health --exit-when-healthy \
          --timeout 2m\n  kq cluster health --watch\n  kq cluster health --topology prod.toml"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Wait until the cluster is healthy, up to --timeout if given
     #[arg(long)]
     exit_when_healthy: bool,
@@ -89,7 +89,7 @@ const REASONS: &[Column<Reason>] = &[Column::new("reason", "string: why the clus
 const WARNINGS: &[Column<Reason>] =
     &[Column::new("warning", "string: a problem that does not affect service yet", |r| json!(r.0))];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::sections(&[
         section("summary", SUMMARY, &[]),
         section("reasons", REASONS, &[]),
@@ -97,7 +97,7 @@ pub fn schema() -> OutputSchema {
     ])
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.watch && matches!(ui.format(), Format::Json | Format::Yaml) {
         return Err(Failure::usage("--watch does not support JSON or YAML output")
             .hint("use -o tsv, or run the command repeatedly"));
@@ -246,7 +246,7 @@ fn sleep_until_next_check(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::admin::problems::{NO_RESPONSE, Problem};
+    use kq_client::admin::problems::{NO_RESPONSE, Problem};
 
     #[test]
     fn a_problem_is_unhealthy_and_a_warning_is_not() {

@@ -1,12 +1,12 @@
 //! `kq cluster init`.
 
 use crate::args::VerbosityArgs;
-use crate::client::connection::zookeeper::parse_connect;
-use crate::failure::{Failure, TOPOLOGY_ERROR};
-use crate::fleet::topology::{Bind, FILE, Starter, Topology, begin_migration, expand_hosts, host_ranges, import};
 use crate::output::{Format, Settings, Ui};
-use crate::password;
-use kq::config::table::is_sensitive;
+use kq_cli_base::failure::{Failure, TOPOLOGY_ERROR};
+use kq_cli_base::password;
+use kq_client::connection::zookeeper::parse_connect;
+use kq_config::table::is_sensitive;
+use kq_fleet::topology::{Bind, FILE, Starter, Topology, begin_migration, expand_hosts, host_ranges, import};
 use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -54,7 +54,7 @@ Examples:
   kq cluster init --hosts kq1,kq2,kq3 --zookeeper zk1:2181,zk2:2181,zk3:2181/kq
   kq cluster init --hosts kq1,kq2,kq3 --from config/server.properties
   kq cluster init --template 1node --hosts local")]
-pub struct Args {
+pub(crate) struct Args {
     /// Cluster name
     #[arg(long, value_name = "NAME", default_value = "prod")]
     name: String,
@@ -97,14 +97,14 @@ pub struct Args {
 
 /// Output flags. The command writes nothing to stdout.
 #[derive(clap::Args, Debug)]
-pub struct InitOutputArgs {
+pub(crate) struct InitOutputArgs {
     #[command(flatten)]
     verbosity: VerbosityArgs,
 }
 
 impl InitOutputArgs {
     /// Returns the output settings.
-    pub fn settings(&self) -> Settings {
+    pub(crate) fn settings(&self) -> Settings {
         self.verbosity.settings(Format::Table)
     }
 }
@@ -119,11 +119,11 @@ enum Template {
     MultiRack,
 }
 
-const SELF_HEALING: &str = kq::declared!(Broker, "self.healing.enable");
+const SELF_HEALING: &str = kq_config::declared!(Broker, "self.healing.enable");
 /// The racks of the multi-rack template.
 const RACKS: [&str; 3] = ["a", "b", "c"];
 
-pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if args.secure_existing {
         create_secrets(ui, &begin_migration(&args.file)?)?;
         ui.note(format!(

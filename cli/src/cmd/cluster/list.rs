@@ -1,17 +1,17 @@
 //! `kq cluster list`.
 
 use crate::args::OutputArgs;
-use crate::failure::Failure;
-use crate::fleet::topology::Topology;
 use crate::output::{Column, OutputSchema, Ui};
-use crate::target;
+use kq_cli_base::failure::Failure;
+use kq_fleet::target;
+use kq_fleet::topology::Topology;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
 /// List the clusters that this machine knows, without contacting any host
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq cluster list")]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -35,11 +35,11 @@ const COLUMNS: &[Column<Row>] = &[
     }),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui) -> Result<(), Failure> {
     let resolve = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let nearby = target::find(None, None).ok().map(|path| resolve(&path));
     let default = target::default_cluster().map(|(name, _)| name);

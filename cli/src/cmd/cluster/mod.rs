@@ -2,7 +2,7 @@
 
 mod apply;
 mod boot;
-pub mod check;
+pub(crate) mod check;
 mod deploy;
 mod destroy;
 mod fleet;
@@ -30,7 +30,7 @@ use clap::Subcommand;
 
 /// Subcommands of `kq cluster`.
 #[derive(Subcommand, Debug)]
-pub enum Verb {
+pub(crate) enum Verb {
     Init(init::Args),
     #[command(alias = "ls")]
     List(list::Args),
@@ -64,7 +64,7 @@ pub enum Verb {
 
 impl Verb {
     /// Runs the subcommand and returns the exit code.
-    pub fn run(self, ctx: &Ctx) -> u8 {
+    pub(crate) fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::Init(args) => {
                 perform("cluster.init", args.output.settings(), OutputSchema::None, |ui| init::run(ui, &args))

@@ -2,13 +2,13 @@
 
 use super::start::announce_profile;
 use crate::args::OutputArgs;
-use crate::failure::Failure;
-use crate::fleet::host::SshArgs;
-use crate::fleet::revision::Revision;
-use crate::fleet::revision::pull::{Pull, Pulled};
-use crate::fleet::topology::{FILE, HostArgs, Topology};
 use crate::output::{Column, OutputSchema, Ui};
-use crate::time::parse_duration;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::parse_duration;
+use kq_fleet::host::SshArgs;
+use kq_fleet::revision::Revision;
+use kq_fleet::revision::pull::{Pull, Pulled};
+use kq_fleet::topology::{FILE, HostArgs, Topology};
 use serde_json::json;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use std::time::Duration;
          saved in a copy beside it. No host changes.\n\nExit codes: 0 success, 3 the host has no topology or the file \
          is another cluster's, 4 the host is unreachable.\n\nExamples:\n  kq cluster pull kq1\n  kq cluster pull kq1 \
          --dry-run")]
-pub struct Args {
+pub(crate) struct Args {
     /// Any host of the cluster
     #[arg(value_name = "HOST")]
     host: String,
@@ -52,13 +52,13 @@ const COLUMNS: &[Column<(Topology, Revision)>] = &[
     Column::new("file", "string: path of the topology file", |r| json!(r.0.path.display().to_string())),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     args.ssh.resolve()?;
-    let path = &crate::target::find(args.topology.as_deref(), None).unwrap_or_else(|_| FILE.into());
+    let path = &kq_fleet::target::find(args.topology.as_deref(), None).unwrap_or_else(|_| FILE.into());
     let hosts = &HostArgs { connect_timeout: args.connect_timeout, ssh: args.ssh, ..HostArgs::default() };
     let deploy_dir = args.deploy_dir.as_deref();
     let with_secrets = args.with_secrets;

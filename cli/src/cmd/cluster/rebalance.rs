@@ -2,15 +2,15 @@
 
 use super::fleet::connect_to_topology;
 use crate::args::CommonArgs;
-use crate::client::connection::TopicPartition;
-use crate::client::procedures::handover::warn_of_pending;
-use crate::client::procedures::rebalance::{self, BrokerChange, Goal, RebalancePlan, THROTTLE_DEFAULT};
-use crate::client::procedures::{reassignment_file, throttle};
 use crate::cmd::Ctx;
 use crate::cmd::reassigning::follow;
-use crate::failure::Failure;
 use crate::output::{Column, Format, OutputSchema, Ui, section};
-use crate::units::format_size;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::units::format_size;
+use kq_client::connection::TopicPartition;
+use kq_client::procedures::handover::warn_of_pending;
+use kq_client::procedures::rebalance::{self, BrokerChange, Goal, RebalancePlan, THROTTLE_DEFAULT};
+use kq_client::procedures::{reassignment_file, throttle};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -27,7 +27,7 @@ const UNFINISHED_HINT: &str = "reassignments in progress continue and stay throt
          --dry-run\n  kq cluster rebalance --export before.json -y\n  kq cluster rebalance --topology prod.toml \
          --throttle 200000000"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Limit copying to this many bytes per second into and out of each broker; 0 for no limit. It must exceed the rate
     /// at which the moving partitions are written
     #[arg(long, value_name = "BYTES", default_value_t = THROTTLE_DEFAULT)]
@@ -90,7 +90,7 @@ const SUMMARY: &[Column<Summary>] = &[
     Column::new("leader_changes", "integer: partitions that get another leader", |s| json!(s.leader_changes)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::sections(&[
         section("summary", SUMMARY, &[]),
         section("brokers", BROKERS, &[]),
@@ -98,7 +98,7 @@ pub fn schema() -> OutputSchema {
     ])
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let (mut kafka, expected) = connect_to_topology(ui, ctx, &args.common, args.topology.as_deref())?;
     let goal = Goal { drain: Vec::new(), throttle: Some(args.throttle).filter(|rate| *rate > 0) };
     let plan = rebalance::plan(&mut kafka, &goal)?;

@@ -3,10 +3,10 @@
 use super::fleet::{FleetArgs, WaitArgs};
 use crate::args::DeployLossArgs;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::fleet::recover::{self, RecoverOptions};
-use crate::fleet::survey::cluster_id;
 use crate::output::Ui;
+use kq_cli_base::failure::Failure;
+use kq_fleet::recover::{self, RecoverOptions};
+use kq_fleet::survey::cluster_id;
 
 /// Rebuild the metadata quorum from the surviving nodes, after a majority of the voters has lost its data
 #[derive(clap::Args, Debug)]
@@ -18,7 +18,7 @@ use crate::output::Ui;
          is not lost or no host has the metadata, 4 a host refuses the login or became unreachable, 5 kqd failed, 124 a step took longer \
          than --wait.\n\nExamples:\n  kq cluster recover --dry-run\n  kq cluster recover\n  kq cluster recover -x kq3"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// The cluster to keep if the hosts hold several [default: the one that was last started from this machine]
     #[arg(long, value_name = "ID", allow_hyphen_values = true)]
     cluster_id: Option<String>,
@@ -39,7 +39,7 @@ pub struct Args {
     pub fleet: FleetArgs,
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let hosts = &args.fleet.hosts;
     if !hosts.nodes.is_empty() || hosts.role.is_some() {
         return Err(Failure::usage("-N and -R do not apply to this command, which needs every surviving node")

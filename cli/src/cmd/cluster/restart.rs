@@ -4,15 +4,14 @@ use super::fleet::{FleetArgs, WaitArgs};
 use super::stop::{describe_nodes, should_ask};
 use crate::args::{DeployLossArgs, UncheckedArgs};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::fleet::agent::health::HealthReport;
-use crate::fleet::plan::Plan;
-use crate::fleet::rolling::{add_turns, by_host, by_rack};
-use crate::fleet::step::Drain;
-use crate::fleet::step::{ElectLeaders, Healthy, Hooks, Restart, RestartPolicy};
-use crate::fleet::topology::{Node, Role};
 use crate::output::Ui;
-use kq::collections::SharedSort;
+use kq_base::collections::SharedSort;
+use kq_cli_base::failure::Failure;
+use kq_fleet::agent::health::HealthReport;
+use kq_fleet::plan::Plan;
+use kq_fleet::rolling::{add_turns, by_host, by_rack};
+use kq_fleet::step::{Drain, ElectLeaders, Healthy, Hooks, Restart, RestartPolicy};
+use kq_fleet::topology::{Node, Role};
 
 /// Restart kqd on all hosts at once, or without downtime one host (--rolling) or rack (--by-rack) at a time
 #[derive(clap::Args, Debug)]
@@ -27,7 +26,7 @@ use kq::collections::SharedSort;
          interrupted.\n\nExamples:\n  kq cluster restart --rolling\n  kq cluster restart --by-rack\n  \
          kq cluster restart -N kq2"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Restart one host at a time, with a safety check before and after each
     #[arg(long)]
     rolling: bool,
@@ -52,7 +51,7 @@ pub struct Args {
     pub fleet: FleetArgs,
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.topology(ui)?;
     let mut nodes = args.fleet.hosts.nodes(&topology)?;
     let is_rolling = args.rolling || args.by_rack;
@@ -98,7 +97,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 
 /// Sorts nodes for a rolling restart. Nodes that are down go first, because the others may not stop until they are
 /// back. The active controller goes last, so that there is only one controller election.
-pub fn sort_for_rolling_restart(nodes: &mut [&Node], picture: Option<&HealthReport>) {
+pub(crate) fn sort_for_rolling_restart(nodes: &mut [&Node], picture: Option<&HealthReport>) {
     let Some(HealthReport { health, load, .. }) = picture else { return };
     nodes.shared_sort_by_key(|node| {
         // A broker that is down is either fenced or not registered at all.
@@ -110,8 +109,8 @@ pub fn sort_for_rolling_restart(nodes: &mut [&Node], picture: Option<&HealthRepo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::procedures::health::Health;
-    use crate::fleet::topology::Topology;
+    use kq_client::procedures::health::Health;
+    use kq_fleet::topology::Topology;
     use std::path::Path;
 
     #[test]

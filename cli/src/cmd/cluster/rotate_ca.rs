@@ -4,14 +4,14 @@ use super::fleet::{FleetArgs, WaitArgs};
 use super::rotate_certs::require_security;
 use crate::args::UncheckedArgs;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::fleet::plan::start_agent_read_only;
-use crate::fleet::rotate_ca::{RotationStep, plan};
-use crate::fleet::secrets::AUTHORITY_FILE;
-use crate::fleet::survey::{Survey, is_seen_running};
-use crate::fleet::topology::{Node, Topology};
 use crate::output::Ui;
-use crate::safety::Safety;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::safety::Safety;
+use kq_fleet::plan::start_agent_read_only;
+use kq_fleet::rotate_ca::{RotationStep, plan};
+use kq_fleet::secrets::AUTHORITY_FILE;
+use kq_fleet::survey::{Survey, is_seen_running};
+use kq_fleet::topology::{Node, Topology};
 
 /// Replace the cluster's CA in three steps, without downtime
 #[derive(clap::Args, Debug)]
@@ -22,7 +22,7 @@ use crate::safety::Safety;
          host is unreachable, 124 a node does not reload within --wait.\n\nExamples:\n  kq cluster rotate-ca trust\n  \
          kq cluster rotate-ca reissue\n  kq cluster rotate-ca drop"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// The step to run
     #[arg(value_enum)]
     step: RotationStep,
@@ -37,7 +37,7 @@ pub struct Args {
     pub fleet: FleetArgs,
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.topology(ui)?;
     let nodes = args.fleet.hosts.nodes(&topology)?;
     let security = require_security(&topology)?;

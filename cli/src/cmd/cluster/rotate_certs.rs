@@ -2,11 +2,11 @@
 
 use super::fleet::{FleetArgs, WaitArgs};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::fleet::plan::Plan;
-use crate::fleet::step::{CheckSecurity, IssueCertificate, ServeCertificate};
-use crate::fleet::topology::{Security, Topology};
 use crate::output::Ui;
+use kq_cli_base::failure::Failure;
+use kq_fleet::plan::Plan;
+use kq_fleet::step::{CheckSecurity, IssueCertificate, ServeCertificate};
+use kq_fleet::topology::{Security, Topology};
 
 /// Give the hosts new keys and certificates, without a restart
 #[derive(clap::Args, Debug)]
@@ -16,14 +16,14 @@ use crate::output::Ui;
          codes: 0 success, 3 the CA is missing or is not the cluster's, 4 a host is unreachable, 124 a node does not \
          serve its certificate within --wait.\n\nExamples:\n  kq cluster rotate-certs\n  kq cluster rotate-certs -N kq2"
 )]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     wait: WaitArgs,
     #[command(flatten)]
     pub fleet: FleetArgs,
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.topology(ui)?;
     let nodes = args.fleet.hosts.nodes(&topology)?;
     let security = require_security(&topology)?;
@@ -34,7 +34,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     args.fleet.execute(ui, ctx, &plan)
 }
 
-pub fn require_security(topology: &Topology) -> Result<&Security, Failure> {
+pub(crate) fn require_security(topology: &Topology) -> Result<&Security, Failure> {
     topology.security.as_ref().ok_or_else(|| {
         Failure::usage(format!("{} has no [security] section", topology.path.display()))
             .hint("kqd reloads stores of your own when you replace their files")

@@ -2,12 +2,12 @@
 
 use super::fleet::{FleetArgs, WaitArgs};
 use crate::args::{DeployLossArgs, UncheckedArgs};
-use crate::client::procedures::rebalance::THROTTLE_DEFAULT;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::fleet::scale::{self, Leaving, NewHosts, Replacement, ScaleOptions};
-use crate::fleet::topology::{HostArgs, Role};
 use crate::output::Ui;
+use kq_cli_base::failure::Failure;
+use kq_client::procedures::rebalance::THROTTLE_DEFAULT;
+use kq_fleet::scale::{self, Leaving, NewHosts, Replacement, ScaleOptions};
+use kq_fleet::topology::{HostArgs, Role};
 use std::collections::BTreeSet;
 
 /// Add hosts to the running cluster and move replicas onto them. No other broker restarts
@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
          voters and rebalances. For other node settings, add the node to cluster.toml first. `kq resume` continues \
          after an interruption.\n\nExamples:\n  kq cluster scale-out kq4\n  kq cluster scale-out 'kq[4-6]' --rack \
          a,b,c --roles broker")]
-pub struct OutArgs {
+pub(crate) struct OutArgs {
     /// The new hosts: `kq4`, `kq4,kq5`, `kq[4-6]`
     #[arg(value_name = "HOST", required = true)]
     hosts: Vec<String>,
@@ -48,7 +48,7 @@ pub struct OutArgs {
          interruption.\n\nExamples:\n  kq cluster scale-in kq4 --dry-run\n  kq cluster scale-in kq4 -y\n  kq cluster \
          scale-in id=2 --dead"
 )]
-pub struct InArgs {
+pub(crate) struct InArgs {
     /// The hosts or node ids to remove: `kq4`, `kq[4-6]`, `id=4`
     #[arg(value_name = "HOST", required = true)]
     hosts: Vec<String>,
@@ -73,7 +73,7 @@ pub struct InArgs {
          interruption.\n\nExamples:\n  kq cluster replace kq2 kq4\n  kq cluster replace id=2 kq4 --address 10.0.0.4 \
          --dry-run"
 )]
-pub struct ReplaceArgs {
+pub(crate) struct ReplaceArgs {
     /// The dead host or its node id: `kq2`, `id=2`
     #[arg(value_name = "OLD")]
     old: String,
@@ -96,7 +96,7 @@ pub struct ReplaceArgs {
 
 /// Flags of `scale-out` and `scale-in`.
 #[derive(clap::Args, Debug)]
-pub struct ScaleArgs {
+pub(crate) struct ScaleArgs {
     /// Limit the moves to this many bytes per second for each broker; 0 for no limit
     #[arg(long, value_name = "BYTES", default_value_t = THROTTLE_DEFAULT)]
     throttle: u64,
@@ -140,7 +140,7 @@ fn racks_of_hosts(given: &[String], hosts: usize) -> Result<Vec<String>, Failure
     Ok(given.iter().cycle().take(hosts).cloned().collect())
 }
 
-pub fn scale_out(ui: &mut Ui, ctx: &Ctx, args: &OutArgs) -> Result<(), Failure> {
+pub(crate) fn scale_out(ui: &mut Ui, ctx: &Ctx, args: &OutArgs) -> Result<(), Failure> {
     let options = args.scale.options(ctx)?;
     let fleet = &args.scale.fleet;
     let hosts: Vec<String> = selection(&args.hosts).choose(None)?.into_iter().map(|target| target.host).collect();
@@ -158,7 +158,7 @@ pub fn scale_out(ui: &mut Ui, ctx: &Ctx, args: &OutArgs) -> Result<(), Failure> 
     fleet.deploy(ui, ctx, &plan, args.scale.loss)
 }
 
-pub fn scale_in(ui: &mut Ui, ctx: &Ctx, args: &InArgs) -> Result<(), Failure> {
+pub(crate) fn scale_in(ui: &mut Ui, ctx: &Ctx, args: &InArgs) -> Result<(), Failure> {
     let options = args.scale.options(ctx)?;
     let fleet = &args.scale.fleet;
     let topology = fleet.topology(ui)?;
@@ -182,7 +182,7 @@ pub fn scale_in(ui: &mut Ui, ctx: &Ctx, args: &InArgs) -> Result<(), Failure> {
     fleet.deploy(ui, ctx, &plan, args.scale.loss)
 }
 
-pub fn replace(ui: &mut Ui, ctx: &Ctx, args: &ReplaceArgs) -> Result<(), Failure> {
+pub(crate) fn replace(ui: &mut Ui, ctx: &Ctx, args: &ReplaceArgs) -> Result<(), Failure> {
     let options = unthrottled(&args.fleet, args.wait, ctx)?;
     let fleet = &args.fleet;
     let topology = fleet.topology(ui)?;

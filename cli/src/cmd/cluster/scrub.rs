@@ -1,13 +1,13 @@
 //! `kq cluster scrub`.
 
 use crate::args::CommonArgs;
-use crate::client::connection::Kafka;
-use crate::client::procedures::scrub::{Finding, Scrub};
 use crate::cmd::Ctx;
-use crate::failure::{Failure, Kind};
 use crate::output::{Column, OutputSchema, Ui, section};
-use crate::wait::Wait;
 use kq::api::scrub_logs::RangeState;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::wait::Wait;
+use kq_client::connection::Kafka;
+use kq_client::procedures::scrub::{Finding, Scrub};
 use serde_json::json;
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
          remains, 10 damage remains, 1 a broker was not checked, 124 not finished within --timeout.\n\nExamples:\n  \
          kq cluster scrub\n  kq cluster scrub --broker 2\n  kq cluster scrub --topic orders --give-up"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Check only this topic
     #[arg(long, value_name = "TOPIC")]
     topic: Option<String>,
@@ -63,11 +63,11 @@ const RANGES: &[Column<Finding>] = &[
     Column::new("detail", "string: what the state means", |f| json!(f.state.describe().1)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::sections(&[section("summary", SUMMARY, &[]), section("ranges", RANGES, &[])])
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let timeout = args.common.timeout.get();
     let mut kafka = ctx.kafka(ui, &args.common.connect, timeout)?;
     let mut scrub = Scrub::plan(&mut kafka, args.topic.as_deref(), args.broker)?;

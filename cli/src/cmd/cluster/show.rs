@@ -1,11 +1,11 @@
 //! `kq cluster show` and `validate`: read the topology without contacting any host.
 
 use crate::args::OutputArgs;
-use crate::failure::Failure;
-use crate::fleet::topology::shared::is_secret;
-use crate::fleet::topology::{HostArgs, Node, Topology};
 use crate::output::{Column, OutputSchema, Ui, printable};
-use crate::target;
+use kq_cli_base::failure::Failure;
+use kq_fleet::target;
+use kq_fleet::topology::shared::is_secret;
+use kq_fleet::topology::{HostArgs, Node, Topology};
 use serde_json::json;
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use std::path::PathBuf;
 /// Show the nodes in cluster.toml, or the configuration generated for one node
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  kq cluster show\n  kq cluster show --rendered kq2")]
-pub struct Args {
+pub(crate) struct Args {
     /// Print this node's server.properties (a host name, or id=2). Secrets are hidden on a terminal
     #[arg(long, value_name = "NODE")]
     rendered: Option<String>,
@@ -26,7 +26,7 @@ pub struct Args {
 /// Validate cluster.toml and report errors with their line numbers
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Exit codes: 0 valid, 2 invalid.\n\nExample:\n  kq cluster validate --topology prod.toml")]
-pub struct ValidateArgs {
+pub(crate) struct ValidateArgs {
     #[command(flatten)]
     source: SourceArgs,
     #[command(flatten)]
@@ -65,11 +65,11 @@ const COLUMNS: &[Column<Node>] = &[
     Column::new("data_dirs", "list of strings: log.dirs", |n| json!(n.data_dirs)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let topology = args.source.load(ui)?;
     let Some(wanted) = &args.rendered else { return ui.rows(COLUMNS, &topology.nodes) };
     let hosts = HostArgs { nodes: vec![wanted.clone()], ..HostArgs::default() };
@@ -92,7 +92,7 @@ fn hide_secrets(properties: &str) -> String {
     lines.collect()
 }
 
-pub fn validate(ui: &mut Ui, args: &ValidateArgs) -> Result<(), Failure> {
+pub(crate) fn validate(ui: &mut Ui, args: &ValidateArgs) -> Result<(), Failure> {
     let topology = args.source.load(ui)?;
     topology.warnings.iter().for_each(|warning| ui.warn(warning));
     if !ui.is_for_people() {

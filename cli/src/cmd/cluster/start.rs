@@ -2,15 +2,15 @@
 
 use super::fleet::{FleetArgs, WaitArgs};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::fleet::host::{each, is_down};
-use crate::fleet::known_cluster::KnownCluster;
-use crate::fleet::plan::Plan;
-use crate::fleet::step::{AcceptLostLogs, Check, CreateAdmin, ElectLeaders, Healthy, Start};
-use crate::fleet::topology::{HostArgs, Node, Role, Topology, host_list};
 use crate::output::Ui;
-use kq::config::Entry;
-use kq::config::setting::parse_bool;
+use kq_cli_base::failure::Failure;
+use kq_config::Entry;
+use kq_config::setting::parse_bool;
+use kq_fleet::host::{each, is_down};
+use kq_fleet::known_cluster::KnownCluster;
+use kq_fleet::plan::Plan;
+use kq_fleet::step::{AcceptLostLogs, Check, CreateAdmin, ElectLeaders, Healthy, Start};
+use kq_fleet::topology::{HostArgs, Node, Role, Topology, host_list};
 
 /// Start kqd on the hosts and wait until the cluster is healthy
 #[derive(clap::Args, Debug)]
@@ -25,7 +25,7 @@ use kq::config::setting::parse_bool;
          cluster start\n  kq cluster start prod\n  kq cluster start -N kq2\n  kq cluster start -N kq2 \
          --accept-lost-logs"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Serve partitions whose only replica is lost or incomplete, with the records that remain
     #[arg(long)]
     accept_lost_logs: bool,
@@ -40,7 +40,7 @@ pub struct Args {
 
 /// Flags of the subcommands that start the cluster.
 #[derive(clap::Args, Clone, Copy, Debug)]
-pub struct StartArgs {
+pub(crate) struct StartArgs {
     /// Start even if the test of the network between the hosts fails
     #[arg(long)]
     skip_peer_check: bool,
@@ -48,7 +48,7 @@ pub struct StartArgs {
     wait: WaitArgs,
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.topology(ui)?;
     let mut nodes = args.fleet.hosts.nodes(&topology)?;
     let may_leave_out = !(args.accept_lost_logs || has_named_nodes(&args.fleet.hosts));
@@ -125,7 +125,7 @@ fn accept_lost_logs(ui: &mut Ui, ctx: &Ctx, args: &Args, plan: Plan, nodes: &[&N
 
 /// Adds the start steps. The plan waits for cluster health and balances the leaders only if it starts every node, and creates the admin only if
 /// it starts all that are not `down`.
-pub fn steps(plan: Plan, topology: &Topology, nodes: &[&Node], down: &[&Node], args: StartArgs) -> Plan {
+pub(crate) fn steps(plan: Plan, topology: &Topology, nodes: &[&Node], down: &[&Node], args: StartArgs) -> Plan {
     let id = nodes[0].id;
     let within = args.wait.within;
     let plan = if args.skip_peer_check { plan } else { plan.checking_peers() }.all(Start { within });
@@ -140,18 +140,19 @@ pub fn steps(plan: Plan, topology: &Topology, nodes: &[&Node], down: &[&Node], a
 /// The brokers that start first lead every partition. Any node may be the controller, whose setting decides.
 fn balances_leaders(topology: &Topology) -> bool {
     let is_off = |entry: &Entry| {
-        entry.key == kq::declared!(Broker, "auto.leader.rebalance.enable") && parse_bool(&entry.value) == Some(false)
+        entry.key == kq_config::declared!(Broker, "auto.leader.rebalance.enable")
+            && parse_bool(&entry.value) == Some(false)
     };
     topology.nodes.len() > 1 && !topology.nodes.iter().any(|node| topology.entries(node).iter().any(is_off))
 }
 
 /// Whether this machine has never started the cluster.
-pub fn is_first_start(topology: &Topology) -> bool {
+pub(crate) fn is_first_start(topology: &Topology) -> bool {
     KnownCluster::load(topology).profile.is_none()
 }
 
 /// Prints the suggested next steps.
-pub fn print_next_steps(ui: &Ui, fleet: &FleetArgs, topology: &Topology, is_first: bool) {
+pub(crate) fn print_next_steps(ui: &Ui, fleet: &FleetArgs, topology: &Topology, is_first: bool) {
     fleet.report_observers(ui, topology);
     let profile = announce_profile(ui, topology);
     if is_first {
@@ -162,7 +163,7 @@ pub fn print_next_steps(ui: &Ui, fleet: &FleetArgs, topology: &Topology, is_firs
 }
 
 /// Returns the name of the cluster's profile, with a warning if it is not the cluster's name.
-pub fn announce_profile(ui: &Ui, topology: &Topology) -> String {
+pub(crate) fn announce_profile(ui: &Ui, topology: &Topology) -> String {
     let name = &topology.name;
     let profile = topology.profile_name();
     if profile != *name {

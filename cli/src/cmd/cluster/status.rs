@@ -2,16 +2,16 @@
 
 use super::health::node_id;
 use crate::args::OutputArgs;
-use crate::client::admin::quorum::ZOOKEEPER_HINT;
-use crate::failure::{Failure, Kind};
-use crate::fleet::agent::health::{Health, HealthReport};
-use crate::fleet::agent::service::{InspectCertificate, InspectData, ServiceStatus, State, StoredData};
-use crate::fleet::host::each;
-use crate::fleet::plan::start_agent_read_only;
-use crate::fleet::revision::{Deployed, Edits, RevisionArgs};
-use crate::fleet::survey::{HostData, RECOVER_HINT, Responses, Survey, cluster_id};
-use crate::fleet::topology::{HostArgs, Node, Topology};
 use crate::output::{Column, OutputSchema, Ui, section};
+use kq_cli_base::failure::{Failure, Kind};
+use kq_client::admin::quorum::ZOOKEEPER_HINT;
+use kq_fleet::agent::health::{Health, HealthReport};
+use kq_fleet::agent::service::{InspectCertificate, InspectData, ServiceStatus, State, StoredData};
+use kq_fleet::host::each;
+use kq_fleet::plan::start_agent_read_only;
+use kq_fleet::revision::{Deployed, Edits, RevisionArgs};
+use kq_fleet::survey::{HostData, RECOVER_HINT, Responses, Survey, cluster_id};
+use kq_fleet::topology::{HostArgs, Node, Topology};
 use serde_json::json;
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use std::time::Duration;
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Exit codes: 0 healthy, 10 a node is down or the cluster is unhealthy, 3 the topology file \
          is outdated, 4 a host is unreachable.\n\nExample:\n  kq cluster status -o json")]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     hosts: HostArgs,
     #[command(flatten)]
@@ -144,12 +144,12 @@ const NODES: &[Column<Row>] = &[
     }),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::sections(&[section("cluster", CLUSTER, &[]), section("nodes", NODES, &[])])
 }
 
-pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
-    let topology = crate::target::topology(ui, &args.hosts)?;
+pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
+    let topology = kq_fleet::target::topology(ui, &args.hosts)?;
     let nodes = args.hosts.nodes(&topology)?;
     let answers = each(&nodes, args.hosts.concurrency(), |node| query_node(args, &topology, node));
     let deployed =
@@ -226,8 +226,7 @@ fn query_node(args: &Args, topology: &Topology, node: &Node) -> Result<NodeRepor
     } else {
         None
     };
-    let brokers =
-        topology.nodes.iter().filter(|node| node.is(crate::fleet::topology::Role::Broker)).map(|node| node.id);
+    let brokers = topology.nodes.iter().filter(|node| node.is(kq_fleet::topology::Role::Broker)).map(|node| node.id);
     let question = Health { access: topology.access(node), brokers: brokers.collect(), within: Duration::ZERO };
     let health = if service.running.is_some() { agent.call(&question).ok() } else { None };
     Ok(NodeReport { service, health, certificate_problem, stored, deployed })
@@ -281,7 +280,7 @@ fn node_hint(rows: &[Row], is_partial: bool) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fleet::agent::service::Running;
+    use kq_fleet::agent::service::Running;
     use std::path::Path;
 
     #[test]

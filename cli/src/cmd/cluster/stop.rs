@@ -2,19 +2,18 @@
 
 use super::fleet::{FleetArgs, WaitArgs};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::fleet::plan::Plan;
-use crate::fleet::step::Drain;
-use crate::fleet::step::Stop;
-use crate::fleet::topology::{Node, Topology};
 use crate::output::Ui;
+use kq_cli_base::failure::Failure;
+use kq_fleet::plan::Plan;
+use kq_fleet::step::{Drain, Stop};
+use kq_fleet::topology::{Node, Topology};
 
 /// Shut down kqd cleanly on the hosts and wait until it exits
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Asks for confirmation on a terminal, but not in a script.\n\nExit codes: 0 stopped, 2 not \
          confirmed, 4 a host is unreachable, 124 kqd is still running after --wait.\n\nExamples:\n  kq cluster \
          stop\n  kq cluster stop -N kq2 --wait 30s --force")]
-pub struct Args {
+pub(crate) struct Args {
     /// Kill processes that are still running after --wait, and give up data that the unit of an earlier release keeps in a
     /// private /tmp
     #[arg(long)]
@@ -28,7 +27,7 @@ pub struct Args {
     pub fleet: FleetArgs,
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.topology(ui)?;
     let nodes = args.fleet.hosts.nodes(&topology)?;
     if !args.yes && should_ask(ui, ctx, &args.fleet) {

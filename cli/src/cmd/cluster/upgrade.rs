@@ -3,19 +3,19 @@
 use super::fleet::{FleetArgs, WaitArgs};
 use crate::args::{DeployLossArgs, UncheckedArgs};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::fleet::plan::Plan;
-use crate::fleet::release::{Release, Version};
-use crate::fleet::release_change::{check_release, check_rolling};
-use crate::fleet::rolling::Turn;
-use crate::fleet::step::{Hooks, PushRelease, VerifyRelease};
-use crate::fleet::topology::{Node, Topology};
-use crate::fleet::upgrade::{
+use crate::output::Ui;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::safety::Safety;
+use kq_fleet::plan::Plan;
+use kq_fleet::release::{Release, Version};
+use kq_fleet::release_change::{check_release, check_rolling};
+use kq_fleet::rolling::Turn;
+use kq_fleet::step::{Hooks, PushRelease, VerifyRelease};
+use kq_fleet::topology::{Node, Topology};
+use kq_fleet::upgrade::{
     HostState, RestartOptions, add_restarts, describe_turns, fetch_hosts, host_turns, order, other_releases,
     previous_release, rack_turns,
 };
-use crate::output::Ui;
-use crate::safety::Safety;
 
 /// Upgrade the cluster to another release, one host at a time and without downtime
 #[derive(clap::Args, Debug)]
@@ -38,7 +38,7 @@ Examples:
   kq cluster upgrade 0.9.0
   kq cluster upgrade 0.9.0 --canary 3 --dry-run"
 )]
-pub struct UpgradeArgs {
+pub(crate) struct UpgradeArgs {
     /// Release to upgrade to
     #[arg(value_name = "VERSION")]
     version: Version,
@@ -50,7 +50,7 @@ pub struct UpgradeArgs {
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Works like `kq cluster upgrade`, but copies nothing. It can also undo an unfinished \
          upgrade.\n\nExamples:\n  kq cluster rollback\n  kq cluster rollback 0.8.0")]
-pub struct RollbackArgs {
+pub(crate) struct RollbackArgs {
     /// Release to roll back to [default: the newest release on all hosts that is older than the running one]
     #[arg(value_name = "VERSION")]
     version: Option<Version>,
@@ -60,7 +60,7 @@ pub struct RollbackArgs {
 
 /// Flags shared by upgrade and rollback.
 #[derive(clap::Args, Debug)]
-pub struct RollArgs {
+pub(crate) struct RollArgs {
     /// Restart this node first
     #[arg(long, value_name = "ID")]
     canary: Option<i32>,
@@ -88,7 +88,7 @@ pub struct RollArgs {
     pub fleet: FleetArgs,
 }
 
-pub fn upgrade(ui: &mut Ui, ctx: &Ctx, args: &UpgradeArgs) -> Result<(), Failure> {
+pub(crate) fn upgrade(ui: &mut Ui, ctx: &Ctx, args: &UpgradeArgs) -> Result<(), Failure> {
     let roll = &args.roll;
     let version = &args.version;
     let release = Release::find(Some(version.as_str()))?;
@@ -102,7 +102,7 @@ pub fn upgrade(ui: &mut Ui, ctx: &Ctx, args: &UpgradeArgs) -> Result<(), Failure
     roll.execute(ui, ctx, &topology, &plan, version)
 }
 
-pub fn rollback(ui: &mut Ui, ctx: &Ctx, args: &RollbackArgs) -> Result<(), Failure> {
+pub(crate) fn rollback(ui: &mut Ui, ctx: &Ctx, args: &RollbackArgs) -> Result<(), Failure> {
     let roll = &args.roll;
     let topology = roll.fleet.topology(ui)?;
     let mut seen = fetch_hosts(ui, &roll.fleet.hosts, &topology)?;

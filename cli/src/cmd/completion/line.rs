@@ -2,7 +2,7 @@
 
 /// A command line up to the cursor, without its quotes and escapes.
 #[derive(Debug, Default)]
-pub struct Line {
+pub(crate) struct Line {
     /// The words before the one at the cursor.
     pub words: Vec<String>,
     /// The word at the cursor.
@@ -11,7 +11,7 @@ pub struct Line {
 }
 
 impl Line {
-    pub fn split(text: &str) -> Line {
+    pub(crate) fn split(text: &str) -> Line {
         let mut line = Line::default();
         let mut is_in_word = false;
         let mut characters = text.chars();
@@ -38,7 +38,7 @@ impl Line {
 
     /// The text that extends the current word to `word` in bash, which inserts completions unquoted. `None` if the open
     /// quote cannot hold it.
-    pub fn bash_suffix(&self, word: &str) -> Option<String> {
+    pub(crate) fn bash_suffix(&self, word: &str) -> Option<String> {
         let suffix = word.strip_prefix(self.current.as_str())?;
         let special = match self.open_quote {
             Some('\'') => "'",

@@ -1,12 +1,12 @@
 //! `kq completion` and the other output generated from the command tree: man pages and JSON help.
 
 mod line;
-pub mod names;
+pub(crate) mod names;
 
-use crate::failure::Failure;
 use crate::output::Ui;
 use clap::Command;
 use clap_complete::Shell;
+use kq_cli_base::failure::Failure;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 #[command(
     after_help = "Examples:\n  source <(kq completion bash)\n  kq completion zsh > ~/.zfunc/_kq\n  kq completion fish > ~/.config/fish/completions/kq.fish"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// bash, zsh, fish, powershell, elvish
     #[arg(value_enum)]
     shell: Shell,
@@ -23,13 +23,13 @@ pub struct Args {
 
 /// Write completion scripts and man pages to a directory
 #[derive(clap::Args, Debug)]
-pub struct GenerateArgs {
+pub(crate) struct GenerateArgs {
     /// Output directory
     dir: PathBuf,
 }
 
 /// Converts a command to JSON: name, about, flags and subcommands. Hidden items are omitted.
-pub fn to_json(command: &Command) -> Value {
+pub(crate) fn to_json(command: &Command) -> Value {
     let flags: Vec<Value> = command.get_arguments().filter(|arg| !arg.is_hide_set()).map(flag).collect();
     let commands: Vec<Value> =
         command.get_subcommands().filter(|command| !command.is_hide_set()).map(to_json).collect();
@@ -55,7 +55,7 @@ fn flag(arg: &clap::Arg) -> Value {
 }
 
 /// Prints the JSON help of the subcommand that `words` names.
-pub fn help_json(ui: &mut Ui, mut command: Command, words: &[String]) -> Result<(), Failure> {
+pub(crate) fn help_json(ui: &mut Ui, mut command: Command, words: &[String]) -> Result<(), Failure> {
     command.build();
     let mut at = &command;
     for word in words {
@@ -66,7 +66,7 @@ pub fn help_json(ui: &mut Ui, mut command: Command, words: &[String]) -> Result<
     ui.text(&format!("{:#}\n", to_json(at)))
 }
 
-pub fn run(ui: &mut Ui, command: Command, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, command: Command, args: &Args) -> Result<(), Failure> {
     ui.text(&script(args.shell, command, "kq"))
 }
 
@@ -109,7 +109,7 @@ fn escape_colons(command: Command) -> Command {
 }
 
 /// Returns the relative path and content of every generated file, for kq's command tree and for kqd.
-pub fn files(tree: &Command) -> std::io::Result<Vec<(PathBuf, Vec<u8>)>> {
+pub(crate) fn files(tree: &Command) -> std::io::Result<Vec<(PathBuf, Vec<u8>)>> {
     let mut files = Vec::new();
     for (program, mut command) in [("kq", tree.clone()), ("kqd", kqd::command())] {
         for (shell, name) in [
@@ -137,7 +137,7 @@ fn pages(command: &Command, name: &str, files: &mut Vec<(PathBuf, Vec<u8>)>) -> 
     Ok(())
 }
 
-pub fn generate(command: &Command, args: &GenerateArgs) -> Result<(), Failure> {
+pub(crate) fn generate(command: &Command, args: &GenerateArgs) -> Result<(), Failure> {
     let failed = |path: &Path| {
         let what = format!("cannot write {}", path.display());
         move |error: std::io::Error| Failure::new("GENERATE", what).because(error)

@@ -5,14 +5,14 @@
 
 use super::line::Line;
 use crate::args::ConnectArgs;
-use crate::client::admin::groups::list_groups;
-use crate::client::connection::profile::Profiles;
-use crate::client::connection::{Kafka, Settings};
 use crate::cmd::uniform;
-use crate::failure::Failure;
-use crate::report::is_unprintable;
 use clap::{ArgMatches, Command};
-use kq::collections::CollectSet;
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::is_unprintable;
+use kq_client::admin::groups::list_groups;
+use kq_client::connection::profile::Profiles;
+use kq_client::connection::{Kafka, Settings};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::Write;
@@ -21,7 +21,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 /// The first argument that selects this mode.
-pub const FLAG: &str = "--complete";
+pub(crate) const FLAG: &str = "--complete";
 /// The longest that the shell waits for names.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// Stands for the word at the cursor, so that the parser shows which argument receives it.
@@ -35,7 +35,7 @@ enum Kind {
 }
 
 /// Prints the completions. `arguments` are those after [`FLAG`].
-pub fn run(tree: Command, arguments: &[OsString]) -> ExitCode {
+pub(crate) fn run(tree: Command, arguments: &[OsString]) -> ExitCode {
     let mut arguments = arguments.iter().map(|argument| argument.to_str().unwrap_or_default());
     let text = arguments.next().unwrap_or_default();
     let kept_by_bash = arguments.next().map(|word| Line::split(text.strip_suffix(word).unwrap_or(text)));

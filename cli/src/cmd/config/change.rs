@@ -2,16 +2,16 @@
 
 use super::EntityArgs;
 use crate::args::{self, CommonArgs, DataLossArgs};
-use crate::client::admin::configs::{
+use crate::cmd::Ctx;
+use crate::output::{Column, OutputSchema, Ui};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::Consent;
+use kq_client::admin::configs::{
     Change, Documented, Entity, Setting, ValidateOnly, alter_configs, check_names, describe_configs,
     ineffective_settings,
 };
-use crate::client::admin::share::wait_settings::{check_wait_settings, loss_of_waits};
-use crate::client::procedures::retention::loss_of_change;
-use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::loss::Consent;
-use crate::output::{Column, OutputSchema, Ui};
+use kq_client::admin::share::wait_settings::{check_wait_settings, loss_of_waits};
+use kq_client::procedures::retention::loss_of_change;
 use serde_json::json;
 
 /// Change settings without a restart. Asks first if that deletes existing records
@@ -19,7 +19,7 @@ use serde_json::json;
 #[command(
     after_help = "Examples:\n  kq config set topic orders retention.ms=7d retention.bytes=1GiB\n  kq config set broker 1 num.io.threads=16\n  kq config set cluster log.retention.ms=3600000 --dry-run"
 )]
-pub struct SetArgs {
+pub(crate) struct SetArgs {
     #[command(flatten)]
     entity: EntityArgs,
     /// Validate the change on the broker without applying it
@@ -34,7 +34,7 @@ pub struct SetArgs {
 /// Reset settings to their defaults
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq config unset topic orders retention.ms")]
-pub struct UnsetArgs {
+pub(crate) struct UnsetArgs {
     #[command(flatten)]
     entity: EntityArgs,
     /// Validate the change on the broker without applying it
@@ -60,11 +60,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("result", "string: set, unset, or valid (--dry-run)", |r| json!(r.result)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn set(ui: &mut Ui, ctx: &Ctx, args: &SetArgs) -> Result<(), Failure> {
+pub(crate) fn set(ui: &mut Ui, ctx: &Ctx, args: &SetArgs) -> Result<(), Failure> {
     let (entity, words) = args.entity.entity()?;
     let pair = |text: &String| {
         let (name, value) = args::setting("setting", text)?;
@@ -74,7 +74,7 @@ pub fn set(ui: &mut Ui, ctx: &Ctx, args: &SetArgs) -> Result<(), Failure> {
     change(ui, ctx, &args.common, &entity, &changes, &args.loss.consent(args.dry_run))
 }
 
-pub fn unset(ui: &mut Ui, ctx: &Ctx, args: &UnsetArgs) -> Result<(), Failure> {
+pub(crate) fn unset(ui: &mut Ui, ctx: &Ctx, args: &UnsetArgs) -> Result<(), Failure> {
     let (entity, words) = args.entity.entity()?;
     let changes: Vec<_> = words.iter().map(|name| (Change::Unset, name.clone(), None)).collect();
     change(ui, ctx, &args.common, &entity, &changes, &args.loss.consent(args.dry_run))

@@ -2,11 +2,11 @@
 
 use super::{EntityArgs, Kind, parse_entity};
 use crate::args::CommonArgs;
-use crate::client::admin::configs::{Documented, Source, describe_configs};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
-use kq::collections::{CollectMap, CollectSet};
+use kq_base::collections::{CollectMap, CollectSet};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::{Documented, Source, describe_configs};
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
     after_help = "Examples:\n  kq config diff topic orders payments\n  kq config diff broker 1 2\n  kq config diff \
          topic orders        # against the defaults"
 )]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     entity: EntityArgs,
     #[command(flatten)]
@@ -35,11 +35,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("right", "string or null: value of the second entity, or the default", |r| json!(r.right)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let (kind, names) = args.entity.kind()?;
     if names.is_empty() != (kind == Kind::Cluster) || names.len() > 2 {
         return Err(Failure::usage("expected one name (compared with the defaults) or two"));

@@ -2,10 +2,10 @@
 
 use super::EntityArgs;
 use crate::args::CommonArgs;
-use crate::client::admin::configs::{Documented, Setting, Source, describe_configs};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, Format, OutputSchema, Ui};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::{Documented, Setting, Source, describe_configs};
 use serde_json::json;
 
 /// Show current settings: the named ones, or those that override a default
@@ -13,7 +13,7 @@ use serde_json::json;
 #[command(
     after_help = "Examples:\n  kq config get topic orders\n  kq config get topic orders retention.ms cleanup.policy\n  kq config get broker 1 --all -o wide\n  kq config get cluster"
 )]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     entity: EntityArgs,
     /// Also show settings that are at their defaults
@@ -36,11 +36,11 @@ const COLUMNS: &[Column<Setting>] = &[
     Column::wide("about", "string or null: description of the setting", |s| json!(s.about)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let (entity, keys) = args.entity.entity()?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let documented = if ui.format() == Format::Table { Documented::No } else { Documented::Yes };

@@ -5,13 +5,13 @@ mod diff;
 mod get;
 
 use super::{Ctx, perform};
-use crate::client::admin::configs::Entity;
-use crate::failure::Failure;
 use clap::{Subcommand, ValueEnum};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::Entity;
 
 /// Subcommands of `kq config`.
 #[derive(Subcommand, Debug)]
-pub enum Verb {
+pub(crate) enum Verb {
     Get(get::Args),
     Set(change::SetArgs),
     Unset(change::UnsetArgs),
@@ -20,7 +20,7 @@ pub enum Verb {
 
 impl Verb {
     /// Runs the subcommand and returns the exit code.
-    pub fn run(self, ctx: &Ctx) -> u8 {
+    pub(crate) fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::Get(args) => {
                 perform("config.get", args.common.settings(), get::schema(), |ui| get::run(ui, ctx, &args))
@@ -40,7 +40,7 @@ impl Verb {
 
 /// Type of a config entity.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// A topic
     Topic,
     /// One broker
@@ -53,7 +53,7 @@ pub enum Kind {
 
 /// Arguments that select a config entity.
 #[derive(clap::Args, Clone, Debug)]
-pub struct EntityArgs {
+pub(crate) struct EntityArgs {
     /// Entity type: topic, broker, cluster or group. Can also be given as the first argument
     #[arg(long, value_name = "KIND", value_enum, hide_possible_values = true)]
     entity: Option<Kind>,

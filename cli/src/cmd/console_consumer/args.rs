@@ -1,21 +1,21 @@
 //! Flags of `kq console-consumer`: Kafka's current and deprecated long flags, plus short options.
 
 use crate::args::{ConnectArgs, RegistryArgs, VerbosityArgs};
-use crate::client::admin::share::wait_settings::WaitOptions;
-use crate::client::connection::Settings;
-use crate::client::records::console::{Properties, Template};
-use crate::client::records::consumer::filter::{Condition, whole_name};
-use crate::client::records::consumer::output::{Output, Text};
-use crate::client::records::consumer::range::{Point, Range};
-use crate::client::records::registry::{Decoder, Registry};
-use crate::cmd::flags::proto::ProtoArgs;
 use crate::cmd::help::EXAMPLES_FIRST;
-use crate::failure::Failure;
-use crate::pattern::Regex;
-use crate::push::parse_reject_exit_code;
-use crate::shell::quoted;
-use crate::time::{now_ms, parse_duration};
+use crate::cmd::proto_args::ProtoArgs;
 use clap::{Args, ValueEnum};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::pattern::Regex;
+use kq_cli_base::shell::quoted;
+use kq_cli_base::time::{now_ms, parse_duration};
+use kq_client::admin::share::wait_settings::WaitOptions;
+use kq_client::connection::Settings;
+use kq_client::push::parse_reject_exit_code;
+use kq_client::records::console::{Properties, Template};
+use kq_client::records::consumer::filter::{Condition, whole_name};
+use kq_client::records::consumer::output::{Output, Text};
+use kq_client::records::consumer::range::{Point, Range};
+use kq_client::records::registry::{Decoder, Registry};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ const FORMAT_FLAGS: [&str; 10] = [
 
 /// The output format for records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub enum OutputFormat {
+pub(crate) enum OutputFormat {
     /// Like Kafka's console consumer: the value, plus any fields enabled by formatter properties
     Text,
     /// One JSON object per line, readable by `kq console-producer --input json`
@@ -51,7 +51,7 @@ pub enum OutputFormat {
 /// The `isolation.level` of the consumer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 #[value(rename_all = "snake_case")]
-pub enum Isolation {
+pub(crate) enum Isolation {
     /// All records
     ReadUncommitted,
     /// Exclude records of open or aborted transactions
@@ -74,7 +74,7 @@ const NOTES: &str = "Without a start position, kq waits for new records. If a sc
 /// Read records from topics
 #[derive(Args, Clone, Debug)]
 #[command(before_help = EXAMPLES, after_help = NOTES, help_template = EXAMPLES_FIRST)]
-pub struct ConsumerArgs {
+pub(crate) struct ConsumerArgs {
     /// Topic to read; the flag may be left out, as in `kq consume orders`
     #[arg(
         short = 't',
@@ -228,7 +228,7 @@ pub struct ConsumerArgs {
 
 impl ConsumerArgs {
     /// The connection flags, merged with the values of their Kafka-style aliases.
-    pub fn connect(&self) -> ConnectArgs {
+    pub(crate) fn connect(&self) -> ConnectArgs {
         let mut connect = self.connect.clone();
         connect.settings.extend(self.command_property.iter().chain(&self.consumer_property).cloned());
         connect.command_config = connect.command_config.or_else(|| self.consumer_config.clone());
@@ -239,7 +239,7 @@ impl ConsumerArgs {
     ///
     /// # Errors
     /// Returns a usage error for an invalid setting of the registry.
-    pub fn decoder(&self, settings: &Settings, output: &Output) -> Result<Decoder, Failure> {
+    pub(crate) fn decoder(&self, settings: &Settings, output: &Output) -> Result<Decoder, Failure> {
         let registry = if self.no_registry { None } else { Registry::from_settings(settings)? };
         let plain = self.proto.messages(self.key_message.as_deref(), self.value_message.as_deref())?;
         Ok(Decoder::new(registry, &output.parts_to_decode(!self.grep.is_empty() || self.exec.is_some()))
@@ -251,7 +251,7 @@ impl ConsumerArgs {
     /// # Errors
     /// Returns a usage error if a group is combined with flags that select partitions or offsets, or for a flag
     /// that needs `--queue`.
-    pub fn group(&self, group_id: Option<&str>) -> Result<Option<String>, Failure> {
+    pub(crate) fn group(&self, group_id: Option<&str>) -> Result<Option<String>, Failure> {
         if let Some((flag, ..)) = self.waits.given().first().filter(|_| self.queue.is_none()) {
             return Err(Failure::usage(format!("{flag} needs --queue, because it configures a share group")));
         }
@@ -282,7 +282,7 @@ impl ConsumerArgs {
     ///
     /// # Errors
     /// Returns a usage error that explains why a flag cannot be used.
-    pub fn queue_topic(&self, group: &str) -> Result<&str, Failure> {
+    pub(crate) fn queue_topic(&self, group: &str) -> Result<&str, Failure> {
         let seek = format!(
             "the broker chooses the records; `kq group seek {}` moves the group's start offsets",
             quoted(group)
@@ -309,7 +309,7 @@ impl ConsumerArgs {
     ///
     /// # Errors
     /// Returns a usage error for an invalid position.
-    pub fn range(&self, auto_offset_reset: Option<&str>) -> Result<Range, Failure> {
+    pub(crate) fn range(&self, auto_offset_reset: Option<&str>) -> Result<Range, Failure> {
         let mut range = match &self.offset {
             Some(text) if ["yaml", "table", "wide", "tsv", "csv"].contains(&text.as_str()) => {
                 let failure = Failure::usage(format!("-o {text}: records cannot be printed in that format"));
@@ -338,7 +338,7 @@ impl ConsumerArgs {
     ///
     /// # Errors
     /// Returns a usage error for unknown classes or fields, or invalid properties.
-    pub fn output(&self) -> Result<Output, Failure> {
+    pub(crate) fn output(&self) -> Result<Output, Failure> {
         if self.embed_json && !matches!(self.output, Some(OutputFormat::Json | OutputFormat::Pretty)) {
             return Err(Failure::usage("--embed-json needs -o json or -o pretty"));
         }
@@ -372,7 +372,7 @@ impl ConsumerArgs {
     }
 
     /// The idle timeout set by `--timeout-ms`.
-    pub fn idle_timeout(&self) -> Option<Duration> {
+    pub(crate) fn idle_timeout(&self) -> Option<Duration> {
         self.timeout_ms.map(Duration::from_millis)
     }
 }

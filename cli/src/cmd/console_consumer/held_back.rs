@@ -1,10 +1,10 @@
 //! Says when an open transaction keeps a reader of committed records from later ones.
 
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::records::consumer::fetcher::Fetcher;
-use crate::client::records::consumer::offset_resolver::OffsetResolver;
-use crate::client::records::consumer::range::Point;
 use crate::output::Ui;
+use kq_client::connection::{Kafka, TopicPartition};
+use kq_client::records::consumer::fetcher::Fetcher;
+use kq_client::records::consumer::offset_resolver::OffsetResolver;
+use kq_client::records::consumer::range::Point;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -26,7 +26,7 @@ struct Wait {
 
 impl HeldBack {
     /// Warns of the partitions that have waited at one offset for a while.
-    pub fn observe(&mut self, ui: &Ui, fetcher: &Fetcher) {
+    pub(crate) fn observe(&mut self, ui: &Ui, fetcher: &Fetcher) {
         for (partition, offset) in fetcher.open_transactions() {
             let new = || Wait { offset, since: Instant::now(), is_reported: false };
             let wait = self.waits.entry(partition.clone()).or_insert_with(new);
@@ -43,7 +43,7 @@ impl HeldBack {
     }
 
     /// Warns of each partition in which the reader has ended at an open transaction.
-    pub fn finish(self, kafka: &mut Kafka, ui: &Ui, fetcher: &Fetcher) {
+    pub(crate) fn finish(self, kafka: &mut Kafka, ui: &Ui, fetcher: &Fetcher) {
         let positions: BTreeMap<&TopicPartition, i64> = fetcher.delivered().collect();
         let partitions: Vec<TopicPartition> = positions.keys().copied().cloned().collect();
         kafka.reset_deadline();

@@ -8,33 +8,33 @@ mod held_back;
 mod queue;
 mod start;
 
-pub use args::ConsumerArgs;
+pub(crate) use args::ConsumerArgs;
 
-use crate::client::admin::share::group::ShareGroup;
-use crate::client::admin::share::new_group::{DeadLetters, configure_new_group};
-use crate::client::admin::share::start::prepare_group;
-use crate::client::connection::Kafka;
-use crate::client::records::console::Template;
-use crate::client::records::consumer::fetcher::{Fetched, Fetcher, Next};
-use crate::client::records::consumer::group_consumer::GroupConsumer;
-use crate::client::records::consumer::json;
-use crate::client::records::consumer::limits::Limits;
-use crate::client::records::consumer::offset_resolver::TopicPartition;
-use crate::client::records::consumer::output::OutputRecord;
-use crate::client::records::consumer::range::Point;
-use crate::client::records::consumer::standalone::StandaloneConsumer;
-use crate::client::records::share::{Attempts, ShareConsumer};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::loss::{Consent, LossKind};
 use crate::output::stdout::{OUT_BYTES, is_stdout_closed, write_out};
 use crate::output::{Ui, no_reader};
-use crate::shell::quoted;
-use crate::signal::stop_flag;
-use crate::wait::Wait;
 use args::Isolation;
 use held_back::HeldBack;
 use kq::client::{Verdict, verdict};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::{Consent, LossKind};
+use kq_cli_base::shell::quoted;
+use kq_cli_base::signal::stop_flag;
+use kq_cli_base::wait::Wait;
+use kq_client::admin::share::group::ShareGroup;
+use kq_client::admin::share::new_group::{DeadLetters, configure_new_group};
+use kq_client::admin::share::start::prepare_group;
+use kq_client::connection::Kafka;
+use kq_client::records::console::Template;
+use kq_client::records::consumer::fetcher::{Fetched, Fetcher, Next};
+use kq_client::records::consumer::group_consumer::GroupConsumer;
+use kq_client::records::consumer::json;
+use kq_client::records::consumer::limits::Limits;
+use kq_client::records::consumer::offset_resolver::TopicPartition;
+use kq_client::records::consumer::output::OutputRecord;
+use kq_client::records::consumer::range::Point;
+use kq_client::records::consumer::standalone::StandaloneConsumer;
+use kq_client::records::share::{Attempts, ShareConsumer};
 use queue::{QueueOptions, consume};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -47,15 +47,15 @@ const MISSING_TOPIC_WAIT: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// Fails if a topic does not exist, a partition cannot be read, or data is corrupt.
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
     args.format.iter().filter_map(Template::warning).for_each(|warning| ui.warn(warning));
     let mut kafka = ctx.kafka(ui, &args.connect(), None)?;
     if let Some(group) = &args.queue {
         return run_queue(ui, &mut kafka, args, group);
     }
-    let group = args.group(kafka.settings().get(kq::declared!(Client, "group.id")))?;
+    let group = args.group(kafka.settings().get(kq_config::declared!(Client, "group.id")))?;
     let settings = kafka.settings();
-    let range = args.range(settings.get(kq::declared!(Client, "auto.offset.reset")))?;
+    let range = args.range(settings.get(kq_config::declared!(Client, "auto.offset.reset")))?;
     let output = args.output()?;
     let mut decoder = args.decoder(settings, &output)?;
     let limits = limits(args, &kafka)?;
@@ -261,7 +261,9 @@ fn limits(args: &ConsumerArgs, kafka: &Kafka) -> Result<Limits, Failure> {
     let isolation_level = match args.isolation_level {
         Some(Isolation::ReadUncommitted) => 0,
         Some(Isolation::ReadCommitted) => 1,
-        None => i8::from(kafka.settings().get(kq::declared!(Client, "isolation.level")) != Some("read_uncommitted")),
+        None => {
+            i8::from(kafka.settings().get(kq_config::declared!(Client, "isolation.level")) != Some("read_uncommitted"))
+        }
     };
     Ok(Limits { isolation_level, skip_unreadable: args.skip_message_on_error, ..limits })
 }

@@ -1,15 +1,15 @@
 //! `kq console-consumer --queue`: prints the records of a share group, or runs a command for each.
 
 use super::undecoded;
-use crate::client::admin::share::group::ShareGroup;
-use crate::client::records::consumer::json;
-use crate::client::records::consumer::output::Output;
-use crate::client::records::registry::{Decoded, Decoder};
-use crate::client::records::share::{AcknowledgeType, RecordId, ShareConsumer, ShareRecord};
-use crate::failure::Failure;
 use crate::output::stdout::{OUT_BYTES, is_stdout_closed, write_out};
 use crate::output::{Ui, no_reader};
-use crate::push::{self, Ending, Limits, ShellCommand, Totals};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::share::group::ShareGroup;
+use kq_client::push::{self, Ending, Limits, ShellCommand, Totals};
+use kq_client::records::consumer::json;
+use kq_client::records::consumer::output::Output;
+use kq_client::records::registry::{Decoded, Decoder};
+use kq_client::records::share::{AcknowledgeType, RecordId, ShareConsumer, ShareRecord};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -20,7 +20,7 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 /// A command that fails is retried for as long as an outage lasts, so its runs are at least this far apart.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 
-pub struct QueueOptions<'a> {
+pub(crate) struct QueueOptions<'a> {
     pub topic: &'a str,
     pub output: &'a Output,
     /// A shell command to run for each record instead of printing it.
@@ -40,7 +40,7 @@ pub struct QueueOptions<'a> {
 ///
 /// # Errors
 /// The consumer fails, a record cannot be printed, or the command cannot be run.
-pub fn consume(
+pub(crate) fn consume(
     ui: &Ui,
     consumer: &ShareConsumer,
     group: &mut ShareGroup,

@@ -1,14 +1,14 @@
 //! Where a consumer without a group begins.
 
 use super::ConsumerArgs;
-use crate::client::admin::groups::offsets::fetch_committed;
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::records::consumer::limits::Limits;
-use crate::client::records::consumer::range::{Point, Range};
-use crate::client::records::consumer::standalone::StandaloneConsumer;
-use crate::failure::Failure;
 use crate::output::Ui;
-use crate::shell::quoted;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::shell::quoted;
+use kq_client::admin::groups::offsets::fetch_committed;
+use kq_client::connection::{Kafka, TopicPartition};
+use kq_client::records::consumer::limits::Limits;
+use kq_client::records::consumer::range::{Point, Range};
+use kq_client::records::consumer::standalone::StandaloneConsumer;
 use std::collections::BTreeMap;
 
 pub(super) fn standalone(

@@ -1,18 +1,18 @@
 //! Flags of `kq console-producer`: Kafka's current and deprecated long flags, plus short options.
 
 use crate::args::{ConnectArgs, RegistryArgs, VerbosityArgs};
-use crate::client::connection::{Settings, URL_SETTING};
-use crate::client::records::console::{Properties, Template};
-use crate::client::records::producer::config::{Compression, ProducerConfig};
-use crate::client::records::producer::transaction::TransactionConfig;
-use crate::client::records::registry::{Encoder, Part, Registry, SchemaChoice};
-use crate::cmd::flags::proto::ProtoArgs;
 use crate::cmd::help::EXAMPLES_FIRST;
-use crate::failure::Failure;
-use crate::time;
+use crate::cmd::proto_args::ProtoArgs;
 use clap::{Args, ValueEnum};
-use kq::record::Codec;
-use kq::txn::ID_BYTES_MAX;
+use kq_base::record::Codec;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time;
+use kq_client::connection::{Settings, URL_SETTING};
+use kq_client::records::console::{Properties, Template};
+use kq_client::records::producer::config::{Compression, ProducerConfig};
+use kq_client::records::producer::transaction::TransactionConfig;
+use kq_client::records::registry::{Encoder, Part, Registry, SchemaChoice};
+use kq_txn::ID_BYTES_MAX;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ const INPUT_FLAGS: [&str; 7] = ["file", "whole", "input", "format", "reader_prop
 
 /// The input format.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
-pub enum InputFormat {
+pub(crate) enum InputFormat {
     /// One record per line, parsed according to the reader properties
     #[default]
     Raw,
@@ -45,7 +45,7 @@ pub enum InputFormat {
 
 /// A header that is added to every record.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Header {
+pub(crate) struct Header {
     pub key: String,
     pub value: String,
 }
@@ -95,7 +95,7 @@ const NOTES: &str = "If a schema registry is known and has the subject TOPIC-val
 /// Write records to a topic
 #[derive(Args, Clone, Debug, Default)]
 #[command(before_help = EXAMPLES, after_help = NOTES, help_template = EXAMPLES_FIRST)]
-pub struct ProducerArgs {
+pub(crate) struct ProducerArgs {
     /// Topic to write to; the flag may be left out, as in `kq produce orders`
     #[arg(short = 't', long, value_name = "TOPIC", help_heading = "Records")]
     pub topic: String,
@@ -245,7 +245,7 @@ pub struct ProducerArgs {
 
 impl ProducerArgs {
     /// The connection flags, merged with the values of their Kafka-style aliases.
-    pub fn connect(&self) -> ConnectArgs {
+    pub(crate) fn connect(&self) -> ConnectArgs {
         let mut connect = self.connect.clone();
         connect.settings.extend(self.command_property.iter().chain(&self.producer_property).cloned());
         connect.settings.extend(self.request_timeout_ms.map(|ms| format!("request.timeout.ms={ms}")));
@@ -257,7 +257,7 @@ impl ProducerArgs {
     ///
     /// # Errors
     /// The registry fails, or a flag names a schema that does not exist.
-    pub fn encoders(&self, settings: &Settings) -> Result<Vec<Encoder>, Failure> {
+    pub(crate) fn encoders(&self, settings: &Settings) -> Result<Vec<Encoder>, Failure> {
         if self.proto.proto.is_some() {
             let messages = self.proto.messages(self.key_message.as_deref(), self.value_message.as_deref())?;
             return Ok(messages.into_iter().map(|(part, message)| Encoder::plain(part, message)).collect());
@@ -280,19 +280,20 @@ impl ProducerArgs {
     ///
     /// # Errors
     /// Returns a usage error for invalid or conflicting settings.
-    pub fn producer_config(&self, settings: &Settings) -> Result<ProducerConfig, Failure> {
+    pub(crate) fn producer_config(&self, settings: &Settings) -> Result<ProducerConfig, Failure> {
         let setting = |name: &str, parse: fn(&str) -> Result<i16, String>| {
             settings.get(name).map(parse).transpose().map_err(|why| Failure::usage(format!("{name}: {why}")))
         };
-        let compression = match (self.compression_codec, settings.get(kq::declared!(Client, "compression.type"))) {
+        let compression = match (self.compression_codec, settings.get(kq_config::declared!(Client, "compression.type")))
+        {
             (Some(compression), _) => compression,
             (None, Some(text)) => {
                 let Compression { codec, level } =
                     text.parse().map_err(|why| Failure::usage(format!("compression.type={text}: {why}")))?;
                 let set = match codec {
-                    Codec::Gzip => settings.get(kq::declared!(Client, "compression.gzip.level")),
-                    Codec::Lz4 => settings.get(kq::declared!(Client, "compression.lz4.level")),
-                    Codec::Zstd => settings.get(kq::declared!(Client, "compression.zstd.level")),
+                    Codec::Gzip => settings.get(kq_config::declared!(Client, "compression.gzip.level")),
+                    Codec::Lz4 => settings.get(kq_config::declared!(Client, "compression.lz4.level")),
+                    Codec::Zstd => settings.get(kq_config::declared!(Client, "compression.zstd.level")),
                     Codec::None | Codec::Snappy => None,
                 };
                 let set = set.and_then(|level| level.parse().ok());
@@ -301,8 +302,8 @@ impl ProducerArgs {
             }
             (None, None) => Compression { codec: Codec::None, level: None },
         };
-        let acks = self.acks.or(setting(kq::declared!(Client, "acks"), acks)?).unwrap_or(-1);
-        let wants_idempotence = settings.get(kq::declared!(Client, "enable.idempotence"));
+        let acks = self.acks.or(setting(kq_config::declared!(Client, "acks"), acks)?).unwrap_or(-1);
+        let wants_idempotence = settings.get(kq_config::declared!(Client, "enable.idempotence"));
         if wants_idempotence == Some("true") && acks != -1 {
             return Err(Failure::usage("enable.idempotence=true requires --acks all"));
         }
@@ -314,10 +315,10 @@ impl ProducerArgs {
         let bytes = |name: &str, default: usize| -> Result<usize, Failure> {
             Ok(settings.number(name)?.map_or(default, |n| usize::try_from(n).unwrap_or(usize::MAX)))
         };
-        let request_bytes_max = bytes(kq::declared!(Client, "max.request.size"), 1 << 20)?;
+        let request_bytes_max = bytes(kq_config::declared!(Client, "max.request.size"), 1 << 20)?;
         let batch_bytes = match self.batch_size.or(self.max_partition_memory_bytes) {
             Some(bytes) => bytes,
-            None => bytes(kq::declared!(Client, "batch.size"), BATCH_BYTES_DEFAULT)?,
+            None => bytes(kq_config::declared!(Client, "batch.size"), BATCH_BYTES_DEFAULT)?,
         };
         Ok(ProducerConfig {
             compression,
@@ -325,27 +326,33 @@ impl ProducerArgs {
             acks,
             idempotent,
             batch_bytes: batch_bytes.min(request_bytes_max),
-            linger: self
-                .timeout
-                .map_or(settings.millis(kq::declared!(Client, "linger.ms"), LINGER_DEFAULT)?, Duration::from_millis),
+            linger: self.timeout.map_or(
+                settings.millis(kq_config::declared!(Client, "linger.ms"), LINGER_DEFAULT)?,
+                Duration::from_millis,
+            ),
             retries: self
                 .message_send_max_retries
-                .or(settings.number(kq::declared!(Client, "retries"))?)
+                .or(settings.number(kq_config::declared!(Client, "retries"))?)
                 .unwrap_or(u64::MAX),
             backoff: match self.retry_backoff_ms {
                 Some(ms) => Duration::from_millis(ms),
-                None => settings.millis(kq::declared!(Client, "retry.backoff.ms"), Duration::from_millis(100))?,
+                None => {
+                    settings.millis(kq_config::declared!(Client, "retry.backoff.ms"), Duration::from_millis(100))?
+                }
             },
-            delivery_timeout: settings.millis(kq::declared!(Client, "delivery.timeout.ms"), DELIVERY_DEFAULT)?,
-            in_flight_max: bytes(kq::declared!(Client, "max.in.flight.requests.per.connection"), 5)?.clamp(1, 5),
-            memory_bytes: self.max_memory_bytes.unwrap_or(bytes(kq::declared!(Client, "buffer.memory"), 32 << 20)?),
+            delivery_timeout: settings.millis(kq_config::declared!(Client, "delivery.timeout.ms"), DELIVERY_DEFAULT)?,
+            in_flight_max: bytes(kq_config::declared!(Client, "max.in.flight.requests.per.connection"), 5)?.clamp(1, 5),
+            memory_bytes: self
+                .max_memory_bytes
+                .unwrap_or(bytes(kq_config::declared!(Client, "buffer.memory"), 32 << 20)?),
             request_bytes_max,
             transaction,
         })
     }
 
     fn transaction_config(&self, settings: &Settings) -> Result<Option<TransactionConfig>, Failure> {
-        let Some(id) = self.transactional_id.as_deref().or(settings.get(kq::declared!(Client, "transactional.id")))
+        let Some(id) =
+            self.transactional_id.as_deref().or(settings.get(kq_config::declared!(Client, "transactional.id")))
         else {
             return match self.transaction_timeout {
                 Some(_) => Err(Failure::usage("--transaction-timeout requires --transactional-id")),
@@ -357,7 +364,9 @@ impl ProducerArgs {
         }
         let timeout = match self.transaction_timeout {
             Some(timeout) => timeout,
-            None => settings.millis(kq::declared!(Client, "transaction.timeout.ms"), TRANSACTION_TIMEOUT_DEFAULT)?,
+            None => {
+                settings.millis(kq_config::declared!(Client, "transaction.timeout.ms"), TRANSACTION_TIMEOUT_DEFAULT)?
+            }
         };
         let timeout_ms = i32::try_from(timeout.as_millis()).ok().filter(|ms| *ms > 0);
         let timeout_ms = timeout_ms
@@ -369,7 +378,7 @@ impl ProducerArgs {
     ///
     /// # Errors
     /// Returns a usage error for invalid properties or an unsupported reader class.
-    pub fn properties(&self) -> Result<Properties, Failure> {
+    pub(crate) fn properties(&self) -> Result<Properties, Failure> {
         match self.line_reader.as_deref().map(|class| class.rsplit('.').next().unwrap_or(class)) {
             None | Some("LineMessageReader") => {}
             Some(other) => return Err(Failure::usage(format!("--line-reader {other}: kq cannot load Java classes"))),

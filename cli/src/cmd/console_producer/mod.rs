@@ -3,26 +3,26 @@
 //! The producer is idempotent by default. It prints the record count to stderr on exit, and exits with code 1 if any
 //! record could not be sent. With a transactional id, it commits at the end of the input and otherwise aborts.
 
-pub mod args;
+pub(crate) mod args;
 mod new_topic;
 
-use crate::client::connection::{Kafka, URL_SETTING};
-use crate::client::records::console::escape::unescape;
-use crate::client::records::console::template::{Field, Piece, Template};
-use crate::client::records::producer::message::{self, LineReader, Message};
-use crate::client::records::producer::sender::Sender;
-use crate::client::records::producer::{csv, json};
-use crate::client::records::registry::{Encoder, Part};
-use crate::wait;
-pub use args::ProducerArgs;
+pub(crate) use args::ProducerArgs;
+use kq_cli_base::wait;
+use kq_client::connection::{Kafka, URL_SETTING};
+use kq_client::records::console::escape::unescape;
+use kq_client::records::console::template::{Field, Piece, Template};
+use kq_client::records::producer::message::{self, LineReader, Message};
+use kq_client::records::producer::sender::Sender;
+use kq_client::records::producer::{csv, json};
+use kq_client::records::registry::{Encoder, Part};
 
 use crate::cmd::Ctx;
-use crate::failure::{BAD_INPUT, Failure};
 use crate::input::records::{Delimiter, Source};
 use crate::output::{Ui, no_reader};
-use crate::signal::stop_flag;
-use crate::time::now_ms;
 use args::InputFormat;
+use kq_cli_base::failure::{BAD_INPUT, Failure};
+use kq_cli_base::signal::stop_flag;
+use kq_cli_base::time::now_ms;
 use std::borrow::Cow;
 use std::io::{IsTerminal, Write};
 use std::sync::Arc;
@@ -62,7 +62,7 @@ impl Reader {
 ///
 /// # Errors
 /// Fails if the topic does not exist, the input is invalid, or a record could not be sent.
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
     let properties = args.properties()?;
     let (reader, cut) = match (&args.format, args.input.unwrap_or_default()) {
         (Some(template), _) => {

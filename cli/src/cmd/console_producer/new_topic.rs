@@ -1,13 +1,13 @@
 //! Asks about or points out a topic that did not exist, because its name may be mistyped.
 
-use crate::client::admin::topics::select::{likely_typo, suggest_topic};
-use crate::client::connection::Kafka;
-use crate::client::records::producer::config::ProducerConfig;
-use crate::client::records::producer::sender::Sender;
-use crate::failure::Failure;
-use crate::loss::{Consent, LossKind};
 use crate::output::Ui;
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::{Consent, LossKind};
+use kq_client::admin::topics::select::{likely_typo, suggest_topic};
+use kq_client::connection::Kafka;
+use kq_client::records::producer::config::ProducerConfig;
+use kq_client::records::producer::sender::Sender;
 
 /// Like [`Sender::new`], which lets the broker create a missing topic.
 pub(super) fn open_sender(

@@ -1,13 +1,13 @@
 //! `kq group copy`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::admin::groups::select::TopicSelection;
-use crate::client::connection::TopicPartition;
-use crate::client::procedures::groups::overwrite::{commit_all, offsets_of_inactive_group, offsets_to_copy};
-use crate::client::records::commits::Committed;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::groups::select::TopicSelection;
+use kq_client::connection::TopicPartition;
+use kq_client::procedures::groups::overwrite::{commit_all, offsets_of_inactive_group, offsets_to_copy};
+use kq_client::records::commits::Committed;
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
          only the start offsets are copied. A new target group is a share group if the source \
          is.\n\nExamples:\n  kq group copy billing billing-test\n  kq group copy billing billing-v2 \
          --topic orders -y")]
-pub struct Args {
+pub(crate) struct Args {
     /// The group to copy from
     #[arg(value_name = "FROM")]
     from: String,
@@ -49,11 +49,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("result", "string: copied, planned (--dry-run), or the Kafka error name", |r| json!(r.result)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.from == args.to {
         return Err(Failure::usage(format!("{} cannot be copied to itself", args.from)));
     }

@@ -1,21 +1,21 @@
 //! `kq group delete`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::admin::groups::delete_groups;
-use crate::client::admin::groups::describe::describe_any_groups;
-use crate::client::admin::state_enum::state_enum;
-use crate::client::connection::coordinator::explain;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::groups::delete_groups;
+use kq_client::admin::groups::describe::describe_any_groups;
+use kq_client::connection::coordinator::explain;
+use kq_client::state_enum;
 use serde_json::json;
 
 /// Delete groups and their offsets
 #[derive(clap::Args, Debug)]
 #[command(after_help = "A group with members is not deleted. Asks for confirmation; without a terminal, -y is \
          required.\n\nExamples:\n  kq group delete billing\n  kq group delete -y test-1 test-2")]
-pub struct Args {
+pub(crate) struct Args {
     /// Group ids
     #[arg(required_unless_present = "more", value_name = "GROUP")]
     groups: Vec<String>,
@@ -57,11 +57,11 @@ const COLUMNS: &[Column<Row>] = &[
     ),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let groups: Vec<String> = args.groups.iter().chain(&args.more).cloned().collect();
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let results: Vec<(String, Result<Outcome, Failure>)> = if args.change.dry_run {

@@ -1,18 +1,18 @@
 //! `kq group delete-offsets`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::admin::groups::describe::find_group;
-use crate::client::admin::groups::offsets::{delete_offsets, group_offsets};
-use crate::client::admin::groups::select::TopicSelection;
-use crate::client::admin::groups::share::{delete_share_offsets, share_offsets_of};
-use crate::client::connection::TopicPartition;
-use crate::client::connection::coordinator::explain;
-use crate::client::procedures::groups::offset_deletion::{partitions_to_delete, predict_error};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
-use kq::collections::CollectSet;
-use kq::error::ErrorCode;
+use kq_base::collections::CollectSet;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::groups::describe::find_group;
+use kq_client::admin::groups::offsets::{delete_offsets, group_offsets};
+use kq_client::admin::groups::select::TopicSelection;
+use kq_client::admin::groups::share::{delete_share_offsets, share_offsets_of};
+use kq_client::connection::TopicPartition;
+use kq_client::connection::coordinator::explain;
+use kq_client::procedures::groups::offset_deletion::{partitions_to_delete, predict_error};
 use serde_json::json;
 
 /// Delete a group's offsets for some topics or partitions
@@ -23,7 +23,7 @@ use serde_json::json;
          required.\n\nExamples:\n  kq group delete-offsets billing --topic orders\n  kq \
          group delete-offsets billing --topic orders:0,1 -y"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Group id
     #[arg(value_name = "GROUP", required_unless_present = "named")]
     group: Option<String>,
@@ -52,11 +52,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("result", "string: deleted, planned (--dry-run), or the Kafka error name", |r| json!(r.result)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let group = args.group.as_ref().or(args.named.as_ref()).ok_or_else(|| Failure::usage("no group given"))?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let not_found = || explain(ErrorCode::GroupIdNotFound, format!("group {group}"), None);

@@ -1,16 +1,16 @@
 //! `kq group describe`.
 
 use crate::args::CommonArgs;
-use crate::client::admin::groups::describe::describe_any_groups;
-use crate::client::admin::groups::lag::uncommitted_notice;
-use crate::client::admin::groups::positions::{PartitionLag, fetch_group_offsets, named_or_all};
-use crate::client::admin::groups::streams::{TaskRow, missing_topics_notice, task_rows};
-use crate::client::admin::groups::{GroupDescription, Member};
-use crate::client::admin::share::waits::{PartitionWaits, Waits};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Section, Ui, section};
-use crate::time::format_time;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::format_time;
+use kq_client::admin::groups::describe::describe_any_groups;
+use kq_client::admin::groups::lag::uncommitted_notice;
+use kq_client::admin::groups::positions::{PartitionLag, fetch_group_offsets, named_or_all};
+use kq_client::admin::groups::streams::{TaskRow, missing_topics_notice, task_rows};
+use kq_client::admin::groups::{GroupDescription, Member};
+use kq_client::admin::share::waits::{PartitionWaits, Waits};
 use serde_json::json;
 
 /// Show the offsets, lag, members, tasks or state of groups
@@ -20,7 +20,7 @@ use serde_json::json;
          shows the assignment.\n\n\
          Examples:\n  kq group describe billing\n  kq group describe billing --members -o wide\n  \
          kq group describe --only-lag\n  kq group describe --state\n  kq group describe word-count --tasks")]
-pub struct Args {
+pub(crate) struct Args {
     /// Group ids [default: all groups]
     #[arg(value_name = "GROUP")]
     groups: Vec<String>,
@@ -148,7 +148,7 @@ const STATE: &[Column<GroupDescription>] = &[
     Column::wide("assignment_epoch", "integer or null: epoch of the target assignment", |g| json!(g.assignment_epoch)),
 ];
 
-pub fn schema(args: &Args) -> OutputSchema {
+pub(crate) fn schema(args: &Args) -> OutputSchema {
     if args.waiting {
         return OutputSchema::rows(WAITING);
     }
@@ -158,7 +158,7 @@ pub fn schema(args: &Args) -> OutputSchema {
     }
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let offsets = shows_offsets(args);
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let named: Vec<String> = args.groups.iter().chain(&args.more).cloned().collect();

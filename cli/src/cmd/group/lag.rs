@@ -1,17 +1,17 @@
 //! `kq group lag`.
 
 use crate::args::CommonArgs;
-use crate::client::admin::groups::lag::{LagSummary, by_topic, first_unknown_lag, sum, uncommitted_notice};
-use crate::client::admin::groups::lag_time::{LagTime, add_times, retention_warnings};
-use crate::client::admin::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, named_or_all};
-use crate::client::connection::Kafka;
 use crate::cmd::Ctx;
-use crate::failure::{Failure, Kind};
 use crate::output::{Column, Format, OutputSchema, Ui};
-use crate::signal::stop_flag_on;
-use crate::time::{format_age, parse_duration};
-use crate::wait::{self, PauseEnd};
 use clap::ValueEnum;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::signal::stop_flag_on;
+use kq_cli_base::time::{format_age, parse_duration};
+use kq_cli_base::wait::{self, PauseEnd};
+use kq_client::admin::groups::lag::{LagSummary, by_topic, first_unknown_lag, sum, uncommitted_notice};
+use kq_client::admin::groups::lag_time::{LagTime, add_times, retention_warnings};
+use kq_client::admin::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, named_or_all};
+use kq_client::connection::Kafka;
 use serde_json::json;
 use signal_hook::consts::SIGINT;
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ enum By {
          archived. The lag in seconds is the age of the oldest record that a group has not processed, by \
                         that record's timestamp.\n\nExamples:\n  kq group lag\n  kq group lag billing --by partition\n  kq group lag billing \
          --max-lag 1000 || page-someone\n  kq group lag --max-age 10m\n  kq group lag --watch")]
-pub struct Args {
+pub(crate) struct Args {
     /// Group ids [default: all groups]
     #[arg(value_name = "GROUP")]
     groups: Vec<String>,
@@ -124,7 +124,7 @@ fn seconds(time: Option<LagTime>) -> serde_json::Value {
     json!(time.and_then(|time| time.age_ms).map(|ms| ms / 1000))
 }
 
-pub fn schema(args: &Args) -> OutputSchema {
+pub(crate) fn schema(args: &Args) -> OutputSchema {
     match args.by {
         By::Group => OutputSchema::rows(GROUPS),
         By::Topic => OutputSchema::rows(TOPICS),
@@ -132,7 +132,7 @@ pub fn schema(args: &Args) -> OutputSchema {
     }
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if !args.watch {
         let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
         return once(ui, &mut kafka, args);

@@ -1,10 +1,10 @@
 //! `kq group list`.
 
 use crate::args::{CommonArgs, canonicalize};
-use crate::client::admin::groups::{GroupListing, GroupState, list_groups};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::groups::{GroupListing, GroupState, list_groups};
 use serde_json::json;
 
 /// Kafka's group states. User input is matched case-insensitively.
@@ -18,7 +18,7 @@ const KINDS: [&str; 4] = ["Classic", "Consumer", "Share", "Streams"];
 #[command(
     after_help = "Examples:\n  kq group list\n  kq group list --state stable,empty\n  kq group list --type classic -o tsv | cut -f1"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Only groups in these states: stable, empty, dead, preparing-rebalance, completing-rebalance, assigning, reconciling, not-ready
     #[arg(long, value_name = "STATE", value_delimiter = ',')]
     state: Vec<String>,
@@ -41,11 +41,11 @@ const COLUMNS: &[Column<GroupListing>] = &[
     Column::wide("coordinator", "integer: broker id of the coordinator", |g| json!(g.coordinator)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let states = canonicalize("--state", &args.state, &STATES)?;
     let kinds = canonicalize("--type", &args.kind, &KINDS)?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;

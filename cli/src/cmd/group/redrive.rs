@@ -1,10 +1,10 @@
 //! `kq group redrive`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::procedures::redrive::{Redrive, TopicSummary, Trust};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
+use kq_cli_base::failure::Failure;
+use kq_client::procedures::redrive::{Redrive, TopicSummary, Trust};
 use serde_json::json;
 
 /// Send a share group's dead letters back to their topic
@@ -16,7 +16,7 @@ use serde_json::json;
          next run, also after an interruption, sends only the rest. Skipped dead letters stay available to a run with the flag that they need. Run one redrive per group at a time.\n\n\
          Examples:\n  kq group redrive workers --dry-run\n  kq group redrive workers -y"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// The share group that gave the records up
     #[arg(value_name = "GROUP")]
     group: String,
@@ -58,11 +58,11 @@ const COLUMNS: &[Column<Row>] = &[
     }),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut redrive = Redrive::new(&mut kafka, &args.group)?;
     redrive.trust = Trust {

@@ -1,18 +1,18 @@
 //! `kq group seek`: the equivalent of `kafka-consumer-groups.sh --reset-offsets`.
 
 use crate::args::CommonArgs;
-use crate::client::admin::groups::OffsetKind;
-use crate::client::admin::groups::select::TopicSelection;
-use crate::client::connection::TopicPartition;
-use crate::client::procedures::groups::overwrite::{commit_all, offsets_of_inactive_group};
-use crate::client::procedures::groups::reset_plan::{Reset, plan, to_csv};
-use crate::client::procedures::groups::reset_target::Target;
-use crate::client::records::commits::{Committed, Offsets};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
-use crate::time::now_ms;
-use kq::collections::CollectMap;
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_ms;
+use kq_client::admin::groups::OffsetKind;
+use kq_client::admin::groups::select::TopicSelection;
+use kq_client::connection::TopicPartition;
+use kq_client::procedures::groups::overwrite::{commit_all, offsets_of_inactive_group};
+use kq_client::procedures::groups::reset_plan::{Reset, plan, to_csv};
+use kq_client::procedures::groups::reset_target::Target;
+use kq_client::records::commits::{Committed, Offsets};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -28,7 +28,7 @@ use std::path::PathBuf;
          group seek billing --to current --export before.csv\n  kq group seek billing --to file:before.csv -y\n  \
          kq group seek workers --share --to earliest --topic jobs -y"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Group id
     #[arg(value_name = "GROUP", required_unless_present = "named")]
     group: Option<String>,
@@ -82,11 +82,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("result", "string: moved, same, planned (without -y), or the Kafka error name", |r| json!(r.result)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let target = Target::parse(&args.to, now_ms()).map_err(|why| Failure::usage(format!("--to: {why}")))?;
     let group = args.group.as_ref().or(args.named.as_ref()).ok_or_else(|| Failure::usage("no group given"))?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;

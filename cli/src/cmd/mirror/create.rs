@@ -4,16 +4,16 @@ use super::cutover::show_differences;
 use super::list::MIRRORS;
 use super::settings::{SettingArgs, source_client};
 use crate::args::CommonArgs;
-use crate::client::admin::configs::ValidateOnly;
-use crate::client::admin::mirror::{Change, alter_mirror, await_source_contact};
-use crate::client::connection::{Kafka, UNREACHABLE};
-use crate::client::procedures::mirror::plan::{Plan, PlannedTopic, plan};
-use crate::client::procedures::mirror::source::{at_source, inline_security, zookeeper_warning};
 use crate::cmd::Ctx;
-use crate::failure::{Failure, Kind};
 use crate::output::{Column, OutputSchema, Ui, section};
 use kq::api::alter_mirror::MirrorAction;
-use kq::collections::CollectMap;
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_client::admin::configs::ValidateOnly;
+use kq_client::admin::mirror::{Change, alter_mirror, await_source_contact};
+use kq_client::connection::{Kafka, UNREACHABLE};
+use kq_client::procedures::mirror::plan::{Plan, PlannedTopic, plan};
+use kq_client::procedures::mirror::source::{at_source, inline_security, zookeeper_warning};
 use serde_json::json;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -28,7 +28,7 @@ const CONTACT_TIMEOUT: Duration = Duration::from_secs(10);
          and only read from it.\n\nExamples:\n  kq mirror create old --from kafka1:9092 --dry-run\n  kq mirror create \
          old --from kafka1:9093 --from-config old.properties --acls\n  kq mirror create eu --from kafka1:9092 \
          --topics 'orders.*' --max-rate 50M")]
-pub struct Args {
+pub(crate) struct Args {
     /// A name for the mirror
     #[arg(value_name = "NAME")]
     name: String,
@@ -75,7 +75,7 @@ const PROBLEMS: &[Column<String>] =
 const DIFFERENCES: &[Column<String>] =
     &[Column::new("difference", "string: what would differ after a cutover, or was not compared", |d| json!(d))];
 
-pub fn schema(args: &Args) -> OutputSchema {
+pub(crate) fn schema(args: &Args) -> OutputSchema {
     if !args.dry_run {
         return OutputSchema::rows(MIRRORS);
     }
@@ -87,7 +87,7 @@ pub fn schema(args: &Args) -> OutputSchema {
     ])
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let name = args.name.as_str();
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut source = source_client(ui, &args.from, args.from_config.as_deref(), args.common.timeout.get())?;

@@ -3,23 +3,22 @@
 use super::list::seconds;
 use super::settings::{SourceArgs, source_client};
 use crate::args::{ChangeArgs, CommonArgs, UncheckedArgs};
-use crate::client::admin::configs::ValidateOnly;
-use crate::client::admin::mirror::state::{Mirror, MirrorPartition, MirrorState, MirrorTopic, TopicState};
-use crate::client::admin::mirror::{Change, alter_mirror, find_mirror};
-use crate::client::connection::{Kafka, UNREACHABLE};
-use crate::client::procedures::mirror::cutover::{PROMOTION_REFUSED, await_stopped, left_at_source, write_denials};
-use crate::client::procedures::mirror::differences::{after_cutover, after_cutover_of};
-use crate::client::procedures::mirror::guarantees::weakened;
-use crate::client::procedures::mirror::readers;
-use crate::client::procedures::mirror::size_limits;
-use crate::client::procedures::mirror::source::connect_in_time;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::loss::{Consent, LossKind};
 use crate::output::{Column, OutputSchema, Ui};
-use crate::safety::Safety;
 use kq::api::alter_mirror::MirrorAction;
-use kq::security::acl::Acl;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::{Consent, LossKind};
+use kq_cli_base::safety::Safety;
+use kq_client::admin::configs::ValidateOnly;
+use kq_client::admin::mirror::state::{Mirror, MirrorPartition, MirrorState, MirrorTopic, TopicState};
+use kq_client::admin::mirror::{Change, alter_mirror, find_mirror};
+use kq_client::connection::{Kafka, UNREACHABLE};
+use kq_client::procedures::mirror::cutover::{PROMOTION_REFUSED, await_stopped, left_at_source, write_denials};
+use kq_client::procedures::mirror::differences::{after_cutover, after_cutover_of};
+use kq_client::procedures::mirror::guarantees::weakened;
+use kq_client::procedures::mirror::source::connect_in_time;
+use kq_client::procedures::mirror::{readers, size_limits};
+use kq_security::acl::Acl;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -36,7 +35,7 @@ const FAILOVER_SOURCE_TIMEOUT: Duration = Duration::from_secs(2);
          this machine reads the source to check the groups and to list what will differ.\n\nExamples:\n  kq mirror promote \
          old\n  kq mirror promote old -t orders -t payments -y"
 )]
-pub struct PromoteArgs {
+pub(crate) struct PromoteArgs {
     /// Go on although a group would skip records, retention.bytes would delete some, or the source has records that a
     /// stopped copy lacks
     #[arg(long)]
@@ -59,7 +58,7 @@ pub struct PromoteArgs {
          lifts the fence.\n\nExamples:\n  kq mirror \
          failover primary --dry-run\n  kq mirror failover primary -y"
 )]
-pub struct FailoverArgs {
+pub(crate) struct FailoverArgs {
     #[command(flatten)]
     target: TargetArgs,
     #[command(flatten)]
@@ -131,11 +130,11 @@ const COLUMNS: &[Column<Row>] = &[
     }),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn promote(ui: &mut Ui, ctx: &Ctx, args: &PromoteArgs) -> Result<(), Failure> {
+pub(crate) fn promote(ui: &mut Ui, ctx: &Ctx, args: &PromoteArgs) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let before = find_mirror(&mut kafka, &args.target.name)?;
     stop(
@@ -149,7 +148,7 @@ pub fn promote(ui: &mut Ui, ctx: &Ctx, args: &PromoteArgs) -> Result<(), Failure
     )
 }
 
-pub fn failover(ui: &mut Ui, ctx: &Ctx, args: &FailoverArgs) -> Result<(), Failure> {
+pub(crate) fn failover(ui: &mut Ui, ctx: &Ctx, args: &FailoverArgs) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let before = find_mirror(&mut kafka, &args.target.name)?;
     let topics = before.select(&args.target.topics)?;

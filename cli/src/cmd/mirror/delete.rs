@@ -1,19 +1,19 @@
 //! `kq mirror delete`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::admin::configs::ValidateOnly;
-use crate::client::admin::mirror::{Change, alter_mirror, find_mirror};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
 use kq::api::alter_mirror::MirrorAction;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::ValidateOnly;
+use kq_client::admin::mirror::{Change, alter_mirror, find_mirror};
 use serde_json::json;
 
 /// Delete a mirror and its credentials. Its topics, offsets and ACLs stay
 #[derive(clap::Args, Debug)]
 #[command(after_help = "A mirror with read-only topics is not deleted: promote them, fail over, or exclude and \
          delete them.\n\nExamples:\n  kq mirror delete old")]
-pub struct Args {
+pub(crate) struct Args {
     /// The mirror's name
     #[arg(value_name = "NAME")]
     name: String,
@@ -28,11 +28,11 @@ const COLUMNS: &[Column<(String, &str)>] = &[
     Column::new("result", "string: deleted, or planned (--dry-run)", |r| json!(r.1)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     find_mirror(&mut kafka, &args.name)?;
     alter_mirror(&mut kafka, &args.name, MirrorAction::Delete, &Change::default(), ValidateOnly::Yes)?;

@@ -3,23 +3,23 @@
 use super::cutover::{Overrides, copied_names, show_differences};
 use super::settings::{SourceArgs, source_client};
 use crate::args::{ChangeArgs, CommonArgs, DataLossArgs, UncheckedArgs};
-use crate::client::admin::mirror::state::{Mirror, MirrorState};
-use crate::client::admin::mirror::{NO_MIRRORS, find_mirror, list_mirrors};
-use crate::client::connection::{Kafka, host_port};
-use crate::client::procedures::mirror::differences::after_cutover;
-use crate::client::procedures::mirror::failback::{Pair, check_way_back};
-use crate::client::procedures::mirror::guarantees::weakened;
-use crate::client::procedures::mirror::readers;
-use crate::client::procedures::mirror::source::{at_source, connect, inline_security};
-use crate::client::procedures::mirror::truncation::{check_consumers, losses};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::loss::LossKind;
 use crate::output::{Column, OutputSchema, Ui};
-use crate::shell::quoted;
-use kq::collections::CollectSet;
-use kq::error::ErrorCode;
 use kq::mirror::failback::{Divergence, Failback, Options, Plan, Side, Step, saved_topic};
+use kq_base::collections::CollectSet;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::LossKind;
+use kq_cli_base::shell::quoted;
+use kq_client::admin::mirror::state::{Mirror, MirrorState};
+use kq_client::admin::mirror::{NO_MIRRORS, find_mirror, list_mirrors};
+use kq_client::connection::{Kafka, host_port};
+use kq_client::procedures::mirror::differences::after_cutover;
+use kq_client::procedures::mirror::failback::{Pair, check_way_back};
+use kq_client::procedures::mirror::guarantees::weakened;
+use kq_client::procedures::mirror::readers;
+use kq_client::procedures::mirror::source::{at_source, connect, inline_security};
+use kq_client::procedures::mirror::truncation::{check_consumers, losses};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -39,7 +39,7 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
          Examples:\n  kq mirror failback primary --dry-run\n  kq mirror failback primary --catch-up\n  \
          kq mirror failback primary"
 )]
-pub struct FailbackArgs {
+pub(crate) struct FailbackArgs {
     /// Stop once the primary has caught up, before any write is refused
     #[arg(long)]
     pub catch_up: bool,
@@ -54,13 +54,13 @@ pub struct FailbackArgs {
          --timeout limits the time without progress, and is 2 minutes by default.\n\n\
          Examples:\n  kq mirror switch primary --dry-run\n  kq mirror switch primary"
 )]
-pub struct SwitchArgs {
+pub(crate) struct SwitchArgs {
     #[command(flatten)]
     pub pair: PairArgs,
 }
 
 #[derive(clap::Args, Debug)]
-pub struct PairArgs {
+pub(crate) struct PairArgs {
     /// The mirror's name
     #[arg(value_name = "NAME")]
     name: String,
@@ -113,11 +113,11 @@ const COLUMNS: &[Column<Divergence>] = &[
     }),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up: bool) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up: bool) -> Result<(), Failure> {
     let timeout = args.common.timeout.get();
     let name = &args.name;
     let to = goal.name();

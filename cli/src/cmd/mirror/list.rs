@@ -1,27 +1,27 @@
 //! `kq mirror list`.
 
 use crate::args::CommonArgs;
-use crate::client::admin::mirror::list_mirrors;
-use crate::client::admin::mirror::state::Mirror;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::mirror::list_mirrors;
+use kq_client::admin::mirror::state::Mirror;
 use serde_json::{Value, json};
 
 /// List the mirrors of this cluster
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  kq mirror list\n  kq mirror list -o wide")]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     pub common: CommonArgs,
 }
 
 /// Milliseconds as seconds with one decimal place.
-pub fn seconds(ms: Option<i64>) -> Value {
+pub(crate) fn seconds(ms: Option<i64>) -> Value {
     json!(ms.map(|ms| (ms as f64 / 100.0).round() / 10.0))
 }
 
-pub const MIRRORS: &[Column<Mirror>] = &[
+pub(crate) const MIRRORS: &[Column<Mirror>] = &[
     Column::new("mirror", "string: the mirror's name", |m| json!(m.name)),
     Column::new("state", "string: mirroring, paused, stopped, fenced or reversed", |m| json!(m.state)),
     Column::new("source", "string: the source's bootstrap servers", |m| json!(m.source())),
@@ -48,11 +48,11 @@ pub const MIRRORS: &[Column<Mirror>] = &[
     Column::wide("settings", "object: the settings that were set", |m| json!(m.settings)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(MIRRORS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mirrors = list_mirrors(&mut ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?)?;
     ui.rows(MIRRORS, &mirrors)
 }

@@ -17,7 +17,7 @@ use kq::mirror::failback::Side;
 
 /// Subcommands of `kq mirror`.
 #[derive(Subcommand, Debug)]
-pub enum Verb {
+pub(crate) enum Verb {
     Create(Box<create::Args>),
     Update(Box<update::Args>),
     #[command(alias = "ls")]
@@ -37,7 +37,7 @@ pub enum Verb {
 
 impl Verb {
     /// Runs the subcommand and returns the exit code.
-    pub fn run(self, ctx: &Ctx) -> u8 {
+    pub(crate) fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::Create(args) => perform("mirror.create", args.common.settings(), create::schema(&args), |ui| {
                 create::run(ui, ctx, &args)

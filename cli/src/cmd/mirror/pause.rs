@@ -1,14 +1,14 @@
 //! `kq mirror pause` and `kq mirror resume`.
 
 use crate::args::CommonArgs;
-use crate::client::admin::configs::ValidateOnly;
-use crate::client::admin::mirror::state::MirrorTopic;
-use crate::client::admin::mirror::{Change, Skip, alter_mirror, find_mirror};
-use crate::client::connection::Kafka;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
 use kq::api::alter_mirror::MirrorAction;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::ValidateOnly;
+use kq_client::admin::mirror::state::MirrorTopic;
+use kq_client::admin::mirror::{Change, Skip, alter_mirror, find_mirror};
+use kq_client::connection::Kafka;
 use serde_json::json;
 
 /// Stop copying for now. The topics stay read-only
@@ -17,7 +17,7 @@ use serde_json::json;
     after_help = "Resume before the source's retention deletes records that are not copied yet.\n\nExamples:\n  \
          kq mirror pause old\n  kq mirror pause old -t orders"
 )]
-pub struct PauseArgs {
+pub(crate) struct PauseArgs {
     /// The mirror's name
     #[arg(value_name = "NAME")]
     name: String,
@@ -32,7 +32,7 @@ pub struct PauseArgs {
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  kq mirror resume old\n  kq mirror resume old -t orders\n  kq mirror resume old \
          --skip orders:0:1500")]
-pub struct ResumeArgs {
+pub(crate) struct ResumeArgs {
     /// The mirror's name
     #[arg(value_name = "NAME")]
     name: String,
@@ -55,16 +55,16 @@ const COLUMNS: &[Column<(String, String)>] = &[
     Column::new("state", "string: the topic's state after the change", |r| json!(r.1)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn pause(ui: &mut Ui, ctx: &Ctx, args: &PauseArgs) -> Result<(), Failure> {
+pub(crate) fn pause(ui: &mut Ui, ctx: &Ctx, args: &PauseArgs) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     apply(ui, &mut kafka, &args.name, MirrorAction::Pause, &Change { topics: args.topics.clone(), ..Change::default() })
 }
 
-pub fn resume(ui: &mut Ui, ctx: &Ctx, args: &ResumeArgs) -> Result<(), Failure> {
+pub(crate) fn resume(ui: &mut Ui, ctx: &Ctx, args: &ResumeArgs) -> Result<(), Failure> {
     let mut topics: Vec<String> =
         args.topics.iter().chain(args.skips.iter().map(|skip| &skip.topic)).cloned().collect();
     topics.sort();

@@ -1,18 +1,18 @@
 //! The flags that several `kq mirror` commands share.
 
 use crate::args::key_value;
-use crate::client::connection::Kafka;
-use crate::client::procedures::mirror::source;
-use crate::failure::Failure;
 use crate::output::Ui;
-use crate::units::parse_size;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::units::parse_size;
+use kq_client::connection::Kafka;
+use kq_client::procedures::mirror::source;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// A mirror's settings.
 #[derive(clap::Args, Debug)]
-pub struct SettingArgs {
+pub(crate) struct SettingArgs {
     /// Copy the topics whose whole name matches this Java regular expression [default: all]
     #[arg(long, value_name = "REGEX")]
     topics: Option<String>,
@@ -47,21 +47,21 @@ fn parse_rate(text: &str) -> Result<u64, String> {
 
 impl SettingArgs {
     /// The settings by name. `from` is the source's address.
-    pub fn values(&self, from: Option<&str>) -> Result<BTreeMap<String, String>, Failure> {
+    pub(crate) fn values(&self, from: Option<&str>) -> Result<BTreeMap<String, String>, Failure> {
         let mut values = BTreeMap::new();
         for text in &self.configs {
             let (name, value) = key_value("--config", text)?;
             values.insert(name.to_owned(), value.to_owned());
         }
         let flags = [
-            (kq::declared!(Mirror, "bootstrap.servers"), from.map(str::to_owned)),
-            (kq::declared!(Mirror, "topics.include"), self.topics.clone()),
-            (kq::declared!(Mirror, "topics.exclude"), self.exclude_topics.clone()),
-            (kq::declared!(Mirror, "groups.include"), self.groups.clone()),
-            (kq::declared!(Mirror, "groups.exclude"), self.exclude_groups.clone()),
-            (kq::declared!(Mirror, "acls.enable"), self.acls.map(|on| on.to_string())),
-            (kq::declared!(Mirror, "users.enable"), self.users.map(|on| on.to_string())),
-            (kq::declared!(Mirror, "max.bytes.per.second"), self.max_rate.map(|rate| rate.to_string())),
+            (kq_config::declared!(Mirror, "bootstrap.servers"), from.map(str::to_owned)),
+            (kq_config::declared!(Mirror, "topics.include"), self.topics.clone()),
+            (kq_config::declared!(Mirror, "topics.exclude"), self.exclude_topics.clone()),
+            (kq_config::declared!(Mirror, "groups.include"), self.groups.clone()),
+            (kq_config::declared!(Mirror, "groups.exclude"), self.exclude_groups.clone()),
+            (kq_config::declared!(Mirror, "acls.enable"), self.acls.map(|on| on.to_string())),
+            (kq_config::declared!(Mirror, "users.enable"), self.users.map(|on| on.to_string())),
+            (kq_config::declared!(Mirror, "max.bytes.per.second"), self.max_rate.map(|rate| rate.to_string())),
         ];
         values.extend(flags.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))));
         Ok(values)
@@ -70,7 +70,7 @@ impl SettingArgs {
 
 /// How this machine reaches the source of an existing mirror.
 #[derive(clap::Args, Debug)]
-pub struct SourceArgs {
+pub(crate) struct SourceArgs {
     /// The source's bootstrap servers, as this machine reaches them [default: the mirror's]
     #[arg(long, value_name = "HOST:PORT")]
     pub from: Option<String>,
@@ -80,7 +80,7 @@ pub struct SourceArgs {
 }
 
 /// Creates a client for the source, and prints the warnings about its settings.
-pub fn source_client(
+pub(crate) fn source_client(
     ui: &Ui,
     servers: &str,
     config: Option<&Path>,

@@ -2,17 +2,17 @@
 
 use super::list::{MIRRORS, seconds};
 use crate::args::CommonArgs;
-use crate::client::admin::mirror::find_mirror;
-use crate::client::admin::mirror::state::{Finding, Mirror, MirrorPartition, MirrorTopic, Severity};
-use crate::client::connection::{Kafka, UNREACHABLE, is_no_response};
-use crate::client::procedures::mirror::time_left::LagHistory;
 use crate::cmd::Ctx;
-use crate::failure::{Failure, Kind};
 use crate::output::{Column, Format, OutputSchema, Section, Ui, printable, section};
-use crate::signal::stop_flag;
-use crate::time::parse_duration;
-use crate::wait::Wait;
-use kq::collections::SharedSort;
+use kq_base::collections::SharedSort;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::signal::stop_flag;
+use kq_cli_base::time::parse_duration;
+use kq_cli_base::wait::Wait;
+use kq_client::admin::mirror::find_mirror;
+use kq_client::admin::mirror::state::{Finding, Mirror, MirrorPartition, MirrorTopic, Severity};
+use kq_client::connection::{Kafka, UNREACHABLE, is_no_response};
+use kq_client::procedures::mirror::time_left::LagHistory;
 use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -29,7 +29,7 @@ const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 #[command(after_help = "The lag counts offsets, so in compacted and transactional topics it can exceed the number of \
          records. The time left needs --watch.\n\nExamples:\n  kq mirror status old --watch\n  kq mirror status old -t \
          orders --partitions\n  kq mirror status old -o json")]
-pub struct Args {
+pub(crate) struct Args {
     /// The mirror's name
     #[arg(value_name = "NAME")]
     name: String,
@@ -123,7 +123,7 @@ const PROBLEMS: &[Column<Finding>] = &[
     Column::new("reason", "string: the reason", |f| json!(f.reason)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::sections(&[
         section("mirror", MIRRORS, &[]),
         topic_section(&[], false),
@@ -132,7 +132,7 @@ pub fn schema() -> OutputSchema {
     ])
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.watch && matches!(ui.format(), Format::Json | Format::Yaml) {
         return Err(Failure::usage("--watch does not support JSON or YAML output")
             .hint("use -o tsv, or run the command repeatedly"));

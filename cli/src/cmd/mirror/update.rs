@@ -4,14 +4,14 @@ use super::create::check_reachable_source;
 use super::list::MIRRORS;
 use super::settings::{SettingArgs, source_client};
 use crate::args::{CommonArgs, DataLossArgs};
-use crate::client::admin::configs::ValidateOnly;
-use crate::client::admin::mirror::{Change, alter_mirror, find_mirror};
-use crate::client::procedures::mirror::log_starts::loss_of_update;
-use crate::client::procedures::mirror::source::inline_security;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{OutputSchema, Ui};
 use kq::api::alter_mirror::MirrorAction;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::ValidateOnly;
+use kq_client::admin::mirror::{Change, alter_mirror, find_mirror};
+use kq_client::procedures::mirror::log_starts::loss_of_update;
+use kq_client::procedures::mirror::source::inline_security;
 use std::path::PathBuf;
 
 /// Change a mirror's settings while it runs
@@ -21,7 +21,7 @@ use std::path::PathBuf;
          20M\n  kq mirror update old --from-config new-password.properties\n  kq mirror update old --acls=false\n  kq \
          mirror update old --unset topics.exclude"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// The mirror's name
     #[arg(value_name = "NAME")]
     name: String,
@@ -45,11 +45,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(MIRRORS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut change = Change::default();
     change.settings.extend(args.unset.iter().map(|name| (name.clone(), None)));
     let values = args.settings.values(args.from.as_deref())?;

@@ -2,13 +2,13 @@
 
 use super::settings::{SourceArgs, source_client};
 use crate::args::CommonArgs;
-use crate::client::admin::mirror::find_mirror;
-use crate::client::admin::mirror::state::{MirrorState, Severity};
-use crate::client::procedures::mirror::source::connect;
-use crate::client::procedures::mirror::verify::{Verified, verify};
 use crate::cmd::Ctx;
-use crate::failure::{Failure, Kind};
 use crate::output::{Column, OutputSchema, Ui};
+use kq_cli_base::failure::{Failure, Kind};
+use kq_client::admin::mirror::find_mirror;
+use kq_client::admin::mirror::state::{MirrorState, Severity};
+use kq_client::procedures::mirror::source::connect;
+use kq_client::procedures::mirror::verify::{Verified, verify};
 use serde_json::json;
 
 /// Compare the copied records with the source's; exit with 3 if they differ, and with 10 if a copy has failed or is missing
@@ -17,7 +17,7 @@ use serde_json::json;
          headers, timestamps and transaction markers. In a compacted topic, a record that only one side still has is \
          counted and is not a difference.\n\nExamples:\n  kq mirror verify old\n  kq mirror verify old --sample 100\n  \
          kq mirror verify old -t orders --from-config client.properties")]
-pub struct Args {
+pub(crate) struct Args {
     /// The mirror's name
     #[arg(value_name = "NAME")]
     name: String,
@@ -52,11 +52,11 @@ const COLUMNS: &[Column<Verified>] = &[
     Column::wide("difference", "string or null: the first difference", |v| json!(v.difference)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mirror = find_mirror(&mut kafka, &args.name)?;
     if mirror.state == MirrorState::Reversed {

@@ -1,19 +1,19 @@
 //! `kq playground kill` and `restart`: simulate a broker failure and its recovery.
 
 use crate::args::VerbosityArgs;
-use crate::failure::Failure;
 use crate::output::Ui;
-use crate::playground::daemon::BROKER_TIMEOUT;
-use crate::playground::state;
-use crate::time::STOP_TIMEOUT;
-use crate::wait::Wait;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::STOP_TIMEOUT;
+use kq_cli_base::wait::Wait;
+use kq_fleet::playground::daemon::BROKER_TIMEOUT;
+use kq_fleet::playground::state;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 use std::time::Duration;
 
 /// Selects a playground broker.
 #[derive(clap::Args, Debug)]
-pub struct BrokerArgs {
+pub(crate) struct BrokerArgs {
     /// Broker id
     #[arg(value_name = "ID")]
     id: usize,
@@ -21,7 +21,7 @@ pub struct BrokerArgs {
     pub verbosity: VerbosityArgs,
 }
 
-pub fn kill(ui: &mut Ui, args: &BrokerArgs) -> Result<(), Failure> {
+pub(crate) fn kill(ui: &mut Ui, args: &BrokerArgs) -> Result<(), Failure> {
     let id = args.id;
     let Some(pid) = state::broker(id)?.pid else {
         return Err(Failure::new("PLAYGROUND", format!("broker {id} is not running"))
@@ -44,7 +44,7 @@ pub fn kill(ui: &mut Ui, args: &BrokerArgs) -> Result<(), Failure> {
     ui.text(&format!("killed broker {id} (process {pid}); start it again with `kq playground restart {id}`\n"))
 }
 
-pub fn restart(ui: &mut Ui, args: &BrokerArgs) -> Result<(), Failure> {
+pub(crate) fn restart(ui: &mut Ui, args: &BrokerArgs) -> Result<(), Failure> {
     let id = args.id;
     let before = state::broker(id)?.restarts;
     state::request_restart(id)?;

@@ -3,18 +3,17 @@
 mod faults;
 
 use crate::args::VerbosityArgs;
-use crate::client::admin::topics::create::{NewTopics, create};
-use crate::client::connection::profile::{Profile, Profiles};
-use crate::client::connection::{Kafka, Settings, URL_SETTING};
 use crate::cmd::perform;
-use crate::failure::{Failure, INTERRUPTED};
 use crate::output::{Format, OutputSchema, Ui};
-use crate::playground::cluster::{ClusterOptions, LocalCluster};
-use crate::playground::dir::PlaygroundDir;
-use crate::playground::state::PROFILE;
-use crate::playground::state::StateDir;
-use crate::signal::graceful_stop_flag_on;
 use faults::BrokerArgs;
+use kq_cli_base::failure::{Failure, INTERRUPTED};
+use kq_cli_base::signal::graceful_stop_flag_on;
+use kq_client::admin::topics::create::{NewTopics, create};
+use kq_client::connection::profile::{Profile, Profiles};
+use kq_client::connection::{Kafka, Settings, URL_SETTING};
+use kq_fleet::playground::cluster::{ClusterOptions, LocalCluster};
+use kq_fleet::playground::dir::PlaygroundDir;
+use kq_fleet::playground::state::{PROFILE, StateDir};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,9 +23,9 @@ const BROKERS_MAX: i64 = 9;
 /// With `--tiered`, records reach the store and leave the disk within seconds, so that one can watch it happen.
 const TIERED_BROKER: [&str; 2] = ["remote.log.manager.task.interval.ms=500", "remote.log.backup.max.age.ms=5000"];
 const TIERED_TOPIC: [(&str, &str); 3] = [
-    (kq::declared!(Topic, "remote.storage.enable"), "true"),
-    (kq::declared!(Topic, "segment.bytes"), "1048576"),
-    (kq::declared!(Topic, "local.retention.ms"), "5000"),
+    (kq_config::declared!(Topic, "remote.storage.enable"), "true"),
+    (kq_config::declared!(Topic, "segment.bytes"), "1048576"),
+    (kq_config::declared!(Topic, "local.retention.ms"), "5000"),
 ];
 
 /// Start local test brokers with a schema registry on 127.0.0.1; Ctrl-C stops them
@@ -36,7 +35,7 @@ const TIERED_TOPIC: [(&str, &str); 3] = [
     disable_help_subcommand = true,
     after_help = "Examples:\n  kq playground\n  kq playground --data-dir ~/kq-data --port 19092\n  kq playground --override num.partitions=3\n  kq playground -n 3\n  kq playground --tiered\n  kq playground kill 2"
 )]
-pub struct Args {
+pub(crate) struct Args {
     #[command(subcommand)]
     verb: Option<Verb>,
     /// Number of brokers in the cluster
@@ -74,7 +73,7 @@ enum Verb {
 
 impl Args {
     /// Runs the command and returns the exit code.
-    pub fn run(self) -> u8 {
+    pub(crate) fn run(self) -> u8 {
         match &self.verb {
             Some(Verb::Kill(args)) => {
                 perform("playground.kill", args.verbosity.settings(Format::Table), OutputSchema::None, |ui| {

@@ -1,19 +1,19 @@
 //! `kq quorum add`, `remove` and `transfer`.
 
 use crate::args::CommonArgs;
-use crate::client::admin::quorum::{MemberRole, describe, leader};
-use crate::client::admin::voters;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::quorum::{MemberRole, describe, leader};
+use kq_client::admin::voters;
 use serde_json::json;
 
 /// Promote a running observer controller to a voter
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Start the new controller with controller.quorum.bootstrap.servers first, so that `kq quorum \
          status` lists it as an observer.\n\nExample:\n  kq quorum add 4")]
-pub struct AddArgs {
+pub(crate) struct AddArgs {
     /// The controller's node.id
     id: i32,
     /// Show what would be done without changing anything
@@ -26,7 +26,7 @@ pub struct AddArgs {
 /// Remove a voter. The node becomes an observer and can be shut down permanently
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq quorum remove 3")]
-pub struct RemoveArgs {
+pub(crate) struct RemoveArgs {
     /// The voter's node.id
     id: i32,
     /// Show what would be done without changing anything
@@ -39,7 +39,7 @@ pub struct RemoveArgs {
 /// Transfer quorum leadership to another voter, making it the active controller
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Apache Kafka does not support this operation.\n\nExample:\n  kq quorum transfer 2")]
-pub struct TransferArgs {
+pub(crate) struct TransferArgs {
     /// The new leader's node.id
     id: i32,
     #[command(flatten)]
@@ -59,11 +59,11 @@ const COLUMNS: &[Column<Row>] = &[
     }),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn add(ui: &mut Ui, ctx: &Ctx, args: &AddArgs) -> Result<(), Failure> {
+pub(crate) fn add(ui: &mut Ui, ctx: &Ctx, args: &AddArgs) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let Some(candidate) = voters::candidate(&mut kafka, args.id)? else {
         return ui.rows(COLUMNS, &[Row { id: args.id, result: "same" }]);
@@ -75,7 +75,7 @@ pub fn add(ui: &mut Ui, ctx: &Ctx, args: &AddArgs) -> Result<(), Failure> {
     ui.rows(COLUMNS, &[Row { id: args.id, result: "added" }])
 }
 
-pub fn remove(ui: &mut Ui, ctx: &Ctx, args: &RemoveArgs) -> Result<(), Failure> {
+pub(crate) fn remove(ui: &mut Ui, ctx: &Ctx, args: &RemoveArgs) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let (_, members) = describe(&mut kafka)?;
     let Some(voter) = members.iter().find(|member| member.id == args.id && member.role != MemberRole::Observer) else {
@@ -92,7 +92,7 @@ pub fn remove(ui: &mut Ui, ctx: &Ctx, args: &RemoveArgs) -> Result<(), Failure> 
     ui.rows(COLUMNS, &[Row { id: args.id, result: "removed" }])
 }
 
-pub fn transfer(ui: &mut Ui, ctx: &Ctx, args: &TransferArgs) -> Result<(), Failure> {
+pub(crate) fn transfer(ui: &mut Ui, ctx: &Ctx, args: &TransferArgs) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     if leader(&mut kafka)?.0 == Some(args.id) {
         return ui.rows(COLUMNS, &[Row { id: args.id, result: "same" }]);

@@ -4,16 +4,16 @@ mod change;
 
 use super::{Ctx, perform};
 use crate::args::CommonArgs;
-use crate::client::admin::quorum::{self, Member, Summary};
-use crate::client::connection::{Kafka, host_port};
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui, section};
 use clap::Subcommand;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::quorum::{self, Member, Summary};
+use kq_client::connection::{Kafka, host_port};
 use serde_json::json;
 
 /// Subcommands of `kq quorum`.
 #[derive(Subcommand, Debug)]
-pub enum Verb {
+pub(crate) enum Verb {
     Status(StatusArgs),
     Add(change::AddArgs),
     Remove(change::RemoveArgs),
@@ -23,14 +23,14 @@ pub enum Verb {
 /// Show the metadata quorum's leader and the replication progress of its members
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  kq quorum status")]
-pub struct StatusArgs {
+pub(crate) struct StatusArgs {
     #[command(flatten)]
     pub common: CommonArgs,
 }
 
 impl Verb {
     /// Runs the subcommand and returns the exit code.
-    pub fn run(self, ctx: &Ctx) -> u8 {
+    pub(crate) fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::Status(args) => {
                 perform("quorum.status", args.common.settings(), status_schema(), |ui| status(ui, ctx, &args))
@@ -96,7 +96,7 @@ fn status(ui: &mut Ui, ctx: &Ctx, args: &StatusArgs) -> Result<(), Failure> {
 }
 
 /// Like [`quorum::has_leader`], but warns if there is no leader, because brokers then serve stale metadata.
-pub fn check_leader(ui: &Ui, kafka: &mut Kafka) -> bool {
+pub(crate) fn check_leader(ui: &Ui, kafka: &mut Kafka) -> bool {
     let led = quorum::has_leader(kafka);
     if !led && quorum::uses_zookeeper(kafka) {
         ui.warn(format!("{}, so this information may be stale", quorum::NO_ZOOKEEPER_CONTROLLER));

@@ -2,20 +2,20 @@
 
 use super::{COLUMNS, EntityArgs, Row};
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::admin::configs::Bootstrap;
-use crate::client::admin::quotas::{alter_quotas, limit_of, quotas_of};
-use crate::client::connection::To;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{OutputSchema, Ui};
-use kq::collections::SharedSort;
+use kq_base::collections::SharedSort;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::Bootstrap;
+use kq_client::admin::quotas::{alter_quotas, limit_of, quotas_of};
+use kq_client::connection::To;
 
 /// Delete quotas of a user, a client.id or an IP address
 #[derive(clap::Args, Debug)]
 #[command(after_help = "The entity falls back to a less specific quota, if there is one. Asks for confirmation; \
          without a terminal, -y is required.\n\nExamples:\n  kq quota delete --user alice producer_byte_rate\n  \
          kq quota delete --default-ip -y")]
-pub struct Args {
+pub(crate) struct Args {
     /// The quotas to delete [default: all of the entity]
     #[arg(value_name = "QUOTA")]
     quotas: Vec<String>,
@@ -30,11 +30,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let entity = args.entity.require()?;
     args.quotas.iter().try_for_each(|name| entity.quota_kind(name).map(drop))?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;

@@ -2,29 +2,29 @@
 
 use super::{COLUMNS, EntityArgs, Row};
 use crate::args::CommonArgs;
-use crate::client::admin::quotas::{Matching, list_quotas};
-use crate::client::connection::To;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{OutputSchema, Ui, without_result};
-use kq::security::quota_config::{CLIENT_ID, IP, USER};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::quotas::{Matching, list_quotas};
+use kq_client::connection::To;
+use kq_security::quota_config::{CLIENT_ID, IP, USER};
 
 /// List quotas
 #[derive(clap::Args, Debug)]
 #[command(after_help = "With an entity, lists the quotas that name it, but not the defaults that it may fall back \
          to.\n\nExamples:\n  kq quota list\n  kq quota list --user alice -o json")]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     entity: EntityArgs,
     #[command(flatten)]
     pub common: CommonArgs,
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(without_result(COLUMNS))
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let selected = args.entity.get();
     let mut rows = Vec::new();

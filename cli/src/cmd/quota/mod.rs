@@ -5,17 +5,17 @@ mod list;
 mod set;
 
 use super::{Ctx, perform};
-use crate::client::admin::quotas::Entity;
-use crate::failure::Failure;
 use crate::output::Column;
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
-use kq::security::quota_config::{CLIENT_ID, IP, USER};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::quotas::Entity;
+use kq_security::quota_config::{CLIENT_ID, IP, USER};
 use serde_json::{Value, json};
 
 /// Subcommands of `kq quota`.
 #[derive(Subcommand, Debug)]
-pub enum Verb {
+pub(crate) enum Verb {
     #[command(alias = "ls")]
     List(list::Args),
     Set(set::Args),
@@ -25,7 +25,7 @@ pub enum Verb {
 
 impl Verb {
     /// Runs the subcommand and returns the exit code.
-    pub fn run(self, ctx: &Ctx) -> u8 {
+    pub(crate) fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::List(args) => {
                 perform("quota.list", args.common.settings(), list::schema(), |ui| list::run(ui, ctx, &args))

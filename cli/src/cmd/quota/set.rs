@@ -2,11 +2,11 @@
 
 use super::{COLUMNS, EntityArgs, Row};
 use crate::args::{CommonArgs, setting};
-use crate::client::admin::configs::Bootstrap;
-use crate::client::admin::quotas::alter_quotas;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{OutputSchema, Ui};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::Bootstrap;
+use kq_client::admin::quotas::alter_quotas;
 
 /// Set quotas of a user, a client.id or an IP address
 #[derive(clap::Args, Debug)]
@@ -18,7 +18,7 @@ use crate::output::{OutputSchema, Ui};
          Examples:\n  kq quota set --user alice producer_byte_rate=1MiB consumer_byte_rate=2e6\n  \
          kq quota set --default-user --client-id backup request_percentage=20\n  \
          kq quota set --default-ip connection_creation_rate=50")]
-pub struct Args {
+pub(crate) struct Args {
     /// The quotas and their limits
     #[arg(required = true, value_name = "QUOTA=LIMIT")]
     limits: Vec<String>,
@@ -31,11 +31,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let entity = args.entity.require()?;
     check_user(args.entity.user.as_deref().unwrap_or_default())?;
     let result = if args.dry_run { "valid" } else { "set" };

@@ -10,7 +10,7 @@ use clap::{Command, Subcommand};
 
 /// Subcommands of `kq release`.
 #[derive(Subcommand, Debug)]
-pub enum Verb {
+pub(crate) enum Verb {
     Pack(pack::Args),
     Key(key::Args),
     Trust(trust::Args),
@@ -18,7 +18,7 @@ pub enum Verb {
 
 impl Verb {
     /// Runs the subcommand and returns the exit code. Completions and man pages are generated from `tree`.
-    pub fn run(self, tree: &Command) -> u8 {
+    pub(crate) fn run(self, tree: &Command) -> u8 {
         match self {
             Verb::Pack(args) => {
                 perform("release.pack", args.output.settings(), pack::schema(), |ui| pack::run(ui, tree, &args))

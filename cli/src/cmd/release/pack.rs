@@ -2,11 +2,11 @@
 
 use crate::args::OutputArgs;
 use crate::cmd::completion;
-use crate::failure::Failure;
-use crate::fleet::release::{Keys, Packed, pack};
 use crate::output::{Column, OutputSchema, Ui};
 use clap::Command;
-use kq::collections::CollectMap;
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::Failure;
+use kq_fleet::release::{Keys, Packed, pack};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -20,7 +20,7 @@ Examples:
   kq release pack
   kq release pack --to /srv/kq"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Output directory
     #[arg(long, value_name = "DIR", default_value = ".")]
     to: PathBuf,
@@ -40,11 +40,11 @@ const COLUMNS: &[Column<Packed>] = &[
     Column::wide("sha256", "string: checksum of the archive", |p| json!(p.sum)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, tree: &Command, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, tree: &Command, args: &Args) -> Result<(), Failure> {
     let generated = completion::files(tree)
         .map_err(|error| Failure::new("GENERATE", "cannot generate the man pages").because(error))?;
     let place = |(path, content): (PathBuf, Vec<u8>)| {

@@ -1,9 +1,9 @@
 //! `kq release trust`.
 
 use crate::args::OutputArgs;
-use crate::failure::Failure;
-use crate::fleet::release::{Key, Keys};
 use crate::output::{Column, OutputSchema, Ui};
+use kq_cli_base::failure::Failure;
+use kq_fleet::release::{Key, Keys};
 use serde_json::json;
 
 /// Trust releases signed by a key; without a key, list the trusted keys
@@ -13,7 +13,7 @@ use serde_json::json;
          that you trust.\n\nExamples:\n  kq release trust KEY\n  kq release trust key.txt\n  kq release trust KEY \
          --remove"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Public key, or a file that contains it
     #[arg(value_name = "KEY|FILE")]
     key: Option<String>,
@@ -29,11 +29,11 @@ const COLUMNS: &[Column<(Key, String)>] = &[
     Column::new("remark", "string: origin of the key", |(_, remark)| json!(remark)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let keys = Keys::own();
     let Some(given) = args.key.as_deref() else {
         return ui.rows(COLUMNS, &keys.trusted()?);

@@ -3,16 +3,16 @@
 use super::plan_text::{self, print_failures, print_rows, summary};
 use super::{PlanArgs, Planned};
 use crate::args::ChangeArgs;
-use crate::client::connection::Outcomes;
-use crate::client::procedures::rebalance::THROTTLE_DEFAULT;
 use crate::cmd::Ctx;
-use crate::failure::{Failure, Kind};
-use crate::loss::{Consent, LossKind};
 use crate::output::{LoggedProgress, Ui};
-use crate::resources::change::Step;
-use crate::resources::execute::{Run, validate};
-use crate::resources::{passwords, plan};
-use crate::target::save_password;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::loss::{Consent, LossKind};
+use kq_client::connection::Outcomes;
+use kq_client::procedures::rebalance::THROTTLE_DEFAULT;
+use kq_client::resources::change::Step;
+use kq_client::resources::execute::{Run, validate};
+use kq_client::resources::{passwords, plan};
+use kq_fleet::target::save_password;
 
 /// Create and change topics, users, ACLs, quotas and schemas as files declare them
 #[derive(clap::Args, Debug)]
@@ -20,7 +20,7 @@ use crate::target::save_password;
         broker settings, see `kq cluster apply`.\n\nExamples:\n  kq apply -f resources.toml\n  \
         kq apply -f strimzi/ --password-dir /run/secrets -y\n  \
         kq apply -f shop.toml --prune topics --scope 'shop-.*' --allow-data-loss")]
-pub struct Args {
+pub(crate) struct Args {
     /// Allow changes that delete records: pruned topics, a shorter retention, another cleanup policy
     #[arg(long)]
     allow_data_loss: bool,
@@ -39,7 +39,7 @@ pub struct Args {
     pub plan: PlanArgs,
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut planned = args.plan.plan(ui, ctx, &args.reset_password)?;
     let mut outcomes = Outcomes::new();
     let result = apply(ui, args, &mut planned, &mut outcomes);

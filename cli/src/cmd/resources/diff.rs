@@ -3,9 +3,9 @@
 use super::PlanArgs;
 use super::plan_text::{print_failures, print_rows, summary};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::Ui;
-use crate::resources::plan::is_bookkeeping;
+use kq_cli_base::failure::Failure;
+use kq_client::resources::plan::is_bookkeeping;
 
 /// Show how the cluster's topics, users, ACLs, quotas and schemas differ from files
 #[derive(clap::Args, Debug)]
@@ -15,12 +15,12 @@ use crate::resources::plan::is_bookkeeping;
         kq diff -f resources.toml\n  \
         kq diff -f kafka/ --prune topics,acls --scope '.*' -o json"
 )]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     pub plan: PlanArgs,
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let plan = args.plan.plan(ui, ctx, &[])?.plan;
     let printed = print_rows(ui, &plan.changes, &[]);
     if plan.changes.iter().all(is_bookkeeping) {

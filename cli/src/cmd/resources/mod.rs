@@ -1,27 +1,27 @@
 //! `kq export`, `kq diff` and `kq apply`, and the flags that the last two share.
 
-pub mod apply;
-pub mod diff;
-pub mod export;
+pub(crate) mod apply;
+pub(crate) mod diff;
+pub(crate) mod export;
 mod plan_text;
 
-pub use plan_text::schema;
+pub(crate) use plan_text::schema;
 
 use super::Ctx;
 use crate::args::{CommonArgs, RegistryArgs};
-use crate::client::admin::acls::grant::parse_principal;
-use crate::client::admin::topics::select::full_match_regex;
-use crate::client::connection::To;
-use crate::failure::Failure;
 use crate::output::Ui;
-use crate::pattern::Regex;
-use crate::resources::declared::Declared;
-use crate::resources::plan::{self, Options, Plan};
-use crate::resources::{Kind, Target, files};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::pattern::Regex;
+use kq_client::admin::acls::grant::parse_principal;
+use kq_client::admin::topics::select::full_match_regex;
+use kq_client::connection::To;
+use kq_client::resources::declared::Declared;
+use kq_client::resources::plan::{self, Options, Plan};
+use kq_client::resources::{Kind, Target, files};
 use std::path::PathBuf;
 
 #[derive(clap::Args, Debug)]
-pub struct PlanArgs {
+pub(crate) struct PlanArgs {
     /// Files or directories with kq's TOML or Strimzi's YAML, or - for standard input
     #[arg(short = 'f', long = "file", value_name = "PATH", required = true, num_args = 1..)]
     files: Vec<PathBuf>,

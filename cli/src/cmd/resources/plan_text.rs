@@ -1,8 +1,8 @@
 //! A plan as text for people, and as rows for programs.
 
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui, printable};
-use crate::resources::change::{Action, Change, Field};
+use kq_cli_base::failure::Failure;
+use kq_client::resources::change::{Action, Change, Field};
 use serde_json::json;
 
 /// The number of failures that are printed in full.
@@ -18,7 +18,7 @@ fn style(action: Action) -> (&'static str, char, u8) {
     }
 }
 
-pub fn text(changes: &[Change], is_colored: bool) -> String {
+pub(crate) fn text(changes: &[Change], is_colored: bool) -> String {
     let mut text = String::new();
     for change in changes {
         let (_, sign, colour) = style(change.action);
@@ -36,7 +36,7 @@ pub fn text(changes: &[Change], is_colored: bool) -> String {
 }
 
 /// Such as `2 to create, 1 to delete`.
-pub fn summary(changes: &[Change]) -> String {
+pub(crate) fn summary(changes: &[Change]) -> String {
     let parts = [Action::Create, Action::Update, Action::Delete, Action::Conflict].into_iter().filter_map(|action| {
         let count = changes.iter().filter(|change| change.action == action).count();
         let word = if action == Action::Conflict { "in" } else { "to" };
@@ -45,7 +45,7 @@ pub fn summary(changes: &[Change]) -> String {
     parts.collect::<Vec<_>>().join(", ")
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(&columns())
 }
 
@@ -67,14 +67,14 @@ fn columns<'a>() -> Vec<Column<(&'a Change, &'a str)>> {
 }
 
 /// Prints the changes unless the output is for people. The changes beyond `outcomes` were not attempted.
-pub fn print_rows(ui: &mut Ui, changes: &[Change], outcomes: &[Result<(), Failure>]) -> Result<(), Failure> {
+pub(crate) fn print_rows(ui: &mut Ui, changes: &[Change], outcomes: &[Result<(), Failure>]) -> Result<(), Failure> {
     let results = outcomes.iter().map(|outcome| outcome.as_ref().map_or_else(|failure| &*failure.code, |()| "applied"));
     let rows: Vec<_> = changes.iter().zip(results.chain(std::iter::repeat("planned"))).collect();
     if ui.is_for_people() { Ok(()) } else { ui.rows(&columns(), &rows) }
 }
 
 /// Prints the first failures. Those of one request often have the same message.
-pub fn print_failures<'a>(ui: &Ui, failures: impl IntoIterator<Item = &'a Failure>) {
+pub(crate) fn print_failures<'a>(ui: &Ui, failures: impl IntoIterator<Item = &'a Failure>) {
     let mut failures: Vec<&Failure> = failures.into_iter().collect();
     failures.dedup_by_key(|failure| &failure.message);
     failures.iter().take(FAILURES_SHOWN_MAX).for_each(|failure| ui.error(failure));

@@ -2,15 +2,15 @@
 
 use super::{FileArgs, TargetArgs, parse_version};
 use crate::cmd::Ctx;
-use crate::failure::{Failure, Kind};
 use crate::output::{Column, OutputSchema, Ui};
+use kq_cli_base::failure::{Failure, Kind};
 use serde_json::json;
 
 /// Check that a subject would accept a schema; exits with code 3 if it is incompatible
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  kq schema check orders-value order.avsc\n  \
         kq schema check orders-value order.avsc --version 1")]
-pub struct Args {
+pub(crate) struct Args {
     /// Subject name
     subject: String,
     #[command(flatten)]
@@ -27,11 +27,11 @@ const COLUMNS: &[Column<Vec<String>>] = &[
     Column::new("reasons", "list of strings: the registry's explanations", |reasons| json!(reasons)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let registry = args.target.open(ui, ctx)?;
     let schema = args.schema.read(&registry)?;
     let reasons = registry.check(&args.subject, &schema, args.schema.normalize, args.version)?;

@@ -1,10 +1,10 @@
 //! `kq schema config`.
 
 use super::TargetArgs;
-use crate::client::records::registry::{Config, IMPORT, READONLY, READONLY_OVERRIDE, READWRITE, parse_level};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
+use kq_cli_base::failure::Failure;
+use kq_client::records::registry::{Config, IMPORT, READONLY, READONLY_OVERRIDE, READWRITE, parse_level};
 use kq_registry::api::Level;
 use serde_json::json;
 
@@ -14,7 +14,7 @@ use serde_json::json;
     after_help = "Examples:\n  kq schema config\n  kq schema config orders-value --compatibility full_transitive\n  \
         kq schema config --mode readonly"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Subject name [default: the whole registry]
     subject: Option<String>,
     /// backward, forward or full, each optionally with _transitive, or none
@@ -50,11 +50,11 @@ fn parse_mode(text: &str) -> Result<String, String> {
     is_known.then_some(mode).ok_or_else(|| "expected readwrite, readonly, readonly_override or import".to_owned())
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let registry = args.target.open(ui, ctx)?;
     let subject = args.subject.as_deref();
     let set_mode = |mode: Option<&str>| mode.map_or(Ok(()), |mode| registry.set_mode(subject, mode, args.force));

@@ -2,8 +2,8 @@
 
 use super::{TargetArgs, parse_version};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
+use kq_cli_base::failure::Failure;
 use serde_json::json;
 
 /// Delete a subject or one version. Its records can still be read, unless --permanent is given
@@ -11,7 +11,7 @@ use serde_json::json;
 #[command(
     after_help = "Examples:\n  kq schema delete orders-value --version 3\n  kq schema delete test-value --permanent -y"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Subject name
     subject: String,
     /// Delete only this version
@@ -36,11 +36,11 @@ const COLUMNS: &[Column<(String, i32, &str)>] = &[
     Column::new("result", "string: soft-deleted or erased, after `would be` in a dry run", |r| json!(r.2)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let registry = args.target.open(ui, ctx)?;
     let subject = &args.subject;
     let mut versions = match args.version {

@@ -1,10 +1,10 @@
 //! `kq schema diff`.
 
 use super::{TargetArgs, parse_version, read_schema};
-use crate::client::records::registry::{Registry, difference};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui, printable_lines};
+use kq_cli_base::failure::Failure;
+use kq_client::records::registry::{Registry, difference};
 use kq_registry::Schema;
 use serde_json::json;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use std::path::PathBuf;
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  kq schema diff orders-value\n  kq schema diff orders-value 1 3\n  \
         kq schema diff orders-value --file order.avsc")]
-pub struct Args {
+pub(crate) struct Args {
     /// Subject name
     subject: String,
     /// Older version [default: the one before the latest; with --file, the latest]
@@ -35,11 +35,11 @@ const COLUMNS: &[Column<[String; 3]>] = &[
     Column::new("diff", "string: a unified diff, which is empty if they are equal", |r| json!(r[2])),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let registry = args.target.open(ui, ctx)?;
     let version = |number: Option<i32>| -> Result<(String, Schema), Failure> {
         let found = registry.version(&args.subject, number, number.is_some())?;

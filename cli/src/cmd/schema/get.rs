@@ -1,10 +1,10 @@
 //! `kq schema get`.
 
 use super::{TargetArgs, parse_version};
-use crate::client::records::registry::readable;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui, printable_lines};
+use kq_cli_base::failure::Failure;
+use kq_client::records::registry::readable;
 use kq_registry::Schema;
 use kq_registry::frame::SchemaId;
 use serde_json::json;
@@ -15,7 +15,7 @@ use serde_json::json;
     after_help = "Examples:\n  kq schema get orders-value > order.avsc\n  kq schema get orders-value --version 1\n  \
         kq schema get --id 7 -o json"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Subject name
     #[arg(required_unless_present = "id")]
     subject: Option<String>,
@@ -47,11 +47,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("schema", "string: the schema's text, as the registry has it", |r| json!(r.schema.text)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let registry = args.target.open(ui, ctx)?;
     let row = match args.id {
         Some(id) => Row { version: None, id, schema: registry.schema(SchemaId::Id(id), args.subject.as_deref())? },

@@ -1,16 +1,16 @@
 //! `kq schema list`.
 
 use super::TargetArgs;
-use crate::client::records::registry::SubjectVersion;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
+use kq_cli_base::failure::Failure;
+use kq_client::records::registry::SubjectVersion;
 use serde_json::json;
 
 /// List the subjects with their latest versions, or all versions of one subject
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  kq schema list\n  kq schema list orders-value --deleted")]
-pub struct Args {
+pub(crate) struct Args {
     /// Subject whose versions to list
     subject: Option<String>,
     /// List only subjects that start with this text
@@ -33,11 +33,11 @@ const COLUMNS: &[Column<SubjectVersion>] = &[
     }),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let registry = args.target.open(ui, ctx)?;
     let rows = match &args.subject {
         None => registry.latest_versions(args.prefix.as_deref().unwrap_or_default(), args.deleted)?,

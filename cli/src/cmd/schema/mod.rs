@@ -10,17 +10,17 @@ mod register;
 
 use super::{Ctx, perform};
 use crate::args::{CommonArgs, RegistryArgs};
-use crate::client::records::registry::{Registry, SchemaChoice, parse_type, read_schema};
-use crate::failure::Failure;
 use crate::output::Ui;
-use crate::target;
 use clap::Subcommand;
+use kq_cli_base::failure::Failure;
+use kq_client::records::registry::{Registry, SchemaChoice, parse_type, read_schema};
+use kq_fleet::target;
 use kq_registry::{Reference, Schema, SchemaType};
 use std::path::PathBuf;
 
 /// Subcommands of `kq schema`.
 #[derive(Subcommand, Debug)]
-pub enum Verb {
+pub(crate) enum Verb {
     #[command(alias = "ls")]
     List(list::Args),
     Get(get::Args),
@@ -34,7 +34,7 @@ pub enum Verb {
 
 impl Verb {
     /// Runs the subcommand and returns the exit code.
-    pub fn run(self, ctx: &Ctx) -> u8 {
+    pub(crate) fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::List(args) => {
                 perform("schema.list", args.target.common.settings(), list::schema(), |ui| list::run(ui, ctx, &args))

@@ -2,8 +2,8 @@
 
 use super::{FileArgs, TargetArgs, parse_version};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
+use kq_cli_base::failure::Failure;
 use serde_json::json;
 
 /// Add a schema to a subject, unless the subject already has it
@@ -11,7 +11,7 @@ use serde_json::json;
 #[command(after_help = "Producers and consumers use the subjects TOPIC-value and TOPIC-key.\n\n\
         Examples:\n  kq schema register orders-value order.avsc\n  \
         kq schema register orders-value order.proto -r money.proto=money@1")]
-pub struct Args {
+pub(crate) struct Args {
     /// Subject name
     subject: String,
     #[command(flatten)]
@@ -32,11 +32,11 @@ const COLUMNS: &[Column<(String, Option<i32>, i32)>] = &[
     Column::new("id", "integer: schema ID", |r| json!(r.2)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let registry = args.target.open(ui, ctx)?;
     let schema = args.schema.read(&registry)?;
     let (id, version) = registry.register(&args.subject, &schema, args.schema.normalize, (args.id, args.version))?;

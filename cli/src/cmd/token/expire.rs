@@ -2,19 +2,19 @@
 
 use super::{COLUMNS, parse_period};
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::admin::tokens::{expire_token, find_token};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{OutputSchema, Ui};
-use kq::config::excerpt;
-use kq::types::Millis;
+use kq_base::types::Millis;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::tokens::{expire_token, find_token};
+use kq_config::excerpt;
 
 /// Delete a delegation token, or set when it expires
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Only the token's owner and its renewers may do this. Open connections stay logged in until \
          they re-authenticate. Asks for confirmation; without a terminal, -y is required.\n\nExamples:\n  \
          kq token expire 4bQm0xJ1TQe7Zs2kVn9cLw\n  kq token expire 4bQm0xJ1TQe7Zs2kVn9cLw --in 10m -y")]
-pub struct Args {
+pub(crate) struct Args {
     /// Token id
     id: String,
     /// Let it expire after this time instead of deleting it
@@ -26,11 +26,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut token = find_token(&mut kafka, &args.id)?;
     if args.change.dry_run {

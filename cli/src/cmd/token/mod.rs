@@ -6,16 +6,16 @@ mod list;
 mod renew;
 
 use super::{Ctx, perform};
-use crate::client::admin::tokens::Token;
 use crate::output::Column;
-use crate::time::{format_time, parse_duration};
 use clap::Subcommand;
-use kq::types::Millis;
+use kq_base::types::Millis;
+use kq_cli_base::time::{format_time, parse_duration};
+use kq_client::admin::tokens::Token;
 use serde_json::json;
 
 /// Subcommands of `kq token`.
 #[derive(Subcommand, Debug)]
-pub enum Verb {
+pub(crate) enum Verb {
     #[command(alias = "ls")]
     List(list::Args),
     Create(create::Args),
@@ -25,7 +25,7 @@ pub enum Verb {
 
 impl Verb {
     /// Runs the subcommand and returns the exit code.
-    pub fn run(self, ctx: &Ctx) -> u8 {
+    pub(crate) fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::List(args) => {
                 perform("token.list", args.common.settings(), list::schema(&args), |ui| list::run(ui, ctx, &args))

@@ -2,17 +2,17 @@
 
 use super::{COLUMNS, parse_period};
 use crate::args::CommonArgs;
-use crate::client::admin::tokens::{find_token, renew_token};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{OutputSchema, Ui};
-use kq::types::Millis;
+use kq_base::types::Millis;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::tokens::{find_token, renew_token};
 
 /// Renew a delegation token before it expires
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Only the token's owner and its renewers may do this.\n\nExamples:\n  \
          kq token renew 4bQm0xJ1TQe7Zs2kVn9cLw\n  kq token renew 4bQm0xJ1TQe7Zs2kVn9cLw --for 2h")]
-pub struct Args {
+pub(crate) struct Args {
     /// Token id
     id: String,
     /// The time from now until it expires [default and maximum: delegation.token.expiry.time.ms]
@@ -22,11 +22,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut token = find_token(&mut kafka, &args.id)?;
     token.expires_at = renew_token(&mut kafka, &token.hmac, args.period.unwrap_or(-1))?;

@@ -1,25 +1,24 @@
 //! `kq topic alter`.
 
 use crate::args::{CommonArgs, DataLossArgs, setting};
-use crate::client::admin::configs::{Alteration, Change, Entity, ineffective_settings};
-use crate::client::admin::share::wait_settings::loss_of_waits;
-use crate::client::admin::share::wait_settings::ordering_warnings;
-use crate::client::admin::topics::alter::alter;
-use crate::client::admin::topics::min_isr::{MIN_ISR, registered_brokers, spare_replica_warning};
-use crate::client::connection::Kafka;
-use crate::client::procedures::rebalance::THROTTLE_DEFAULT;
-use crate::client::procedures::rebalance::resize::{Factors, Resize};
-use crate::client::procedures::retention::loss_of_change;
-use crate::client::procedures::topics::replication::{BrokerDefaults, min_isr};
-use crate::client::procedures::topics::split_keys::loss_of_more_partitions;
 use crate::cmd::Ctx;
 use crate::cmd::reassigning::follow;
-use crate::failure::Failure;
-use crate::loss::LossKind;
 use crate::output::{Column, OutputSchema, Ui};
-use crate::units::format_size;
-use kq::collections::CollectMap;
-use kq::config::guard_rails::RETENTION;
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::LossKind;
+use kq_cli_base::units::format_size;
+use kq_client::admin::configs::{Alteration, Change, Entity, ineffective_settings};
+use kq_client::admin::share::wait_settings::{loss_of_waits, ordering_warnings};
+use kq_client::admin::topics::alter::alter;
+use kq_client::admin::topics::min_isr::{MIN_ISR, registered_brokers, spare_replica_warning};
+use kq_client::connection::Kafka;
+use kq_client::procedures::rebalance::THROTTLE_DEFAULT;
+use kq_client::procedures::rebalance::resize::{Factors, Resize};
+use kq_client::procedures::retention::loss_of_change;
+use kq_client::procedures::topics::replication::{BrokerDefaults, min_isr};
+use kq_client::procedures::topics::split_keys::loss_of_more_partitions;
+use kq_config::guard_rails::RETENTION;
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -35,7 +34,7 @@ const UNFINISHED_HINT: &str = "reassignments in progress continue and stay throt
     after_help = "Examples:\n  kq topic alter orders --set retention.ms=7d --unset segment.bytes\n  kq topic alter orders --append cleanup.policy=compact\n  kq topic alter orders --partitions 24\n  kq topic alter orders --replication-factor 3"
 )]
 #[group(id = "what", required = true, multiple = true, args = ["set", "unset", "append", "subtract", "partitions", "add_partitions", "replication_factor"])]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic names
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
@@ -94,7 +93,7 @@ const COLUMNS: &[Column<Row>] = &[
 ///
 /// # Errors
 /// A usage error if a pair has no `=`, or its value does not fit the setting's unit.
-pub fn changes(
+pub(crate) fn changes(
     set: &[String],
     unset: &[String],
     append: &[String],
@@ -113,11 +112,11 @@ pub fn changes(
     Ok(all)
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let changes = changes(&args.set, &args.unset, &args.append, &args.subtract)?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     // Do not wait for leaders: a leaderless partition must not block a config change.

@@ -1,26 +1,26 @@
 //! `kq topic copy`.
 
 use crate::args::{ChangeArgs, CommonArgs, DataLossArgs, RegistryArgs};
-use crate::client::admin::topics::select::suggest_topic;
-use crate::client::connection::profile::Profiles;
-use crate::client::connection::{Kafka, SettingSources, Settings, URL_SETTING};
-use crate::client::procedures::topics::copy::{
+use crate::cmd::Ctx;
+use crate::output::{Column, OutputSchema, Ui};
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::LossKind;
+use kq_cli_base::report::Reporter;
+use kq_cli_base::safety::Safety;
+use kq_cli_base::shell::quoted;
+use kq_cli_base::signal::graceful_stop_flag_on;
+use kq_cli_base::time::now_ms;
+use kq_cli_base::units::format_size;
+use kq_client::admin::topics::select::suggest_topic;
+use kq_client::connection::profile::Profiles;
+use kq_client::connection::{Kafka, SettingSources, Settings, URL_SETTING};
+use kq_client::procedures::topics::copy::{
     Concerns, Progress, Ranges, Resumption, Sample, Side, Target, check, find_loss, transfer,
 };
-use crate::client::records::consumer::range::Range;
-use crate::client::records::offsets::select_partitions;
-use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::loss::LossKind;
-use crate::output::{Column, OutputSchema, Ui};
-use crate::report::Reporter;
-use crate::safety::Safety;
-use crate::shell::quoted;
-use crate::signal::graceful_stop_flag_on;
-use crate::target::cluster_label;
-use crate::time::now_ms;
-use crate::units::format_size;
-use kq::error::ErrorCode;
+use kq_client::records::consumer::range::Range;
+use kq_client::records::offsets::select_partitions;
+use kq_fleet::target::cluster_label;
 use serde_json::json;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use std::path::PathBuf;
@@ -35,7 +35,7 @@ const RESUME: &str = "--resume=";
     orders-copy\n  kq topic copy orders today --range -24h --dry-run\n  kq topic copy orders orders --to-cluster staging \
     --max-rate 10M"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// The topic to read
     #[arg(value_name = "SOURCE")]
     source: String,
@@ -109,11 +109,11 @@ fn parse_ranges(text: &str) -> Result<Ranges, String> {
     ranges.ok_or_else(|| "expected one PARTITION:FROM-TO for each partition, as in 0:120-300,1:0-80".to_owned())
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let range = Range::parse(&args.range, now_ms()).map_err(|why| Failure::usage(format!("--range: {why}")))?;
     let connect = args.registry.add_to(args.common.connect.clone());
     // Questions and plans name the first cluster that is reported, which must be the one that changes.
@@ -188,7 +188,7 @@ fn target_settings(ui: &Ui, args: &Args) -> Result<Option<Settings>, Failure> {
         let message = failure.message.replacen("--command-config", "--to-config", 1).replacen("flag -b", "--to", 1);
         Failure { message, ..failure }
     })?;
-    let origin = settings.all.get(kq::declared!(Client, "bootstrap.servers"));
+    let origin = settings.all.get(kq_config::declared!(Client, "bootstrap.servers"));
     if origin.is_none_or(|origin| origin.from.starts_with("env ")) {
         return Err(Failure::usage("the target's cluster has no address").hint("add --to HOST:PORT"));
     }
@@ -271,7 +271,7 @@ fn with_continuation(failure: Failure, found: &Target, progress: &Progress) -> F
 }
 
 fn without_secret(word: &str) -> String {
-    let is_secret = |name: &str| name.contains('.') && kq::config::client::is_sensitive(name.trim_start_matches("-X"));
+    let is_secret = |name: &str| name.contains('.') && kq_config::client::is_sensitive(name.trim_start_matches("-X"));
     match word.split_once('=').filter(|(name, _)| is_secret(name)) {
         Some((name, _)) => format!("{}=SECRET", quoted(name)),
         None => quoted(word).to_string(),

@@ -1,13 +1,13 @@
 //! `kq topic create`.
 
 use crate::args::{CommonArgs, setting};
-use crate::client::admin::configs::{Entity, ineffective_settings};
-use crate::client::admin::propagation::await_logs;
-use crate::client::admin::topics::create::{Creation, NewTopics, Row, create};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
 use kq::api::create_topics::CreatableReplicaAssignment;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::{Entity, ineffective_settings};
+use kq_client::admin::propagation::await_logs;
+use kq_client::admin::topics::create::{Creation, NewTopics, Row, create};
 use serde_json::json;
 
 /// Create topics
@@ -15,7 +15,7 @@ use serde_json::json;
 #[command(
     after_help = "Examples:\n  kq topic create orders -p 12 -c retention.ms=7d\n  kq topic create a b c --if-not-exists\n  kq topic create pinned --replica-assignment 1:2,2:3"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic names
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
@@ -66,11 +66,11 @@ fn assignment(text: &str) -> Result<Vec<CreatableReplicaAssignment>, Failure> {
     text.split(',').enumerate().map(partition).collect()
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let assignments = args.replica_assignment.as_deref().map(assignment).transpose()?.unwrap_or_default();
     let configs = args.configs.iter().map(|text| setting("-c", text)).collect::<Result<Vec<_>, _>>()?;
     let configs: Vec<(&str, &str)> = configs.iter().map(|(name, value)| (*name, value.as_str())).collect();

@@ -1,18 +1,18 @@
 //! `kq topic delete`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::admin::backup::back_up_topics;
-use crate::client::admin::guard_rails::{protection_failure, protections};
-use crate::client::admin::propagation::await_partition_counts;
-use crate::client::admin::topics::delete::{Deletion, Row, delete, delete_failure, is_deletion_disabled};
-use crate::client::admin::topics::select::matching;
-use crate::client::connection::Kafka;
-use crate::client::procedures::usage::usage_before_deletion;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
-use crate::safety::Safety;
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::safety::Safety;
+use kq_client::admin::backup::back_up_topics;
+use kq_client::admin::guard_rails::{protection_failure, protections};
+use kq_client::admin::propagation::await_partition_counts;
+use kq_client::admin::topics::delete::{Deletion, Row, delete, delete_failure, is_deletion_disabled};
+use kq_client::admin::topics::select::matching;
+use kq_client::connection::Kafka;
+use kq_client::procedures::usage::usage_before_deletion;
 use serde_json::json;
 
 /// Delete topics and all their records
@@ -20,7 +20,7 @@ use serde_json::json;
 #[command(after_help = "Names are not treated as patterns. Asks for confirmation; without a terminal, -y is \
          required.\n\nExamples:\n  kq topic delete orders\n  kq topic delete -y -r 'test-.*'\n  kq topic delete -y \
          orders --if-exists")]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic names
     #[arg(required_unless_present = "regex", value_name = "NAME")]
     names: Vec<String>,
@@ -46,11 +46,11 @@ const COLUMNS: &[Column<Row>] = &[
 /// How long a deletion waits for the backup.
 const UPLOAD_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(15);
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let names = match &args.regex {
         Some(pattern) => matching(&mut kafka, pattern)?,

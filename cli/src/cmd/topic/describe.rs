@@ -2,23 +2,23 @@
 
 use super::list::replication_factor;
 use crate::args::CommonArgs;
-use crate::client::admin::applications::{Clients, Identity, Selection, clients_of, list_clients};
-use crate::client::admin::configs::Setting;
-use crate::client::admin::eligible::fetch_eligible;
-use crate::client::admin::moves::{Reassignments, moves_if_supported};
-use crate::client::admin::remote_logs::{RemoteLog, describe_remote_logs};
-use crate::client::admin::topics::describe::{
-    Offsets, PartitionRow, Size, TopicDescription, describe, offsets, partition_rows, sizes,
-};
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::procedures::health::down_reason;
 use crate::cmd::client::warn_if_incomplete;
 use crate::cmd::{Ctx, quorum};
-use crate::failure::{Failure, unless_denied};
 use crate::output::{Column, Format, OutputSchema, Ui, printable_field, section};
 use clap::ValueEnum;
-use kq::collections::CollectSet;
-use kq::meta::election_waits::describe_waits;
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::{Failure, unless_denied};
+use kq_client::admin::applications::{Clients, Identity, Selection, clients_of, list_clients};
+use kq_client::admin::configs::Setting;
+use kq_client::admin::eligible::fetch_eligible;
+use kq_client::admin::moves::{Reassignments, moves_if_supported};
+use kq_client::admin::remote_logs::{RemoteLog, describe_remote_logs};
+use kq_client::admin::topics::describe::{
+    Offsets, PartitionRow, Size, TopicDescription, describe, offsets, partition_rows, sizes,
+};
+use kq_client::connection::{Kafka, TopicPartition};
+use kq_client::procedures::health::down_reason;
+use kq_meta::election_waits::describe_waits;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +48,7 @@ enum Part {
          regex.\n\nExamples:\n  kq topic describe orders\n  kq topic describe --under-replicated\n  kq topic \
          describe orders --section offsets,size\n  kq topic describe -r 'orders-.*' -o json"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic names [default: all topics except internal ones]
     #[arg(value_name = "NAME")]
     names: Vec<String>,
@@ -199,7 +199,7 @@ const CLIENTS: &[Column<(String, &'static str, Identity)>] = &[
     Column::new("library", "string: name and version of the library, if it sends them", |r| json!(r.2.software)),
 ];
 
-pub fn schema(args: &Args) -> OutputSchema {
+pub(crate) fn schema(args: &Args) -> OutputSchema {
     let empty = |part| match part {
         Part::Summary => section("summary", SUMMARY, &[]),
         Part::Partitions => section("partitions", PARTITIONS, &[]),
@@ -213,7 +213,7 @@ pub fn schema(args: &Args) -> OutputSchema {
     OutputSchema::sections(&sections)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     // Health counts the partitions of internal topics too, so a search for problems must not pass over them in silence.
     let counts_internal = args.filters() && args.names.is_empty() && args.regex.is_none();
     let regex = if counts_internal { Some(".*") } else { args.regex.as_deref() };

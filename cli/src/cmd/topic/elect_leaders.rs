@@ -1,39 +1,24 @@
 //! `kq topic elect-leaders`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::admin::moves::Results;
-use crate::client::admin::visibility::sees_all_topics;
-use crate::client::connection::TopicPartition;
-use crate::client::procedures::handover::{Pending, warn_of_pending};
-use crate::client::procedures::topics::elect::{Kind, elect, leader_of, predict_failures, scope};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
-use crate::safety::Safety;
-use clap::builder::PossibleValue;
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::safety::Safety;
+use kq_client::admin::moves::Results;
+use kq_client::admin::visibility::sees_all_topics;
+use kq_client::connection::TopicPartition;
+use kq_client::procedures::handover::{Pending, warn_of_pending};
+use kq_client::procedures::topics::elect::{Kind, elect, leader_of, predict_failures, scope};
 use serde_json::json;
-
-impl clap::ValueEnum for Kind {
-    fn value_variants<'a>() -> &'a [Kind] {
-        &[Kind::Preferred, Kind::Unclean]
-    }
-
-    fn to_possible_value(&self) -> Option<PossibleValue> {
-        Some(match self {
-            Kind::Preferred => PossibleValue::new("preferred").help("Elect the first replica, if it is in sync"),
-            Kind::Unclean => PossibleValue::new("unclean")
-                .help("For partitions without a leader, elect any live replica. Records may be lost"),
-        })
-    }
-}
 
 /// Run a preferred leader election, or an unclean election for partitions without a leader
 #[derive(clap::Args, Debug)]
 #[command(after_help = "An unclean election can lose acknowledged records, so it asks for confirmation; without a \
          terminal, -y is required.\n\nExamples:\n  kq topic elect-leaders\n  kq topic elect-leaders orders -p \
          0,3\n  kq topic elect-leaders orders --type unclean -y")]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic names [default: all topics]
     #[arg(value_name = "NAME")]
     names: Vec<String>,
@@ -68,11 +53,11 @@ const COLUMNS: &[Column<Row>] = &[
     }),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if !args.partitions.is_empty() && args.names.len() != 1 {
         return Err(Failure::usage("-p requires exactly one topic"));
     }

@@ -1,13 +1,13 @@
 //! `kq topic erase`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::admin::topics::delete::delete;
-use crate::client::procedures::set_aside::erase::Erasure;
-use crate::client::procedures::set_aside::erased::Item;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, Format, OutputSchema, Section, Ui, fitted_table, section};
-use kq::types::TopicId;
+use kq_base::types::TopicId;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::topics::delete::delete;
+use kq_client::procedures::set_aside::erase::Erasure;
+use kq_client::procedures::set_aside::erased::Item;
 use serde_json::json;
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use std::time::Duration;
     write-ahead logs. It includes deleted topics of this name. Every broker must be up. Waits 10 minutes unless you set \
     --timeout.\n\nExamples:\n  kq topic erase orders --delete-topic\n  kq topic trim orders --to end && kq topic erase orders"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic name
     #[arg(value_name = "NAME")]
     name: String,
@@ -78,11 +78,11 @@ const ITEMS: &[Column<Item>] = &[
 
 const WAIT: Duration = Duration::from_secs(600);
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(&plan_columns())
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let topic = args.name.as_str();
     let erasure = Erasure::plan(&mut kafka, &args.name, args.delete_topic)?;

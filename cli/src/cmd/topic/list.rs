@@ -1,15 +1,15 @@
 //! `kq topic list`.
 
 use crate::args::CommonArgs;
-use crate::client::admin::moves::{Reassignments, moves_if_under_replicated, under_replicated};
-use crate::client::admin::topics::select::full_match_regex;
-use crate::client::connection::Kafka;
-use crate::client::procedures::usage::{Query, Usage, topic_usage};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, Format, OutputSchema, Ui};
-use crate::time::{format_time, now_ms, parse_duration};
 use kq::client::Topic;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::{format_time, now_ms, parse_duration};
+use kq_client::admin::moves::{Reassignments, moves_if_under_replicated, under_replicated};
+use kq_client::admin::topics::select::full_match_regex;
+use kq_client::connection::Kafka;
+use kq_client::procedures::usage::{Query, Usage, topic_usage};
 use serde_json::json;
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use std::time::Duration;
     after_help = "Examples:\n  kq topic list\n  kq topic list -d -r 'orders-.*'\n  kq topic list --unused 30d\n  \
         kq topic list -o tsv | cut -f1"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Also show replica health and topic ids
     #[arg(short = 'd', long)]
     detailed: bool,
@@ -71,15 +71,15 @@ const UNUSED: &[Column<Usage>] = &[
 ];
 
 /// Returns the replica count of the first partition.
-pub fn replication_factor(topic: &Topic) -> usize {
+pub(crate) fn replication_factor(topic: &Topic) -> usize {
     topic.partitions.first().map_or(0, |partition| partition.replicas.len())
 }
 
-pub fn schema(args: &Args) -> OutputSchema {
+pub(crate) fn schema(args: &Args) -> OutputSchema {
     if args.unused.is_some() { OutputSchema::rows(UNUSED) } else { OutputSchema::rows(COLUMNS) }
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.detailed {
         ui.widen();
     }

@@ -17,7 +17,7 @@ use clap::Subcommand;
 
 /// Subcommands of `kq topic`.
 #[derive(Subcommand, Debug)]
-pub enum Verb {
+pub(crate) enum Verb {
     Create(create::Args),
     #[command(alias = "ls")]
     List(list::Args),
@@ -36,7 +36,7 @@ pub enum Verb {
 
 impl Verb {
     /// Runs the subcommand and returns the exit code.
-    pub fn run(self, ctx: &Ctx) -> u8 {
+    pub(crate) fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::Create(args) => {
                 perform("topic.create", args.common.settings(), create::schema(), |ui| create::run(ui, ctx, &args))

@@ -1,15 +1,15 @@
 //! `kq topic move`.
 
 use crate::args::CommonArgs;
-use crate::client::connection::Kafka;
-use crate::client::procedures::reassignment::MoveState;
-use crate::client::procedures::topics::reassign::{
-    MoveOutcome, MoveRequest, Ongoing, PartitionAssignment, execute, ongoing,
-};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::reassignment::COLUMNS;
 use crate::output::{Column, OutputSchema, Ui};
+use kq_cli_base::failure::Failure;
+use kq_client::connection::Kafka;
+use kq_client::procedures::reassignment::MoveState;
+use kq_client::procedures::topics::reassign::{
+    MoveOutcome, MoveRequest, Ongoing, PartitionAssignment, execute, ongoing,
+};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -23,7 +23,7 @@ use std::path::PathBuf;
          kq topic move --status\n  kq topic move orders --cancel -y"
 )]
 #[group(id = "where", required = true, multiple = false, args = ["parts", "brokers", "plan", "status", "cancel"])]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic names [default with --status and --cancel: all topics being reassigned]
     #[arg(value_name = "NAME", required_unless_present_any = ["plan", "status", "cancel"], conflicts_with = "plan")]
     names: Vec<String>,
@@ -84,11 +84,11 @@ const ONGOING: &[Column<Ongoing>] = &[
     Column::new("behind", "list of integers: target replicas that are not in sync yet", |r| json!(r.behind)),
 ];
 
-pub fn schema(args: &Args) -> OutputSchema {
+pub(crate) fn schema(args: &Args) -> OutputSchema {
     if args.status { OutputSchema::rows(ONGOING) } else { OutputSchema::rows(COLUMNS) }
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     if args.status {
         return status(ui, &mut kafka, args);

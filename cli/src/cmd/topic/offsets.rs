@@ -1,15 +1,15 @@
 //! `kq topic offsets`.
 
 use crate::args::CommonArgs;
-use crate::client::admin::topics::lookup::split;
-use crate::client::connection::TopicPartition;
-use crate::client::records::offsets::{
+use crate::cmd::Ctx;
+use crate::output::{Column, OutputSchema, Ui};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::{format_time, now_ms, parse_position_time};
+use kq_client::admin::topics::lookup::split;
+use kq_client::connection::TopicPartition;
+use kq_client::records::offsets::{
     EARLIEST, LATEST, MAX_TIMESTAMP, OffsetAndTimestamp, list_offsets, select_partitions,
 };
-use crate::cmd::Ctx;
-use crate::failure::Failure;
-use crate::output::{Column, OutputSchema, Ui};
-use crate::time::{format_time, now_ms, parse_position_time};
 use serde_json::json;
 
 /// Show the start and end offset of each partition, or the offset at a given time
@@ -17,7 +17,7 @@ use serde_json::json;
 #[command(
     after_help = "Examples:\n  kq topic offsets orders\n  kq topic offsets orders --time @2026-11-23T08:00:00Z\n  kq topic offsets orders --time @-1h -p 0"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic name
     #[arg(value_name = "NAME")]
     name: String,
@@ -64,7 +64,7 @@ fn found_offset(row: &OffsetAtTimeRow) -> Option<OffsetAndTimestamp> {
     row.found.filter(|found| found.0 >= 0)
 }
 
-pub fn schema(args: &Args) -> OutputSchema {
+pub(crate) fn schema(args: &Args) -> OutputSchema {
     match wanted_timestamp(args) {
         Ok(Some(_)) => OutputSchema::rows(AT),
         Ok(None) => OutputSchema::rows(ENDS),
@@ -72,7 +72,7 @@ pub fn schema(args: &Args) -> OutputSchema {
     }
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let timestamp = wanted_timestamp(args)?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     kafka.refresh(&[&args.name])?;

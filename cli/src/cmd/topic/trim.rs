@@ -1,14 +1,14 @@
 //! `kq topic trim`.
 
 use crate::args::{ChangeArgs, CommonArgs, UncheckedArgs};
-use crate::client::admin::topics::trim::{Row, bound, delete_records, dry_run_rows, target_offsets};
-use crate::client::admin::topics::trim_age::check_ages;
-use crate::client::records::consumer::range::{POSITIONS, Point};
-use crate::client::records::offsets::select_partitions;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
-use crate::time::now_ms;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_ms;
+use kq_client::admin::topics::trim::{Row, bound, delete_records, dry_run_rows, target_offsets};
+use kq_client::admin::topics::trim_age::check_ages;
+use kq_client::records::consumer::range::{POSITIONS, Point};
+use kq_client::records::offsets::select_partitions;
 use serde_json::json;
 
 /// Delete a topic's oldest records
@@ -17,7 +17,7 @@ use serde_json::json;
     after_help = "Deletes all records below the offset. The record at the offset is kept.\n\nExamples:\n  kq topic \
          trim orders --to -7d\n  kq topic trim orders --to 1000 -p 0\n  kq topic trim orders --to end"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic name
     #[arg(value_name = "NAME")]
     name: String,
@@ -41,11 +41,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("result", "string: trimmed, valid (--dry-run), or the Kafka error name", |r| json!(r.result)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let point = Point::parse(&args.to, now_ms()).map_err(|why| Failure::usage(format!("--to: {why}")))?;
     let (time, number) =
         bound(point).ok_or_else(|| Failure::usage(format!("--to {}: expected {POSITIONS}", args.to)))?;

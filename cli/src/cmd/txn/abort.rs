@@ -1,11 +1,11 @@
 //! `kq txn abort`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::admin::transactions::abort::{Method, Target};
-use crate::client::connection::Kafka;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::transactions::abort::{Method, Target};
+use kq_client::connection::Kafka;
 use serde_json::json;
 
 /// Abort the transaction of a transactional id, or a hanging transaction in one partition
@@ -14,7 +14,7 @@ use serde_json::json;
          --start-offset, the partition leader writes an abort marker. Asks for confirmation; without a terminal, -y is \
          required.\n\nExamples:\n  kq txn abort billing-1\n  \
          kq txn abort --topic orders --partition 0 --start-offset 4711 --dry-run")]
-pub struct Args {
+pub(crate) struct Args {
     /// Transactional id
     #[arg(
         value_name = "ID",
@@ -59,11 +59,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("result", "string: aborted, or planned (--dry-run)", |r| json!(r.result)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let target = find(&mut kafka, args)?;
     if args.change.dry_run {

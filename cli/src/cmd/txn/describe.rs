@@ -1,19 +1,19 @@
 //! `kq txn describe`.
 
 use crate::args::CommonArgs;
-use crate::client::admin::transactions::{Description, describe_transaction};
-use crate::client::records::producers::{Producer, Scope, describe_producers};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
-use crate::time::format_time;
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::format_time;
+use kq_client::admin::transactions::{Description, describe_transaction};
+use kq_client::records::producers::{Producer, Scope, describe_producers};
 use serde_json::json;
 
 /// Show the state of transactional ids, or the producers of a topic
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  kq txn describe billing-1\n  kq txn describe --topic orders -p 0")]
-pub struct Args {
+pub(crate) struct Args {
     /// Transactional ids
     #[arg(value_name = "ID", required_unless_present = "topic", conflicts_with_all = ["topic", "partition"])]
     ids: Vec<String>,
@@ -57,11 +57,11 @@ pub(super) const PRODUCERS: &[Column<Producer>] = &[
     }),
 ];
 
-pub fn schema(args: &Args) -> OutputSchema {
+pub(crate) fn schema(args: &Args) -> OutputSchema {
     if args.topic.is_some() { OutputSchema::rows(PRODUCERS) } else { OutputSchema::rows(TRANSACTIONS) }
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     if args.topic.is_some() {
         let scope = Scope { topic: args.topic.as_deref(), partition: args.partition, leader: None };

@@ -2,14 +2,14 @@
 
 use super::describe::PRODUCERS;
 use crate::args::CommonArgs;
-use crate::client::admin::transactions::hanging::find_hanging;
-use crate::client::admin::visibility::{sees_all_topics, sees_all_transactional_ids};
-use crate::client::records::producers::Scope;
 use crate::cmd::Ctx;
-use crate::failure::{Failure, Kind};
 use crate::output::{OutputSchema, Ui};
-use crate::safety::Safety;
-use crate::time::parse_duration;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::safety::Safety;
+use kq_cli_base::time::parse_duration;
+use kq_client::admin::transactions::hanging::find_hanging;
+use kq_client::admin::visibility::{sees_all_topics, sees_all_transactional_ids};
+use kq_client::records::producers::Scope;
 use std::time::Duration;
 
 /// Find transactions that are open in a partition but unknown to their coordinator
@@ -19,7 +19,7 @@ use std::time::Duration;
          it. Exits with code 10 if there is one.\n\nExamples:\n  kq txn find-hanging\n  \
          kq txn find-hanging --topic orders --older-than 0"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Search only this topic [default: all topics, including internal ones]
     #[arg(short = 't', long, value_name = "TOPIC")]
     topic: Option<String>,
@@ -36,11 +36,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(PRODUCERS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let scope = Scope { topic: args.topic.as_deref(), partition: args.partition, leader: args.broker };
     let hanging = find_hanging(&mut kafka, &scope, args.older_than)?;

@@ -1,12 +1,12 @@
 //! `kq txn list`.
 
 use crate::args::{CommonArgs, canonicalize};
-use crate::client::admin::transactions::{Filter, Listing, list_transactions};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
-use crate::time::parse_duration;
-use kq::txn::State;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::parse_duration;
+use kq_client::admin::transactions::{Filter, Listing, list_transactions};
+use kq_txn::State;
 use serde_json::json;
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use std::time::Duration;
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  kq txn list\n  kq txn list --state ongoing --older-than 5m\n  \
          kq txn list --pattern 'billing-.*' -o tsv | cut -f1")]
-pub struct Args {
+pub(crate) struct Args {
     /// Only ids in these states: empty, ongoing, prepare-commit, prepare-abort, complete-commit, complete-abort
     #[arg(long, value_name = "STATE", value_delimiter = ',')]
     state: Vec<String>,
@@ -38,11 +38,11 @@ const COLUMNS: &[Column<Listing>] = &[
     Column::new("state", "string: Empty, Ongoing, CompleteCommit, …", |t| json!(t.state)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let filter = Filter {
         states: canonicalize("--state", &args.state, &State::ALL.map(State::name))?,
         producer_ids: args.producer_id.clone(),

@@ -10,7 +10,7 @@ use clap::Subcommand;
 
 /// Subcommands of `kq txn`.
 #[derive(Subcommand, Debug)]
-pub enum Verb {
+pub(crate) enum Verb {
     #[command(alias = "ls")]
     List(list::Args),
     Describe(describe::Args),
@@ -20,7 +20,7 @@ pub enum Verb {
 
 impl Verb {
     /// Runs the subcommand and returns the exit code.
-    pub fn run(self, ctx: &Ctx) -> u8 {
+    pub(crate) fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::List(args) => {
                 perform("txn.list", args.common.settings(), list::schema(), |ui| list::run(ui, ctx, &args))

@@ -1,8 +1,8 @@
 //! The flags of `kq user create` and `passwd` that write an application's configuration.
 
-use crate::client::connection::client_file::{ClientAccess, ClientLogin};
-use crate::client::connection::profile::write_private;
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::client_file::{ClientAccess, ClientLogin};
+use kq_client::connection::profile::write_private;
 use std::path::{Path, PathBuf};
 
 #[derive(clap::Args, Debug)]
@@ -20,12 +20,12 @@ pub(super) struct ClientFileArgs {
 pub(super) struct ClientFile(pub PathBuf, String);
 
 impl ClientFileArgs {
-    pub fn paths(&self) -> impl Iterator<Item = &PathBuf> {
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &PathBuf> {
         self.java_config.iter().chain(&self.librdkafka_config)
     }
 
     /// Prepares the files, and checks that they can be written, so that no password is set and then lost.
-    pub fn prepare(&self, access: &ClientAccess, login: &ClientLogin<'_>) -> Result<Vec<ClientFile>, Failure> {
+    pub(crate) fn prepare(&self, access: &ClientAccess, login: &ClientLogin<'_>) -> Result<Vec<ClientFile>, Failure> {
         let absolute = |path: &PathBuf| std::path::absolute(path).map_err(|error| unwritable(path, &error));
         let mut files = Vec::new();
         if let Some(path) = &self.java_config {
@@ -51,7 +51,7 @@ impl ClientFileArgs {
 }
 
 impl ClientFile {
-    pub fn write(&self) -> Result<(), Failure> {
+    pub(crate) fn write(&self) -> Result<(), Failure> {
         write_private(&self.0, self.1.as_bytes()).map_err(|error| {
             unwritable(&self.0, &error).hint("the password is set; repeat the command as `kq user passwd`")
         })

@@ -2,14 +2,14 @@
 
 use super::parse_mechanism;
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::admin::configs::Bootstrap;
-use crate::client::admin::users::{delete_credentials, list_credentials, unknown_user};
-use crate::client::connection::To;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
-use kq::collections::{CollectSet, SharedSort};
-use kq::config::security::Mechanism;
+use kq_base::collections::{CollectSet, SharedSort};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::Bootstrap;
+use kq_client::admin::users::{delete_credentials, list_credentials, unknown_user};
+use kq_client::connection::To;
+use kq_config::security::Mechanism;
 use serde_json::json;
 
 /// Delete users' SCRAM credentials
@@ -17,7 +17,7 @@ use serde_json::json;
 #[command(after_help = "ACLs, quotas and delegation tokens are kept. kqd closes the connections of a user who has no \
          credential left; Apache Kafka does not. Asks for confirmation; without a terminal, -y is \
          required.\n\nExamples:\n  kq user delete alice\n  kq user delete bob --mechanism SCRAM-SHA-256 -y")]
-pub struct Args {
+pub(crate) struct Args {
     /// User names
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
@@ -47,11 +47,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("result", "string: deleted, absent, failed, or planned (--dry-run)", |r| json!(r.result)),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut credentials = list_credentials(&mut kafka, To::Any, None)?;
     credentials.retain(|credential| args.mechanism.is_none_or(|only| only == credential.mechanism));

@@ -6,12 +6,12 @@ mod list;
 mod set_password;
 
 use super::{Ctx, perform};
-use crate::client::admin::users::parse_mechanism;
 use clap::Subcommand;
+use kq_client::admin::users::parse_mechanism;
 
 /// Subcommands of `kq user`.
 #[derive(Subcommand, Debug)]
-pub enum Verb {
+pub(crate) enum Verb {
     #[command(alias = "ls")]
     List(list::Args),
     Create(set_password::CreateArgs),
@@ -22,7 +22,7 @@ pub enum Verb {
 
 impl Verb {
     /// Runs the subcommand and returns the exit code.
-    pub fn run(self, ctx: &Ctx) -> u8 {
+    pub(crate) fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::List(args) => {
                 perform("user.list", args.common.settings(), list::schema(), |ui| list::run(ui, ctx, &args))

@@ -3,17 +3,19 @@
 use super::client_files::{ClientFile, ClientFileArgs};
 use super::{parse_mechanism, parse_name};
 use crate::args::CommonArgs;
-use crate::client::admin::configs::Bootstrap;
-use crate::client::admin::users::{Credential, list_credentials, parse_iterations, set_credentials, unknown_user};
-use crate::client::connection::client_file::{ClientAccess, ClientLogin};
-use crate::client::connection::{Kafka, To};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
+use crate::input;
 use crate::output::{Column, OutputSchema, Ui};
-use crate::{input, password, target};
-use kq::config::security::{Credentials, Mechanism, Secret};
-use kq::meta::SCRAM_MECHANISMS;
-use kq::security::sasl::scram::ITERATIONS_MIN;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::password;
+use kq_client::admin::configs::Bootstrap;
+use kq_client::admin::users::{Credential, list_credentials, parse_iterations, set_credentials, unknown_user};
+use kq_client::connection::client_file::{ClientAccess, ClientLogin};
+use kq_client::connection::{Kafka, To};
+use kq_config::security::{Credentials, Mechanism, Secret};
+use kq_fleet::target;
+use kq_meta::SCRAM_MECHANISMS;
+use kq_security::sasl::scram::ITERATIONS_MIN;
 use serde_json::json;
 use std::io::IsTerminal;
 use std::path::PathBuf;
@@ -24,7 +26,7 @@ use std::path::PathBuf;
          has no rights until `kq acl add` grants some.\n\nExamples:\n  kq user create alice\n  \
          kq user create shop --java-config app.properties --librdkafka-config app.conf\n  \
          kq user create billing --generate -o json\n  kq user create bob --password-file bob.secret --if-not-exists")]
-pub struct CreateArgs {
+pub(crate) struct CreateArgs {
     #[command(flatten)]
     credential: CredentialArgs,
     /// If the user exists, succeed without changing the password
@@ -41,7 +43,7 @@ pub struct CreateArgs {
          --mechanism can add one. Open connections stay logged in.\n\nExamples:\n  kq user passwd alice\n  \
          kq user passwd billing --password-stdin <billing.secret"
 )]
-pub struct PasswdArgs {
+pub(crate) struct PasswdArgs {
     #[command(flatten)]
     credential: CredentialArgs,
     #[command(flatten)]
@@ -88,11 +90,11 @@ const COLUMNS: &[Column<Row>] = &[
     }),
 ];
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
 
-pub fn create(ui: &mut Ui, ctx: &Ctx, args: &CreateArgs) -> Result<(), Failure> {
+pub(crate) fn create(ui: &mut Ui, ctx: &Ctx, args: &CreateArgs) -> Result<(), Failure> {
     let name = &args.credential.name;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let existing = list_credentials(&mut kafka, To::Any, Some(name))?;
@@ -120,7 +122,7 @@ pub fn create(ui: &mut Ui, ctx: &Ctx, args: &CreateArgs) -> Result<(), Failure> 
     ui.rows(COLUMNS, &[row])
 }
 
-pub fn passwd(ui: &mut Ui, ctx: &Ctx, args: &PasswdArgs) -> Result<(), Failure> {
+pub(crate) fn passwd(ui: &mut Ui, ctx: &Ctx, args: &PasswdArgs) -> Result<(), Failure> {
     let name = &args.credential.name;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let existing = list_credentials(&mut kafka, To::Any, Some(name))?;

@@ -4,16 +4,16 @@ mod screen;
 mod tally;
 
 use crate::args::OutputArgs;
-use crate::failure::Failure;
-use crate::fleet::host::open_files;
-use crate::fleet::topology::HostArgs;
-use crate::fleet::xcall::call::{Event, Plan, Stream, shell_text, start_all};
-use crate::fleet::xcall::state::{Call, End};
 use crate::output::{OutputSchema, Ui};
-use crate::shell::quoted;
-use crate::signal::stop_flag_on;
-use crate::target;
-use crate::time::parse_duration;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::shell::quoted;
+use kq_cli_base::signal::stop_flag_on;
+use kq_cli_base::time::parse_duration;
+use kq_fleet::host::open_files;
+use kq_fleet::target;
+use kq_fleet::topology::HostArgs;
+use kq_fleet::xcall::call::{Event, Plan, Stream, shell_text, start_all};
+use kq_fleet::xcall::state::{Call, End};
 use screen::{Screen, ScreenOptions};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use std::path::PathBuf;
@@ -31,7 +31,7 @@ use std::time::{Duration, Instant};
          124 a command exceeded --timeout, 130 interrupted.\n\nExamples:\n  kq xcall jps\n  kq xcall 'df -h | grep \
          data'\n  kq xcall -N kq[1-3] --gather uname -r\n  kq xcall --sudo -- systemctl restart chrony"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Run as root, using `sudo -n` unless the login user is root
     #[arg(long)]
     sudo: bool,
@@ -71,11 +71,11 @@ const TICK: Duration = Duration::from_millis(50);
 /// Capacity of the event channel.
 const EVENTS_MAX: usize = 64;
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(tally::COLUMNS)
 }
 
-pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let hosts: Vec<String> = target::hosts(ui, &args.hosts)?.into_iter().map(|target| target.host).collect();
     // If a second Ctrl-C exits kq immediately, the control pipes close and the commands still end.
     let stop = stop_flag_on(&[SIGINT, SIGTERM, SIGHUP])?;

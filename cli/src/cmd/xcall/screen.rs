@@ -1,11 +1,11 @@
 //! Prints the hosts' output as it arrives, writes it to files, or gathers it until the end.
 
 use super::tally::COLUMNS;
-use crate::failure::Failure;
-use crate::fleet::xcall::call::Stream;
-use crate::fleet::xcall::fold::{differences, folded};
-use crate::fleet::xcall::state::{Call, End};
 use crate::output::{Paint, Ui};
+use kq_cli_base::failure::Failure;
+use kq_fleet::xcall::call::Stream;
+use kq_fleet::xcall::fold::{differences, folded};
+use kq_fleet::xcall::state::{Call, End};
 use std::fs::File;
 use std::io::{Write, stderr, stdout};
 use std::path::PathBuf;
@@ -14,7 +14,7 @@ use std::path::PathBuf;
 const BUFFERED_BYTES_MAX: usize = 8 << 20;
 
 /// How the user wants the output shown.
-pub struct ScreenOptions {
+pub(crate) struct ScreenOptions {
     /// Print the output at the end, showing identical output once.
     pub gather: bool,
     /// Like `gather`, but show other outputs as a diff against the most common one.
@@ -37,14 +37,14 @@ enum OutputMode {
 }
 
 /// The destination of the output.
-pub struct Screen {
+pub(crate) struct Screen {
     mode: OutputMode,
     /// Line prefixes for each host's stdout and stderr.
     prefixes: Vec<(String, String)>,
 }
 
 impl Screen {
-    pub fn new(ui: &Ui, options: &ScreenOptions, hosts: &[String]) -> Result<Screen, Failure> {
+    pub(crate) fn new(ui: &Ui, options: &ScreenOptions, hosts: &[String]) -> Result<Screen, Failure> {
         let way = match (&options.outdir, ui.is_for_people()) {
             (Some(dir), _) => OutputMode::Files(files(dir, hosts)?),
             (None, false) => OutputMode::Rows,
@@ -60,7 +60,7 @@ impl Screen {
         Ok(Screen { mode: way, prefixes: prefixes.collect() })
     }
 
-    pub fn lines(
+    pub(crate) fn lines(
         &mut self,
         ui: &mut Ui,
         call: &mut Call,
@@ -110,7 +110,7 @@ impl Screen {
     }
 
     /// Reports an unreachable host immediately, with its hint.
-    pub fn lost(&self, ui: &mut Ui, at: usize, failure: &Failure) {
+    pub(crate) fn lost(&self, ui: &mut Ui, at: usize, failure: &Failure) {
         let _ = ui.flush();
         let prefix = &self.prefixes[at].1;
         eprintln!("{prefix}{}", crate::output::printable(failure.causes.last().unwrap_or(&failure.message)));
@@ -120,7 +120,7 @@ impl Screen {
     }
 
     /// Prints the buffered output.
-    pub fn end(&mut self, ui: &mut Ui, calls: &[Call]) -> Result<(), Failure> {
+    pub(crate) fn end(&mut self, ui: &mut Ui, calls: &[Call]) -> Result<(), Failure> {
         let OutputMode::Gather { diff } = self.mode else {
             return if matches!(self.mode, OutputMode::Rows) { ui.rows(COLUMNS, calls) } else { Ok(()) };
         };

@@ -1,12 +1,12 @@
 //! Per-host results and the final summary.
 
-use crate::failure::{Failure, Kind};
-use crate::fleet::xcall::state::{Call, End};
 use crate::output::{Column, Ui};
+use kq_cli_base::failure::{Failure, Kind};
+use kq_fleet::xcall::state::{Call, End};
 use serde_json::json;
 use std::time::Duration;
 
-pub const COLUMNS: &[Column<Call>] = &[
+pub(crate) const COLUMNS: &[Column<Call>] = &[
     Column::new("host", "string: ssh host name", |c| json!(c.host)),
     Column::new("result", "string: ok, exit N, timed out, unreachable, interrupted", |c| json!(c.status())),
     Column::new("exit_code", "integer or null: exit code of the command", |c| match c.end {
@@ -19,7 +19,7 @@ pub const COLUMNS: &[Column<Call>] = &[
 ];
 
 /// Prints the summary and a retry command for the failed hosts. The most severe failure determines the exit code.
-pub fn tally(ui: &Ui, calls: &[Call], took: Duration, again: &dyn Fn(&str) -> String) -> Result<(), Failure> {
+pub(crate) fn tally(ui: &Ui, calls: &[Call], took: Duration, again: &dyn Fn(&str) -> String) -> Result<(), Failure> {
     let hosts = |chosen: &dyn Fn(&Call) -> bool| calls.iter().filter(|call| chosen(call)).collect::<Vec<_>>();
     let ok = hosts(&|call| matches!(call.end, Some(End::Code(0))));
     let failed = hosts(&|call| matches!(call.end, Some(End::Code(code)) if code != 0));

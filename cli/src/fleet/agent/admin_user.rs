@@ -2,23 +2,23 @@
 //! new cluster accepts.
 
 use super::{AgentRequest, Link};
-use crate::client::admin::users::list_credentials;
-use crate::client::connection::{Kafka, To, UNREACHABLE};
-use crate::failure::{Failure, Kind, TIMED_OUT};
-use crate::fleet::secrets::{ADMIN, ADMIN_MECHANISM};
-use crate::fleet::topology::BrokerAccess;
+use crate::secrets::{ADMIN, ADMIN_MECHANISM};
+use crate::topology::BrokerAccess;
 use kq::api::alter_user_scram_credentials::{
     AlterUserScramCredentials, AlterUserScramCredentialsRequest, ScramCredentialUpsertion,
 };
-use kq::error::ErrorCode;
-use kq::meta::SCRAM_MECHANISMS;
-use kq::security::sasl::scram::ITERATIONS_MIN;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::{Failure, Kind, TIMED_OUT};
+use kq_client::admin::users::list_credentials;
+use kq_client::connection::{Kafka, To, UNREACHABLE};
+use kq_meta::SCRAM_MECHANISMS;
+use kq_security::sasl::scram::ITERATIONS_MIN;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// Request: create the admin unless that user exists. It holds a secret, so it has no `Debug`.
 #[derive(Serialize, Deserialize)]
-pub struct CreateAdminUser {
+pub(crate) struct CreateAdminUser {
     pub access: BrokerAccess,
     /// The salt, and the salted password after [`ITERATIONS_MIN`] iterations. Without them, nothing is changed.
     pub credential: Option<(Vec<u8>, Vec<u8>)>,
@@ -27,7 +27,7 @@ pub struct CreateAdminUser {
 
 /// The state after [`CreateAdminUser`].
 #[derive(Debug, Serialize, Deserialize)]
-pub enum AdminUser {
+pub(crate) enum AdminUser {
     Exists,
     Missing,
     /// No broker accepts connections.

@@ -1,9 +1,9 @@
 //! Brings the backup up to date from one of the cluster's hosts.
 
 use super::{AgentRequest, Link};
-use crate::client::admin::backup::back_up_now;
-use crate::failure::Failure;
-use crate::fleet::topology::BrokerAccess;
+use crate::topology::BrokerAccess;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::backup::back_up_now;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 

@@ -1,10 +1,10 @@
 //! Lists the kqd processes on a host, as `jps` does for Kafka.
 
 use super::{AgentRequest, Link};
-use crate::failure::Failure;
-use crate::time::since_boot_s;
-use crate::wait::Wait;
-use kq::collections::{CollectSet, SharedSort};
+use kq_base::collections::{CollectSet, SharedSort};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::since_boot_s;
+use kq_cli_base::wait::Wait;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs;
@@ -68,7 +68,7 @@ fn daemon(pid: u32, dir: &Path) -> Option<Daemon> {
     let words: Vec<String> = line.split(|b| *b == 0).map(|word| String::from_utf8_lossy(word).into_owned()).collect();
     let name = Path::new(words.first()?).file_name()?.to_str()?.to_owned();
     // A playground broker is kq running in daemon mode.
-    if name != "kqd" && !(name == "kq" && words.get(1).is_some_and(|word| word == crate::DAEMON_FLAG)) {
+    if name != "kqd" && !(name == "kq" && words.get(1).is_some_and(|word| word == kq_cli_base::DAEMON_FLAG)) {
         return None;
     }
     let stat = fs::read_to_string(dir.join("stat")).ok()?;
@@ -117,7 +117,7 @@ fn version(dir: &Path) -> Option<String> {
 }
 
 /// The listening ports of a process, matched by socket inode. `dir` is its directory in `/proc`.
-pub fn ports(dir: &Path) -> BTreeSet<u16> {
+pub(crate) fn ports(dir: &Path) -> BTreeSet<u16> {
     let links = fs::read_dir(dir.join("fd")).into_iter().flatten().flatten();
     let sockets: BTreeSet<String> = links
         .filter_map(|fd| {
@@ -140,7 +140,7 @@ pub fn ports(dir: &Path) -> BTreeSet<u16> {
 }
 
 /// Describes the process that listens on `port`, such as `pid 4211 (nginx)`. `None` if it is not visible.
-pub fn port_owner(port: u16) -> Option<String> {
+pub(crate) fn port_owner(port: u16) -> Option<String> {
     fs::read_dir("/proc").ok()?.flatten().find_map(|entry| {
         let pid: u32 = entry.file_name().to_str()?.parse().ok()?;
         let name = fs::read_to_string(entry.path().join("comm")).ok()?;

@@ -1,4 +1,4 @@
-//! Sends the files of a [diagnostic bundle](crate::fleet::bundle) from a host, with secrets already removed.
+//! Sends the files of a [diagnostic bundle](crate::bundle) from a host, with secrets already removed.
 
 use super::daemons::{kqd_processes, ports};
 use super::link::FRAME_BYTES_MAX;
@@ -6,9 +6,9 @@ use super::metrics::scrape;
 use super::service::{Deployment, http};
 use super::tail::copy_end;
 use super::{AgentRequest, Link};
-use crate::failure::Failure;
-use crate::fleet::bundle::{metadata, settings};
-use crate::fleet::topology::BrokerAccess;
+use crate::bundle::{metadata, settings};
+use crate::topology::BrokerAccess;
+use kq_cli_base::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ const HTTP_PORT_DEFAULT: u16 = 9644;
 
 /// Request: send one file as binary frames. An empty frame ends it, also after a failure.
 #[derive(Debug, Serialize, Deserialize)]
-pub enum ReadDiagnostic {
+pub(crate) enum ReadDiagnostic {
     /// The end of a rotated log.
     Log { path: PathBuf, bytes_max: u64 },
     /// The configuration file, without secrets.

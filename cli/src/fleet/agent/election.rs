@@ -2,16 +2,16 @@
 //! reach the client ports.
 
 use super::{AgentRequest, Link};
-use crate::client::admin::demotion::list_demotions;
-use crate::client::admin::moves::elect_leaders;
-use crate::client::admin::quorum;
-use crate::client::connection::{Kafka, TopicPartition, UNREACHABLE};
-use crate::client::procedures::handover::{Pending, await_elections};
-use crate::client::procedures::topics::elect;
-use crate::failure::{Failure, Kind, TIMED_OUT};
-use crate::fleet::topology::BrokerAccess;
-use crate::wait::Wait;
-use kq::error::ErrorCode;
+use crate::topology::BrokerAccess;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::{Failure, Kind, TIMED_OUT};
+use kq_cli_base::wait::Wait;
+use kq_client::admin::demotion::list_demotions;
+use kq_client::admin::moves::elect_leaders;
+use kq_client::admin::quorum;
+use kq_client::connection::{Kafka, TopicPartition, UNREACHABLE};
+use kq_client::procedures::handover::{Pending, await_elections};
+use kq_client::procedures::topics::elect;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -29,7 +29,7 @@ const PARTITIONS_PER_REQUEST_MAX: usize = 1_000;
 
 /// Request: move leadership to the preferred replicas, and wait until the metadata shows the new leaders.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Elect {
+pub(crate) struct Elect {
     pub access: BrokerAccess,
     /// Maximum time to wait.
     pub within: Duration,
@@ -37,7 +37,7 @@ pub struct Elect {
 
 /// The result of an [`Elect`] request.
 #[derive(Debug, Serialize, Deserialize)]
-pub enum Election {
+pub(crate) enum Election {
     /// No broker accepts connections.
     NoBroker,
     /// The cluster has no active controller.
@@ -47,7 +47,7 @@ pub enum Election {
 
 /// Partition counts after an election.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Tally {
+pub(crate) struct Tally {
     /// Partitions whose leader changed.
     pub elected: usize,
     /// Per broker: partitions that prefer it, but whose replica on it is offline.

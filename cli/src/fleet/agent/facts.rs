@@ -27,13 +27,13 @@ impl Facts {
             uid: rustix::process::getuid().as_raw(),
             user: user(rustix::process::getuid().as_raw()),
             home: std::env::home_dir().map_or_else(|| "/".to_owned(), |home| home.to_string_lossy().into_owned()),
-            now_ms: crate::time::now_ms(),
+            now_ms: kq_cli_base::time::now_ms(),
             systemd: std::path::Path::new("/run/systemd/system").is_dir(),
         }
     }
 }
 
-pub fn user(uid: u32) -> String {
+pub(crate) fn user(uid: u32) -> String {
     let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
     let mut users = users.lines().map(|line| line.split(':').collect::<Vec<_>>());
     let known = users.find(|fields| fields.get(2).is_some_and(|number| *number == uid.to_string()));

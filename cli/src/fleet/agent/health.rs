@@ -2,12 +2,12 @@
 //! ports.
 
 use super::{AgentRequest, Link};
-use crate::client::admin::quorum::ZOOKEEPER_HINT;
-use crate::client::connection::Kafka;
-use crate::client::procedures::health::{self, fetch_health_and_brokers};
-use crate::failure::{Failure, Kind};
-use crate::fleet::topology::BrokerAccess;
-use crate::wait::Wait;
+use crate::topology::BrokerAccess;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::wait::Wait;
+use kq_client::admin::quorum::ZOOKEEPER_HINT;
+use kq_client::connection::Kafka;
+use kq_client::procedures::health::{self, fetch_health_and_brokers};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 
@@ -78,7 +78,7 @@ impl AgentRequest for Health {
                         .hint(hint));
                 }
                 Ok(picture) => link.explain_wait(|| picture.reasons.join("; ")),
-                Err(failure) => link.explain_wait(|| crate::stall::describe(&failure)),
+                Err(failure) => link.explain_wait(|| kq_cli_base::stall::describe(&failure)),
             }
             wait.pause();
         }

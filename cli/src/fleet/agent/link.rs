@@ -2,16 +2,16 @@
 //! big-endian length and the payload.
 
 use super::facts::Facts;
-use crate::failure::Failure;
-use crate::stall::RETRY_DELAY;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::stall::RETRY_DELAY;
 use serde_json::{Value, json};
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 use std::time::{Duration, Instant};
 
 /// Maximum frame payload in bytes. Bounds the memory that the peer can make this side allocate.
-pub const FRAME_BYTES_MAX: usize = 8 << 20;
+pub(crate) const FRAME_BYTES_MAX: usize = 8 << 20;
 /// Prefix of the handshake line. The number is incremented for every incompatible protocol change.
-pub const HELLO: &str = "kq-agent 1 ";
+pub(crate) const HELLO: &str = "kq-agent 1 ";
 
 const JSON: u8 = b'j';
 const BYTES: u8 = b'b';
@@ -98,7 +98,7 @@ impl Link {
 
     /// Like [`Link::send`], but flushes every `part` bytes and calls `left` after each part, which may sleep to
     /// throttle.
-    pub fn send_in_parts(&mut self, bytes: &[u8], part: usize, mut left: impl FnMut(usize)) -> io::Result<()> {
+    pub(crate) fn send_in_parts(&mut self, bytes: &[u8], part: usize, mut left: impl FnMut(usize)) -> io::Result<()> {
         self.write_frame_header(BYTES, bytes.len())?;
         bytes.chunks(part).try_for_each(|part| {
             self.output.write_all(part)?;
@@ -109,7 +109,7 @@ impl Link {
     }
 
     /// Sends a JSON frame.
-    pub fn send_json(&mut self, value: &impl serde::Serialize) -> io::Result<()> {
+    pub(crate) fn send_json(&mut self, value: &impl serde::Serialize) -> io::Result<()> {
         let text = serde_json::to_vec(value)?;
         self.write_frame_header(JSON, text.len())?;
         self.output.write_all(&text)
@@ -125,14 +125,14 @@ impl Link {
     }
 
     /// Receives the next JSON frame.
-    pub fn receive_json<T: serde::de::DeserializeOwned>(&mut self) -> io::Result<T> {
+    pub(crate) fn receive_json<T: serde::de::DeserializeOwned>(&mut self) -> io::Result<T> {
         let mut buffer = Vec::new();
         self.read_frame(JSON, &mut buffer)?.ok_or(io::ErrorKind::UnexpectedEof)?;
         Ok(serde_json::from_slice(&buffer)?)
     }
 
     /// Sends a request and flushes.
-    pub fn send_request(&mut self, name: &str, question: &impl serde::Serialize) -> io::Result<()> {
+    pub(crate) fn send_request(&mut self, name: &str, question: &impl serde::Serialize) -> io::Result<()> {
         self.send_json(&json!({ "ask": name, "with": question }))?;
         self.flush()
     }
@@ -171,7 +171,7 @@ impl Link {
     ///
     /// # Errors
     /// As for [`Link::receive_json`].
-    pub fn receive_response<T: serde::de::DeserializeOwned>(&mut self, on_wait: impl Fn(&str)) -> io::Result<T> {
+    pub(crate) fn receive_response<T: serde::de::DeserializeOwned>(&mut self, on_wait: impl Fn(&str)) -> io::Result<T> {
         let mut reason = Vec::new();
         while self.input.fill_buf()?.first() == Some(&WAITING) {
             self.read_frame(WAITING, &mut reason)?;

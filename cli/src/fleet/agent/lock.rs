@@ -3,8 +3,8 @@
 //! network partition.
 
 use super::{AgentRequest, Link};
-use crate::failure::{Failure, Kind};
-use crate::time::format_time;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::time::format_time;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
@@ -14,14 +14,14 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 /// A lock that has not been renewed for this long can be taken over.
-pub const STALE: Duration = Duration::from_secs(30);
+pub(crate) const STALE: Duration = Duration::from_secs(30);
 /// Interval between renewals.
-pub const RENEW: Duration = Duration::from_secs(8);
+pub(crate) const RENEW: Duration = Duration::from_secs(8);
 
 /// Request: acquire the lock. The agent replies at once with a `true` frame or fails the request. After that, each
 /// `true` frame from the client renews the lock and `false` releases it.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Lock {
+pub(crate) struct Lock {
     /// The cluster name.
     pub cluster: String,
     pub holder: Holder,

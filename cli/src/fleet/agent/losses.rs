@@ -2,11 +2,11 @@
 //! unable to reach the brokers.
 
 use super::{AgentRequest, Link};
-use crate::client::admin::applications::{Application, Selection, list_clients};
-use crate::client::procedures::retention::{FileChange, loss_of_files};
-use crate::failure::Failure;
-use crate::fleet::topology::BrokerAccess;
-use crate::loss::Loss;
+use crate::topology::BrokerAccess;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::Loss;
+use kq_client::admin::applications::{Application, Selection, list_clients};
+use kq_client::procedures::retention::{FileChange, loss_of_files};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ const ANONYMOUS: &str = "User:ANONYMOUS";
 
 /// Request: count the records that the brokers would delete with their new files.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct CountRetentionLoss {
+pub(crate) struct CountRetentionLoss {
     pub access: BrokerAccess,
     pub files: Vec<FileChange>,
 }
@@ -36,7 +36,7 @@ impl AgentRequest for CountRetentionLoss {
 
 /// Request: describe each client that is connected without a login.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct ListPlaintextClients(pub BrokerAccess);
+pub(crate) struct ListPlaintextClients(pub BrokerAccess);
 
 impl AgentRequest for ListPlaintextClients {
     const NAME: &'static str = "list-plaintext-clients";

@@ -1,10 +1,10 @@
 //! Marks a stopped broker as in maintenance, so that self-healing leaves its replicas in place.
 
 use super::{AgentRequest, Link};
-use crate::client::admin::heal::heal;
-use crate::failure::Failure;
-use crate::fleet::topology::BrokerAccess;
+use crate::topology::BrokerAccess;
 use kq::api::heal_cluster::{HealClusterRequest, MARK_MAINTENANCE};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::heal::heal;
 use serde::{Deserialize, Serialize};
 use std::thread;
 use std::time::Duration;
@@ -14,7 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Request: set the mark in the background. A failure is ignored, because the healing delay covers most restarts.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct MarkMaintenance {
+pub(crate) struct MarkMaintenance {
     pub access: BrokerAccess,
     pub broker: i32,
     pub duration: Duration,

@@ -2,20 +2,20 @@
 //! not reach the brokers.
 
 use super::{AgentRequest, Link};
-use crate::client::admin::moves::unregister_broker;
-use crate::client::admin::quorum::{self, MemberRole};
-use crate::client::admin::{brokers, voters};
-use crate::client::connection::Kafka;
-use crate::client::procedures::decommission::check_hidden_replicas;
-use crate::failure::{Failure, Kind};
-use crate::fleet::topology::BrokerAccess;
-use crate::safety::Safety;
+use crate::topology::BrokerAccess;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::safety::Safety;
+use kq_client::admin::moves::unregister_broker;
+use kq_client::admin::quorum::{self, MemberRole};
+use kq_client::admin::{brokers, voters};
+use kq_client::connection::Kafka;
+use kq_client::procedures::decommission::check_hidden_replicas;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// Request: change one node's membership.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct ChangeMembership {
+pub(crate) struct ChangeMembership {
     pub access: BrokerAccess,
     pub node_id: i32,
     pub change: MembershipChange,
@@ -25,7 +25,7 @@ pub struct ChangeMembership {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum MembershipChange {
+pub(crate) enum MembershipChange {
     AddVoter,
     RemoveVoter,
     /// Unregister a broker that is down and has no replicas.
@@ -92,7 +92,7 @@ impl ChangeMembership {
 
 /// Request: check that this host's login sees all replicas of a broker.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct CheckHiddenReplicas {
+pub(crate) struct CheckHiddenReplicas {
     pub access: BrokerAccess,
     pub broker: i32,
     pub within: Duration,

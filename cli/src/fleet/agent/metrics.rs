@@ -2,16 +2,16 @@
 
 use super::service::{Deployment, http};
 use super::{AgentRequest, Link};
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use serde::{Deserialize, Serialize};
 
 /// Request: read kqd's counters.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ReadMetrics(pub Deployment);
+pub(crate) struct ReadMetrics(pub Deployment);
 
 /// Totals since kqd started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Counts {
+pub(crate) struct Counts {
     /// Bytes received from clients and other brokers.
     pub bytes_in: f64,
     /// Bytes sent to clients and other brokers.

@@ -4,31 +4,31 @@
 //!
 //! To add a request, implement [`AgentRequest`] and add it to [`dispatch`].
 
-pub mod admin_user;
+pub(crate) mod admin_user;
 pub mod backup;
 pub mod daemons;
-pub mod diagnostics;
-pub mod election;
-pub mod facts;
+pub(crate) mod diagnostics;
+pub(crate) mod election;
+pub(crate) mod facts;
 pub mod health;
-pub mod inspect;
-pub mod link;
-pub mod lock;
-pub mod losses;
-pub mod maintenance;
-pub mod membership;
-pub mod metrics;
-pub mod rebalance;
-pub mod rejoin;
-pub mod remote_store;
+pub(crate) mod inspect;
+pub(crate) mod link;
+pub(crate) mod lock;
+pub(crate) mod losses;
+pub(crate) mod maintenance;
+pub(crate) mod membership;
+pub(crate) mod metrics;
+pub(crate) mod rebalance;
+pub(crate) mod rejoin;
+pub(crate) mod remote_store;
 pub mod service;
-pub mod spare;
+pub(crate) mod spare;
 pub mod tail;
-pub mod zookeeper;
+pub(crate) mod zookeeper;
 
-pub use link::Link;
+pub(crate) use link::Link;
 
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -82,9 +82,9 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
     }
     match name {
         daemons::Daemons::NAME => one::<daemons::Daemons>(question, link),
-        crate::fleet::sync::Switch::NAME => one::<crate::fleet::sync::Switch>(question, link),
-        crate::fleet::sync::Put::NAME => one::<crate::fleet::sync::Put>(question, link),
-        crate::fleet::sync::CompareIdentity::NAME => one::<crate::fleet::sync::CompareIdentity>(question, link),
+        crate::sync::Switch::NAME => one::<crate::sync::Switch>(question, link),
+        crate::sync::Put::NAME => one::<crate::sync::Put>(question, link),
+        crate::sync::CompareIdentity::NAME => one::<crate::sync::CompareIdentity>(question, link),
         lock::Lock::NAME => one::<lock::Lock>(question, link),
         backup::BackUpNow::NAME => one::<backup::BackUpNow>(question, link),
         health::Health::NAME => one::<health::Health>(question, link),
@@ -113,7 +113,7 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
         service::VerifyRelease::NAME => one::<service::VerifyRelease>(question, link),
         service::LastLines::NAME => one::<service::LastLines>(question, link),
         service::Remove::NAME => one::<service::Remove>(question, link),
-        crate::fleet::sync::ReceiveFiles::NAME => one::<crate::fleet::sync::ReceiveFiles>(question, link),
+        crate::sync::ReceiveFiles::NAME => one::<crate::sync::ReceiveFiles>(question, link),
         inspect::Inspect::NAME => one::<inspect::Inspect>(question, link),
         inspect::InspectNetwork::NAME => one::<inspect::InspectNetwork>(question, link),
         inspect::TryConnect::NAME => one::<inspect::TryConnect>(question, link),

@@ -4,20 +4,20 @@
 //! A `None` frame precedes the response.
 
 use super::{AgentRequest, Link};
-use crate::client::procedures::handover::describe_pending;
-use crate::client::procedures::rebalance::resize::Resize;
-use crate::client::procedures::rebalance::{self, Goal, Progress};
-use crate::client::procedures::topics::replication::BrokerDefaults;
-use crate::failure::Failure;
-use crate::fleet::host::Agent;
-use crate::fleet::topology::BrokerAccess;
-use crate::report::Silent;
+use crate::host::Agent;
+use crate::topology::BrokerAccess;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Silent;
+use kq_client::procedures::handover::describe_pending;
+use kq_client::procedures::rebalance::resize::Resize;
+use kq_client::procedures::rebalance::{self, Goal, Progress};
+use kq_client::procedures::topics::replication::BrokerDefaults;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// Request: even out the replicas and leaders, and move all replicas off the brokers to drain.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Rebalance {
+pub(crate) struct Rebalance {
     pub access: BrokerAccess,
     pub goal: Goal,
     /// Only compute the plan.
@@ -28,7 +28,7 @@ pub struct Rebalance {
 
 /// The size of a rebalance.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Moved {
+pub(crate) struct Moved {
     pub replicas: usize,
     pub bytes: u64,
     #[serde(default)]
@@ -53,7 +53,7 @@ impl Rebalance {
     ///
     /// # Errors
     /// The rebalance is impossible, fails or is interrupted.
-    pub fn call(&self, agent: &mut Agent, report: impl FnMut(&Progress) -> bool) -> Result<Moved, Failure> {
+    pub(crate) fn call(&self, agent: &mut Agent, report: impl FnMut(&Progress) -> bool) -> Result<Moved, Failure> {
         call_with_progress(agent, self, report)
     }
 
@@ -70,7 +70,7 @@ impl Rebalance {
 
 /// Request: give the internal topics the replication factor with which the brokers would create them now.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct RaiseInternalTopics {
+pub(crate) struct RaiseInternalTopics {
     pub access: BrokerAccess,
     /// Replication limit in bytes per second for each broker.
     pub throttle: Option<u64>,
@@ -129,7 +129,7 @@ impl RaiseInternalTopics {
 ///
 /// # Errors
 /// The request fails or is interrupted.
-pub fn call_with_progress<R: AgentRequest>(
+pub(crate) fn call_with_progress<R: AgentRequest>(
     agent: &mut Agent,
     request: &R,
     mut report: impl FnMut(&Progress) -> bool,
@@ -161,7 +161,7 @@ fn with_progress<T>(link: &mut Link, run: impl FnOnce(&mut dyn FnMut(&Progress) 
 
 /// Request: set this `min.insync.replicas` on the topics with few replicas that follow the brokers' files.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Pin {
+pub(crate) struct Pin {
     pub access: BrokerAccess,
     pub minimum: usize,
     pub within: Duration,
@@ -177,6 +177,6 @@ impl AgentRequest for Pin {
     }
 
     fn handle(self, _: &mut Link) -> Result<usize, Failure> {
-        crate::client::procedures::topics::replication::pin_min_isr(&mut self.access.client(self.within)?, self.minimum)
+        kq_client::procedures::topics::replication::pin_min_isr(&mut self.access.client(self.within)?, self.minimum)
     }
 }

@@ -2,11 +2,11 @@
 //! partitions that have lost every replica.
 
 use super::{AgentRequest, Link};
-use crate::client::admin::quorum::{self, MemberRole};
-use crate::client::connection::Kafka;
-use crate::failure::{Failure, Kind, TIMED_OUT};
-use crate::fleet::topology::BrokerAccess;
-use crate::wait::Wait;
+use crate::topology::BrokerAccess;
+use kq_cli_base::failure::{Failure, Kind, TIMED_OUT};
+use kq_cli_base::wait::Wait;
+use kq_client::admin::quorum::{self, MemberRole};
+use kq_client::connection::Kafka;
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 
@@ -20,7 +20,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(10);
 /// Request: wait until the brokers are in the ISR of each of their partitions that has a leader, and the controllers
 /// vote.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct AwaitRejoin {
+pub(crate) struct AwaitRejoin {
     pub access: BrokerAccess,
     pub brokers: Vec<i32>,
     pub controllers: Vec<i32>,
@@ -30,7 +30,7 @@ pub struct AwaitRejoin {
 
 /// The problems that remain after [`AwaitRejoin`].
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Remaining {
+pub(crate) struct Remaining {
     /// Number of partitions without a leader.
     pub leaderless: usize,
     /// Controllers without a vote.

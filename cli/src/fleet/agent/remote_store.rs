@@ -1,13 +1,13 @@
 //! Tests the remote store from a host, with that host's network and credentials.
 
 use super::{AgentRequest, Link};
-use crate::failure::Failure;
-use crate::fleet::topology::NodeSettings;
+use crate::topology::NodeSettings;
+use kq_cli_base::failure::Failure;
 use serde::{Deserialize, Serialize};
 
 /// Request: run kqd's start-up check of the store in this node's configuration.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct CheckStore(pub NodeSettings);
+pub(crate) struct CheckStore(pub NodeSettings);
 
 impl AgentRequest for CheckStore {
     const NAME: &'static str = "remote-store-check";

@@ -1,14 +1,14 @@
 //! Checks that a cluster can spare several nodes at once. A broker's own probe judges only that broker.
 
 use super::{AgentRequest, Link};
-use crate::client::admin::quorum::{self, Member, MemberRole};
-use crate::client::admin::visibility::sees_all_topics;
-use crate::client::connection::Kafka;
-use crate::client::procedures::health::min_isr;
-use crate::failure::{Failure, Kind, PROBE_FAILED};
-use crate::fleet::topology::BrokerAccess;
-use crate::safety::{Safety, UNCHECKED};
-use crate::wait::Wait;
+use crate::topology::BrokerAccess;
+use kq_cli_base::failure::{Failure, Kind, PROBE_FAILED};
+use kq_cli_base::safety::{Safety, UNCHECKED};
+use kq_cli_base::wait::Wait;
+use kq_client::admin::quorum::{self, Member, MemberRole};
+use kq_client::admin::visibility::sees_all_topics;
+use kq_client::connection::Kafka;
+use kq_client::procedures::health::min_isr;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -21,12 +21,12 @@ const ANSWER_WAIT: Duration = Duration::from_secs(10);
 /// Maximum number of partitions that a reason names.
 const NAMED_MAX: usize = 3;
 /// The code of the refusal, which concerns the cluster and not the host that has checked.
-pub const NOT_SPARE: &str = "NOT_SPARE";
+pub(crate) const NOT_SPARE: &str = "NOT_SPARE";
 
 /// Request: wait until every replicated partition keeps `min.insync.replicas`, and the quorum its majority, without these
 /// nodes. It fails at once if waiting cannot help.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct AwaitSpare {
+pub(crate) struct AwaitSpare {
     pub access: BrokerAccess,
     pub node_ids: Vec<i32>,
     /// The nodes, for messages: `rack a`.
@@ -37,11 +37,11 @@ pub struct AwaitSpare {
 
 /// Request: find the obstacles that waiting cannot remove. It waits only for the cluster's answer.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct CheckSpare(pub AwaitSpare);
+pub(crate) struct CheckSpare(pub AwaitSpare);
 
 /// How the wait for a spare rack has ended.
 #[derive(Debug, Serialize, Deserialize)]
-pub enum Spared {
+pub(crate) enum Spared {
     Safely,
     /// Describes the partitions that go offline because they have one replica.
     WithoutPartitions(String),
@@ -92,7 +92,7 @@ impl AgentRequest for CheckSpare {
             if wait.is_expired() {
                 return Ok(Safety::unknown(&question, cause.hint("see `kq cluster status`")));
             }
-            link.explain_wait(|| crate::stall::describe(&cause));
+            link.explain_wait(|| kq_cli_base::stall::describe(&cause));
             wait.pause();
         }
     }
@@ -115,7 +115,7 @@ impl AgentRequest for AwaitSpare {
                 return Err(self.refusal(found.lasting));
             }
             let has_obstacle = !found.passing.is_empty();
-            found.passing.extend(found.unseen.as_ref().map(crate::stall::describe));
+            found.passing.extend(found.unseen.as_ref().map(kq_cli_base::stall::describe));
             if found.passing.is_empty() {
                 return Ok(describe_partitions(&found.single_replica).map_or(Spared::Safely, Spared::WithoutPartitions));
             }
@@ -255,7 +255,7 @@ mod tests {
             end: Some(7),
             lag: Some(0),
             listener: None,
-            directory: kq::types::Uuid::ZERO,
+            directory: kq_base::types::Uuid::ZERO,
             last_fetch_ms: None,
             last_caught_up_ms: None,
             silent_ms: Some(600),

@@ -3,15 +3,15 @@
 
 use super::inspect::TryConnect;
 use super::{AgentRequest, Link};
-use crate::client::connection::host_port;
-use crate::client::connection::zookeeper::{parse_connect, registered_brokers};
-use crate::client::procedures::znodes::{self, Deletion, Owner};
-use crate::failure::{Failure, Kind};
-use crate::fleet::topology::NodeSettings;
-use crate::wait::Wait;
-use kq::config::listener::split_host_port;
-use kq::config::security::ZooKeeperSecurity;
-use kq::log::checkpoint::{META_PROPERTIES, MetaProperties};
+use crate::topology::NodeSettings;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::wait::Wait;
+use kq_client::connection::host_port;
+use kq_client::connection::zookeeper::{parse_connect, registered_brokers};
+use kq_client::procedures::znodes::{self, Deletion, Owner};
+use kq_config::listener::split_host_port;
+use kq_config::security::ZooKeeperSecurity;
+use kq_log::checkpoint::{META_PROPERTIES, MetaProperties};
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::path::PathBuf;
@@ -25,12 +25,13 @@ const DELETE_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What to do about [`Owner::Kafka`].
-pub const OWN_CHROOT_HINT: &str = "give the cluster its own chroot: append a path such as /kq to zookeeper.connect";
+pub(crate) const OWN_CHROOT_HINT: &str =
+    "give the cluster its own chroot: append a path such as /kq to zookeeper.connect";
 
 /// Request: read the owner of the znodes. The fields are the value of `zookeeper.connect` and the node whose
 /// credentials apply.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct ReadOwner(pub String, pub NodeSettings);
+pub(crate) struct ReadOwner(pub String, pub NodeSettings);
 
 impl AgentRequest for ReadOwner {
     const NAME: &'static str = "zookeeper-owner";
@@ -50,7 +51,7 @@ fn load_security(node: NodeSettings) -> Result<ZooKeeperSecurity, Failure> {
 
 /// Request: inspect the ensemble. The fields are those of [`ReadOwner`].
 #[derive(Debug, Serialize, Deserialize)]
-pub struct InspectEnsemble(pub String, pub NodeSettings);
+pub(crate) struct InspectEnsemble(pub String, pub NodeSettings);
 
 /// The ensemble as one host sees it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -89,7 +90,7 @@ impl AgentRequest for InspectEnsemble {
 
 /// Request: delete the znodes of the cluster that this host's data directories belong to.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct DeleteZnodes {
+pub(crate) struct DeleteZnodes {
     /// The value of `zookeeper.connect`.
     pub connect: String,
     /// The node whose credentials apply.
@@ -101,7 +102,7 @@ pub struct DeleteZnodes {
 
 /// The result of [`DeleteZnodes`].
 #[derive(Debug, Serialize, Deserialize)]
-pub enum ZnodesDeleted {
+pub(crate) enum ZnodesDeleted {
     /// The znodes of the cluster with this id were deleted.
     Cluster(String),
     /// No data directory holds a cluster id, so ownership cannot be established.

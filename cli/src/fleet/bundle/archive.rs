@@ -1,10 +1,10 @@
 //! Writes the bundle's `.tar.gz` and its manifest. The threads of all hosts add files to it.
 
-use crate::failure::Failure;
-use crate::time::now_ms;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use kq::collections::SharedSort;
+use kq_base::collections::SharedSort;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_ms;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::fs::{self, File};
@@ -29,7 +29,7 @@ pub struct Item {
 }
 
 /// A bundle that is being written.
-pub struct Archive {
+pub(crate) struct Archive {
     path: PathBuf,
     state: Mutex<State>,
 }
@@ -43,7 +43,7 @@ struct State {
 
 impl Archive {
     /// Creates the file, which must not exist.
-    pub fn create(path: &Path) -> Result<Archive, Failure> {
+    pub(crate) fn create(path: &Path) -> Result<Archive, Failure> {
         let file = File::options().write(true).create_new(true).mode(MODE).open(path).map_err(|error| {
             Failure::usage(format!("cannot create {}", path.display()))
                 .because(error)
@@ -53,13 +53,13 @@ impl Archive {
         Ok(Archive { path: path.to_owned(), state: Mutex::new(State { tar, items: Vec::new(), error: None }) })
     }
 
-    pub fn add_json(&self, name: &str, value: &Value) {
+    pub(crate) fn add_json(&self, name: &str, value: &Value) {
         let text = format!("{value:#}\n");
         self.state().append(name, text.len() as u64, &mut text.as_bytes());
     }
 
     /// Adds the whole contents of `file`.
-    pub fn add_file(&self, name: &str, mut file: File) {
+    pub(crate) fn add_file(&self, name: &str, mut file: File) {
         let size = file.rewind().and_then(|()| file.metadata()).map(|metadata| metadata.len());
         match size {
             Ok(size) => self.state().append(name, size, &mut file),
@@ -68,14 +68,14 @@ impl Archive {
     }
 
     /// Records in the manifest why an item is missing.
-    pub fn add_missing(&self, name: &str, failure: &Failure) {
+    pub(crate) fn add_missing(&self, name: &str, failure: &Failure) {
         let error = std::iter::once(&failure.message).chain(&failure.causes).cloned().collect::<Vec<_>>().join(": ");
         self.state().items.push(Item { file: name.to_owned(), bytes: None, error: Some(error) });
     }
 
     /// Adds the list of items to the object `manifest`, writes it and closes the archive. Returns the items, sorted by
     /// name. After a write error the file is removed.
-    pub fn finish(self, mut manifest: Value) -> Result<Vec<Item>, Failure> {
+    pub(crate) fn finish(self, mut manifest: Value) -> Result<Vec<Item>, Failure> {
         let mut items = self.state().items.clone();
         items.shared_sort_by(|a, b| a.file.cmp(&b.file));
         manifest["files"] = json!(items);
@@ -91,7 +91,7 @@ impl Archive {
     }
 
     /// Removes the file.
-    pub fn discard(self) {
+    pub(crate) fn discard(self) {
         let _ = fs::remove_file(&self.path);
     }
 

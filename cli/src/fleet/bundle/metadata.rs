@@ -1,15 +1,15 @@
 //! The bundle's `metadata.json`: the cluster's state as the Kafka protocol reports it. It contains no records.
 
 use super::settings::shown_value;
-use crate::client::admin::configs::{Documented, Entity, Setting, Source, describe_configs};
-use crate::client::admin::features::fetch_features;
-use crate::client::admin::groups::list_groups;
-use crate::client::admin::moves::moves_if_supported;
-use crate::client::admin::quorum;
-use crate::client::connection::Kafka;
-use crate::client::procedures::health::fetch_health;
-use crate::failure::Failure;
-use crate::fleet::plan::HIDDEN;
+use crate::plan::HIDDEN;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::{Documented, Entity, Setting, Source, describe_configs};
+use kq_client::admin::features::fetch_features;
+use kq_client::admin::groups::list_groups;
+use kq_client::admin::moves::moves_if_supported;
+use kq_client::admin::quorum;
+use kq_client::connection::Kafka;
+use kq_client::procedures::health::fetch_health;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ const BROKER_TIMEOUT: Duration = Duration::from_secs(2);
 type Fetch = fn(&mut Kafka) -> Result<Value, Failure>;
 
 /// The sections that need requests of their own.
-pub const SECTIONS: [(&str, Fetch); 7] = [
+pub(crate) const SECTIONS: [(&str, Fetch); 7] = [
     ("broker_settings", broker_settings),
     ("topic_settings", topic_settings),
     ("health", health),
@@ -33,7 +33,7 @@ pub const SECTIONS: [(&str, Fetch); 7] = [
 ///
 /// # Errors
 /// No broker responds.
-pub fn fetch(kafka: &mut Kafka) -> Result<Value, Failure> {
+pub(crate) fn fetch(kafka: &mut Kafka) -> Result<Value, Failure> {
     kafka.reset_deadline();
     kafka.refresh_all()?;
     let mut metadata = json!({ "cluster_id": kafka.cluster.id, "brokers": brokers(kafka), "topics": topics(kafka) });

@@ -2,23 +2,23 @@
 //! collected when something is broken, so a part that is unavailable is listed in the manifest and the rest is kept.
 
 mod archive;
-pub mod metadata;
-pub mod settings;
+pub(crate) mod metadata;
+pub(crate) mod settings;
 
 pub use archive::Item;
 
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
-use crate::fleet::agent::daemons::{Daemon, Daemons};
-use crate::fleet::agent::diagnostics::ReadDiagnostic;
-use crate::fleet::agent::service::{Deployment, State};
-use crate::fleet::agent::tail::LocateLog;
-use crate::fleet::host::{Agent, ConnectOptions, connect, each};
-use crate::fleet::logs::source::start_log_reader;
-use crate::fleet::plan::{start_agent_read_only, start_client_agent};
-use crate::fleet::topology::{HostArgs, LOG_DIR, Node, Target, Topology};
-use crate::time::{format_time, now_ms};
+use crate::agent::daemons::{Daemon, Daemons};
+use crate::agent::diagnostics::ReadDiagnostic;
+use crate::agent::service::{Deployment, State};
+use crate::agent::tail::LocateLog;
+use crate::host::{Agent, ConnectOptions, connect, each};
+use crate::logs::source::start_log_reader;
+use crate::plan::{start_agent_read_only, start_client_agent};
+use crate::topology::{HostArgs, LOG_DIR, Node, Target, Topology};
 use archive::Archive;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::{format_time, now_ms};
+use kq_client::connection::Kafka;
 use serde_json::{Value, json};
 use std::io::{self, Write};
 use std::path::Path;

@@ -1,18 +1,18 @@
 //! Collects facts from the hosts and applies fixes.
 
 use super::Fix;
-use crate::failure::Failure;
-use crate::fleet::agent::inspect::{Clock, HostInspection, Inspect, Tune};
-use crate::fleet::agent::remote_store::CheckStore;
-use crate::fleet::agent::service::{CloseDirs, Deployment, FindOpenDirs, OpenDir, Prepare};
-use crate::fleet::agent::zookeeper::{EnsembleInspection, InspectEnsemble};
-use crate::fleet::host::{Agent, ConnectOptions, connect, each};
-use crate::fleet::peers::{Participant, Scope, View, observe};
-use crate::fleet::plan;
-use crate::fleet::plan::Record;
-use crate::fleet::topology::Topology;
-use crate::time::now_us;
-use kq::config::StoreKind;
+use crate::agent::inspect::{Clock, HostInspection, Inspect, Tune};
+use crate::agent::remote_store::CheckStore;
+use crate::agent::service::{CloseDirs, Deployment, FindOpenDirs, OpenDir, Prepare};
+use crate::agent::zookeeper::{EnsembleInspection, InspectEnsemble};
+use crate::host::{Agent, ConnectOptions, connect, each};
+use crate::peers::{Participant, Scope, View, observe};
+use crate::plan;
+use crate::plan::Record;
+use crate::topology::Topology;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_us;
+use kq_config::StoreKind;
 use std::time::{Duration, Instant};
 
 /// Number of clock samples. The one with the shortest round trip is the most accurate.

@@ -3,9 +3,9 @@
 
 use super::collect::HostFacts;
 use super::{Category, Fix, Row};
-use crate::fleet::peers::{Problem, View, advice, problems};
-use crate::fleet::topology::{Node, Role, Topology};
-use kq::placement::voters::VitalRack;
+use crate::peers::{Problem, View, advice, problems};
+use crate::topology::{Node, Role, Topology};
+use kq_placement::voters::VitalRack;
 
 /// Recommended open file limit, for segments and connections.
 const OPEN_FILES: u64 = 100_000;
@@ -282,10 +282,10 @@ fn median(values: impl Iterator<Item = i64>) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::procedures::znodes::Owner;
-    use crate::fleet::agent::inspect::{Disk, HostInspection};
-    use crate::fleet::agent::zookeeper::EnsembleInspection;
-    use crate::fleet::check::collect::ClockOffset;
+    use crate::agent::inspect::{Disk, HostInspection};
+    use crate::agent::zookeeper::EnsembleInspection;
+    use crate::check::collect::ClockOffset;
+    use kq_client::procedures::znodes::Owner;
     use std::path::Path;
     use std::time::Duration;
 

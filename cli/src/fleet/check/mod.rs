@@ -8,7 +8,7 @@ mod zookeeper;
 use evaluate::Verdict;
 
 /// Category of a check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Category {
     Os,
     Disk,

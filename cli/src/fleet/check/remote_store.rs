@@ -3,8 +3,8 @@
 use super::collect::HostFacts;
 use super::evaluate::{HostReport, Verdict};
 use super::{Category, Fix};
-use crate::fleet::topology::{Node, Topology};
-use kq::config::StoreKind;
+use crate::topology::{Node, Topology};
+use kq_config::StoreKind;
 
 /// Adds the checks of the store, if the cluster has one.
 pub(super) fn evaluate(report: &mut HostReport<'_>, facts: &HostFacts, topology: &Topology, node: &Node) {

@@ -3,10 +3,10 @@
 use super::collect::HostFacts;
 use super::evaluate::{HostReport, Verdict};
 use super::{Category, Fix};
-use crate::client::connection::zookeeper::TOO_OLD;
-use crate::client::procedures::znodes::Owner;
-use crate::fleet::agent::zookeeper::OWN_CHROOT_HINT;
-use crate::fleet::topology::Node;
+use crate::agent::zookeeper::OWN_CHROOT_HINT;
+use crate::topology::Node;
+use kq_client::connection::zookeeper::TOO_OLD;
+use kq_client::procedures::znodes::Owner;
 use kqd::ZOOKEEPER_UPGRADE_HINT;
 
 /// Adds the checks of the ensemble, if there is one. `cluster` is the cluster id in the hosts' data directories.

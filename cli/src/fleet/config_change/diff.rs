@@ -1,14 +1,14 @@
 //! The settings that differ between two versions of a `server.properties` file.
 
-use crate::fleet::plan::HIDDEN;
-use crate::fleet::topology::shared::is_url_with_key;
-use kq::collections::CollectSet;
-use kq::config::{BrokerSettings, Entry, parse_properties, table};
+use crate::plan::HIDDEN;
+use crate::topology::shared::is_url_with_key;
+use kq_base::collections::CollectSet;
+use kq_config::{BrokerSettings, Entry, parse_properties, table};
 use std::collections::BTreeSet;
 use std::fmt;
 
 /// A setting that was changed, added or removed. Its `Display` output hides secrets.
-pub struct SettingChange {
+pub(crate) struct SettingChange {
     pub name: String,
     old: Option<String>,
     new: Option<String>,
@@ -32,7 +32,7 @@ impl fmt::Display for SettingChange {
 }
 
 /// The changes from the file `old` to the file `new`, sorted by name. If a file is invalid, all of them need a restart.
-pub fn diff(old: &str, new: &str) -> Vec<SettingChange> {
+pub(crate) fn diff(old: &str, new: &str) -> Vec<SettingChange> {
     let [old, new] = [old, new].map(|text| parse_properties(text).unwrap_or_default());
     let settings = |entries: &[Entry]| BrokerSettings::check(entries, |_| true).settings;
     let reload = settings(&old).zip(settings(&new)).map(|(old, new)| old.reloaded(&new).1);
@@ -51,16 +51,16 @@ pub fn diff(old: &str, new: &str) -> Vec<SettingChange> {
 
 /// Whether a kqd that runs with the file `old` needs neither a reload nor a restart for `new`. Added, removed and
 /// replaced voters do not count, because a running node gets the voters from the metadata log.
-pub fn is_equivalent(old: &str, new: &str) -> bool {
+pub(crate) fn is_equivalent(old: &str, new: &str) -> bool {
     old == new
-        || diff(old, new)
-            .iter()
-            .all(|change| change.name == kq::declared!(Broker, "controller.quorum.voters") && !change.needs_restart)
+        || diff(old, new).iter().all(|change| {
+            change.name == kq_config::declared!(Broker, "controller.quorum.voters") && !change.needs_restart
+        })
 }
 
 /// Hides the secrets in a unified diff of two `server.properties` files. A line that does not begin with a known
 /// setting may continue a secret value, so it is hidden entirely.
-pub fn hide_secrets(unified: &str) -> String {
+pub(crate) fn hide_secrets(unified: &str) -> String {
     const HEADER_LINES: usize = 2;
     let hide = |(index, line): (usize, &str)| {
         let (sign, text) = line.split_at_checked(1).unwrap_or_default();

@@ -1,21 +1,21 @@
 //! Finds what the hosts' new configurations would cost, before any of them is written.
 
-use crate::client::procedures::retention::{FileChange, file_keeps_fewer, unknown_loss};
-use crate::failure::Failure;
-use crate::fleet::agent::losses::{CountRetentionLoss, ListPlaintextClients};
-use crate::fleet::agent::service::{ConfigStatus, InspectConfig, InspectData};
-use crate::fleet::plan::{HostContext, Hosts};
-use crate::fleet::topology::{BrokerAccess, Role, SecurityStage, Topology};
-use crate::loss::{Loss, LossKind};
-use kq::config::guard_rails::is_retention_default;
-use kq::config::{Entry, parse_properties};
+use crate::agent::losses::{CountRetentionLoss, ListPlaintextClients};
+use crate::agent::service::{ConfigStatus, InspectConfig, InspectData};
+use crate::plan::{HostContext, Hosts};
+use crate::topology::{BrokerAccess, Role, SecurityStage, Topology};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::{Loss, LossKind};
+use kq_client::procedures::retention::{FileChange, file_keeps_fewer, unknown_loss};
+use kq_config::guard_rails::is_retention_default;
+use kq_config::{Entry, parse_properties};
 
 /// The losses from writing the configuration of the nodes with the IDs in `deploying`, and from restarting those in
 /// `restarting`. Both compare with what a running kqd has in effect, because an earlier run may have written the file.
 ///
 /// # Errors
 /// A host does not respond.
-pub fn losses(
+pub(crate) fn losses(
     topology: &Topology,
     hosts: &Hosts<'_>,
     deploying: &[i32],
@@ -101,8 +101,9 @@ fn retention_settings(config: &str) -> Vec<(String, String)> {
 }
 
 fn has_registry(config: &str) -> bool {
-    let is_on =
-        |entry: &Entry| entry.key == kq::declared!(Broker, "schema.registry.listener") && !entry.value.is_empty();
+    let is_on = |entry: &Entry| {
+        entry.key == kq_config::declared!(Broker, "schema.registry.listener") && !entry.value.is_empty()
+    };
     parse_properties(config).unwrap_or_default().iter().any(is_on)
 }
 

@@ -4,6 +4,6 @@ mod diff;
 mod losses;
 mod preview;
 
-pub use diff::{diff, hide_secrets, is_equivalent};
-pub use losses::losses;
+pub(crate) use diff::{diff, hide_secrets, is_equivalent};
+pub(crate) use losses::losses;
 pub use preview::preview;

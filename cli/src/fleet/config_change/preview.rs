@@ -1,14 +1,14 @@
 //! Prints each host's pending changes of settings, and warns about dynamic overrides that hide values of its file.
 
 use super::diff;
-use crate::failure::Failure;
-use crate::fleet::agent::service::{ConfigStatus, InspectConfig, ListOverrides, Overrides};
-use crate::fleet::host::each;
-use crate::fleet::plan::start_agent_read_only;
-use crate::fleet::topology::{HostArgs, Node, Role, Topology, by_hosts};
-use crate::report::Reporter;
-use kq::config::guard_rails::is_retention_default;
-use kq::config::{Entry, table};
+use crate::agent::service::{ConfigStatus, InspectConfig, ListOverrides, Overrides};
+use crate::host::each;
+use crate::plan::start_agent_read_only;
+use crate::topology::{HostArgs, Node, Role, Topology, by_hosts};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_config::guard_rails::is_retention_default;
+use kq_config::{Entry, table};
 use std::collections::BTreeSet;
 
 /// Reports the preview without changing anything. With `write_only`, no running kqd is going to be updated. Hosts that
@@ -123,8 +123,8 @@ fn hidden_by<'a>(name: &'a str, entries: &'a [Entry]) -> impl Iterator<Item = &'
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fleet::agent::service::InEffect;
-    use kq::config::parse_properties;
+    use crate::agent::service::InEffect;
+    use kq_config::parse_properties;
 
     #[test]
     fn an_override_hides_its_setting_and_the_synonyms() {

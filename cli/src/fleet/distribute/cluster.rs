@@ -1,17 +1,17 @@
 //! Gives a cluster's hosts everything that `kq cluster start` needs. Unlike a plan, it goes on without a host that fails.
 
 use super::{Copied, Row, with_progress};
-use crate::failure::{Failure, Kind, UNIT_ERROR};
-use crate::fleet::agent::service::{CONFIG_MODE, KeepClusterId};
-use crate::fleet::config_change::{hide_secrets, losses};
-use crate::fleet::host::split_results;
-use crate::fleet::plan::{HostContext, Plan, PlanReporter, Record, RunOptions, Step, with_hosts};
-use crate::fleet::release::{Home, Release};
-use crate::fleet::release_change::check_release;
-use crate::fleet::revision::{Edits, Publisher};
-use crate::fleet::step::{CheckSecurity, IssueCertificate, Prepare, PushConfig, Service, Switch};
-use crate::fleet::sync::{Options, Outcome, Source, put_with};
-use crate::fleet::topology::{Node, Topology, node_ids};
+use crate::agent::service::{CONFIG_MODE, KeepClusterId};
+use crate::config_change::{hide_secrets, losses};
+use crate::host::split_results;
+use crate::plan::{HostContext, Plan, PlanReporter, Record, RunOptions, Step, with_hosts};
+use crate::release::{Home, Release};
+use crate::release_change::check_release;
+use crate::revision::{Edits, Publisher};
+use crate::step::{CheckSecurity, IssueCertificate, Prepare, PushConfig, Service, Switch};
+use crate::sync::{Options, Outcome, Source, put_with};
+use crate::topology::{Node, Topology, node_ids};
+use kq_cli_base::failure::{Failure, Kind, UNIT_ERROR};
 use std::path::Path;
 use std::time::Instant;
 

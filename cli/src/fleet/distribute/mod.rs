@@ -4,11 +4,11 @@ mod cluster;
 
 pub use cluster::{ClusterFiles, STEP};
 
-use crate::failure::Failure;
-use crate::fleet::host::{Agent, connect, each, split_results};
-use crate::fleet::sync::{Excludes, Item, Options, Outcome, Source};
-use crate::fleet::topology::{HostArgs, Target};
-use crate::report::Reporter;
+use crate::host::{Agent, connect, each, split_results};
+use crate::sync::{Excludes, Item, Options, Outcome, Source};
+use crate::topology::{HostArgs, Target};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;

@@ -3,11 +3,11 @@
 
 use super::timeout_io::{IdleTimeout, TimeoutPipe};
 use super::{Host, MuxSession, Platform, Process, ProcessExit, Wait, agent_program, open_files};
-use crate::failure::{Failure, Kind};
-use crate::fleet::agent::facts::Facts;
-use crate::fleet::agent::link::HELLO;
-use crate::fleet::agent::{AgentRequest, FLAG, Link};
-use crate::shell::quoted;
+use crate::agent::facts::Facts;
+use crate::agent::link::HELLO;
+use crate::agent::{AgentRequest, FLAG, Link};
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::shell::quoted;
 use std::io::{self, PipeReader, Read, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -152,7 +152,7 @@ impl Agent {
     ///
     /// # Errors
     /// As for [`Agent::call`].
-    pub fn call_unless<A: AgentRequest>(
+    pub(crate) fn call_unless<A: AgentRequest>(
         &mut self,
         request: &A,
         cancel: &Arc<AtomicBool>,
@@ -214,7 +214,7 @@ impl Agent {
 
     fn receive_response<A: AgentRequest>(&mut self) -> io::Result<Result<A::Response, Failure>> {
         let name = self.host.name();
-        self.link.receive_response(|reason| crate::stall::report(format!("{name}: {reason}")))
+        self.link.receive_response(|reason| kq_cli_base::stall::report(format!("{name}: {reason}")))
     }
 
     pub fn host(&self) -> &Arc<dyn Host> {
@@ -222,7 +222,7 @@ impl Agent {
     }
 
     /// Turns a connection error into a failure, preferring the agent's stderr as the more informative cause.
-    pub fn connection_failure(&mut self, error: io::Error) -> Failure {
+    pub(crate) fn connection_failure(&mut self, error: io::Error) -> Failure {
         let name = self.host.name();
         let mut stderr = String::new();
         let silence = self.timeout.get();

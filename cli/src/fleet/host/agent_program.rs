@@ -2,10 +2,10 @@
 
 use super::elf::strip_symbols;
 use super::{Platform, required_platform};
-use crate::failure::Failure;
-use crate::fleet::release::{Home, Version};
+use crate::release::{Home, Version};
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write};
@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 const OWN: &str = "/proc/self/exe";
 
 /// The agent's file name, which changes with this executable.
-pub fn name() -> Result<String, Failure> {
+pub(crate) fn name() -> Result<String, Failure> {
     let meta = fs::metadata(OWN).map_err(|error| unreadable(Path::new(OWN), &error))?;
     let size = meta.size();
     let changed = meta.mtime() * 1_000_000_000 + meta.mtime_nsec();
@@ -28,7 +28,7 @@ pub fn name() -> Result<String, Failure> {
 ///
 /// # Errors
 /// This machine has no kq that the host can run.
-pub fn packed(host: &str, platform: &Platform) -> Result<Arc<[u8]>, Failure> {
+pub(crate) fn packed(host: &str, platform: &Platform) -> Result<Arc<[u8]>, Failure> {
     static PACKED: Mutex<BTreeMap<Platform, Arc<[u8]>>> = Mutex::new(BTreeMap::new());
     let mut packed = PACKED.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(program) = packed.get(platform) {

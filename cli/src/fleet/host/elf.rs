@@ -17,7 +17,7 @@ struct Segment {
 }
 
 /// Strips an executable that has debug data. One that has only symbols keeps them, so that backtraces name functions.
-pub fn strip_debug_data(file: &mut Vec<u8>) -> io::Result<()> {
+pub(crate) fn strip_debug_data(file: &mut Vec<u8>) -> io::Result<()> {
     const SECTION: &[u8] = b".debug_info\0";
     let has_debug_data = is_elf(file)
         && section_names(file).is_none_or(|names| names.windows(SECTION.len()).any(|name| name == SECTION));
@@ -25,7 +25,7 @@ pub fn strip_debug_data(file: &mut Vec<u8>) -> io::Result<()> {
 }
 
 /// Removes everything after the last loadable segment, including the section table. Other files are left unchanged.
-pub fn strip_symbols(file: &mut Vec<u8>) -> io::Result<()> {
+pub(crate) fn strip_symbols(file: &mut Vec<u8>) -> io::Result<()> {
     if !is_elf(file) {
         return Ok(());
     }
@@ -51,7 +51,7 @@ fn section_names(file: &[u8]) -> Option<&[u8]> {
 }
 
 /// The oldest platform that runs an executable. `None` if the file is not one for x86-64 or arm64.
-pub fn required_platform(file: &[u8]) -> Option<Platform> {
+pub(crate) fn required_platform(file: &[u8]) -> Option<Platform> {
     let machine = match number(file, 18, 2).filter(|_| is_elf(file))? {
         62 => "x86_64",
         183 => "aarch64",

@@ -1,6 +1,6 @@
 //! Host keys: a new one is recorded unless the user's configuration forbids that, and a changed one is refused.
 
-use crate::shell::quoted;
+use kq_cli_base::shell::quoted;
 use std::process::Command;
 
 /// What ssh logs about a key that it would refuse with `StrictHostKeyChecking=yes`, unless the key is merely new.
@@ -8,7 +8,7 @@ const ALARMS: [&str; 2] = ["REMOTE HOST IDENTIFICATION HAS CHANGED", "REVOKED HO
 const ACCEPT_NEW: &str = "-oStrictHostKeyChecking=accept-new";
 
 /// The user's ssh configuration for one destination.
-pub struct HostKeyPolicy {
+pub(crate) struct HostKeyPolicy {
     /// The output of `ssh -G`.
     config: String,
     /// `accept-new` came with OpenSSH 7.6, and CentOS 7 has 7.4.
@@ -17,7 +17,7 @@ pub struct HostKeyPolicy {
 
 impl HostKeyPolicy {
     /// `ssh` makes an ssh command with the login's options.
-    pub fn read(destination: &str, ssh: impl Fn() -> Command) -> HostKeyPolicy {
+    pub(crate) fn read(destination: &str, ssh: impl Fn() -> Command) -> HostKeyPolicy {
         let print = |options: &[&str]| {
             let output = ssh().args(options).args(["-G", "--", destination]).output().ok();
             output.filter(|output| output.status.success()).map(|output| String::from_utf8_lossy(&output.stdout).into())
@@ -31,7 +31,7 @@ impl HostKeyPolicy {
 
     /// The options for a new connection. With `no`, ssh only logs a changed key, so the caller must check
     /// [`has_alarm`] before it uses the connection.
-    pub fn options(&self) -> [&'static str; 2] {
+    pub(crate) fn options(&self) -> [&'static str; 2] {
         let checking = match self.value("stricthostkeychecking") {
             // If the setting cannot be read, unknown hosts are refused.
             None | Some("true" | "yes") => "-oStrictHostKeyChecking=yes",
@@ -43,7 +43,7 @@ impl HostKeyPolicy {
     }
 
     /// The command that removes the host's recorded key. ssh records it under the alias or the real hostname.
-    pub fn removal_command(&self, destination: &str) -> String {
+    pub(crate) fn removal_command(&self, destination: &str) -> String {
         let host = self.value("hostname").unwrap_or(destination);
         let name = match (self.value("hostkeyalias"), self.value("port").filter(|port| *port != "22")) {
             (Some(alias), _) => alias.to_owned(),
@@ -58,7 +58,7 @@ impl HostKeyPolicy {
 }
 
 /// Whether ssh's log reports a changed or revoked host key.
-pub fn has_alarm(log: &str) -> bool {
+pub(crate) fn has_alarm(log: &str) -> bool {
     ALARMS.iter().any(|alarm| log.contains(alarm))
 }
 

@@ -1,15 +1,15 @@
 //! The local machine as a host, without ssh, for single-node clusters.
 
 use super::{Host, Process, ProcessExit};
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use std::io::pipe;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 /// The name of the local host in a topology and in `-N`.
-pub const NAME: &str = "local";
+pub(crate) const NAME: &str = "local";
 
-pub struct Local;
+pub(crate) struct Local;
 
 impl Host for Local {
     fn name(&self) -> &str {

@@ -1,8 +1,9 @@
 //! The ssh configuration file, user and key, from flags or the environment.
 
-use crate::failure::Failure;
-use crate::shell::quoted;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::shell::quoted;
 use rustix::fs::{Access, access};
+use std::convert::Infallible;
 use std::ffi::OsString;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -13,11 +14,17 @@ const NO_CONFIG: &str = "none";
 /// A larger file is not a key, and is not read.
 const KEY_BYTES_MAX: u64 = 1 << 20;
 
-/// Unvalidated ssh settings. The values live until kq exits, which lets them be copied to any thread.
-#[derive(Clone, Copy, Debug, Default)]
+/// Flags of the commands that use ssh. The values live until kq exits, which lets the flags be copied to any thread.
+#[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub struct SshArgs {
+    /// Use this ssh configuration file instead of ~/.ssh/config [env: KQ_SSH_CONFIG]
+    #[arg(long, value_name = "FILE", value_parser = leak, overrides_with = "ssh_config", help_heading = "Hosts")]
     pub ssh_config: Option<&'static str>,
+    /// Log in as this user, unless the host is given as USER@HOST [env: KQ_SSH_USER]
+    #[arg(long, value_name = "USER", value_parser = leak, overrides_with = "ssh_user", help_heading = "Hosts")]
     pub ssh_user: Option<&'static str>,
+    /// Log in with this private key [env: KQ_SSH_KEY]
+    #[arg(long, value_name = "FILE", value_parser = leak, overrides_with = "ssh_key", help_heading = "Hosts")]
     pub ssh_key: Option<&'static str>,
 }
 
@@ -69,7 +76,7 @@ impl SshArgs {
 }
 
 /// Allows few characters, because ssh substitutes the user name into the shell code of a `ProxyCommand`.
-pub fn is_valid_user_name(name: &str) -> bool {
+pub(crate) fn is_valid_user_name(name: &str) -> bool {
     !name.is_empty() && !name.starts_with('-') && name.chars().all(|c| c.is_alphanumeric() || "._-@".contains(c))
 }
 
@@ -137,6 +144,10 @@ impl Login {
         let words: Vec<String> = options.iter().map(|option| quoted(&option.to_string_lossy()) + " ").collect();
         format!("ssh {}{destination} true", words.concat())
     }
+}
+
+fn leak(text: &str) -> Result<&'static str, Infallible> {
+    Ok(text.to_owned().leak())
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! The login shell may not be a POSIX shell, so the command line uses only syntax that all common shells read alike.
 //! Its start-up files may print, so the script begins with a marker on each stream, and kq discards what precedes it.
 
-use crate::failure::{Failure, Kind};
+use kq_cli_base::failure::{Failure, Kind};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use std::io::{PipeReader, Read};
@@ -28,7 +28,7 @@ const SHOWN_CHARS_MAX: usize = 200;
 ///
 /// Shells disagree about some characters even between single quotes: csh about `!` and newlines, and fish about
 /// backslashes. Those become octal escapes, which `sh` decodes.
-pub fn command_line(script: &str) -> String {
+pub(crate) fn command_line(script: &str) -> String {
     let mut line = r#"exec sh -c 'eval "$(printf %b "$@")"' sh"#.to_owned();
     for word in [PREAMBLE, script].concat().as_bytes().chunks(WORD_BYTES) {
         line.push_str(" '");
@@ -47,7 +47,12 @@ pub fn command_line(script: &str) -> String {
 ///
 /// # Errors
 /// [`Kind::Unreachable`] if the login shell exits, is silent for `timeout`, or prints too much.
-pub fn await_start(host: &str, stdout: &PipeReader, stderr: &PipeReader, timeout: Duration) -> Result<(), Failure> {
+pub(crate) fn await_start(
+    host: &str,
+    stdout: &PipeReader,
+    stderr: &PipeReader,
+    timeout: Duration,
+) -> Result<(), Failure> {
     let mut streams = [Stream::new(stdout, STDOUT_MARKER), Stream::new(stderr, STDERR_MARKER)];
     loop {
         let limit = if streams[0].is_pending() { timeout } else { STDERR_TIMEOUT };

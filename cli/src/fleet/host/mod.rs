@@ -17,13 +17,15 @@ mod ssh_output;
 mod timeout_io;
 
 pub use agent::Agent;
-pub use elf::{required_platform, strip_debug_data};
-pub use login::{SshArgs, is_valid_user_name};
-pub use mux::MuxSession;
-pub use parallel::{each, split_results};
-pub use platform::Platform;
+pub(crate) use elf::{required_platform, strip_debug_data};
+pub use login::SshArgs;
+pub(crate) use login::is_valid_user_name;
+pub(crate) use mux::MuxSession;
+pub use parallel::each;
+pub(crate) use parallel::split_results;
+pub(crate) use platform::Platform;
 
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use std::io::{PipeReader, PipeWriter};
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,7 +39,7 @@ pub trait Host: Send + Sync {
     /// script's own output.
     ///
     /// # Errors
-    /// [`Kind::Unreachable`](crate::failure::Kind::Unreachable) if the host cannot be reached or times out.
+    /// [`Kind::Unreachable`](kq_cli_base::failure::Kind::Unreachable) if the host cannot be reached or times out.
     fn start(&self, shell: &str) -> Result<Process, Failure>;
 
     /// The timeout for requests that should complete immediately, so that a hung host does not block the others.
@@ -94,7 +96,7 @@ impl Default for ConnectOptions {
 /// Connects to a host. `local` is this machine, and any other name is an ssh destination.
 ///
 /// # Errors
-/// [`Kind::Unreachable`](crate::failure::Kind::Unreachable), with ssh's error message as the cause.
+/// [`Kind::Unreachable`](kq_cli_base::failure::Kind::Unreachable), with ssh's error message as the cause.
 pub fn connect(name: &str, options: ConnectOptions) -> Result<Arc<dyn Host>, Failure> {
     Ok(match name {
         local::NAME => Arc::new(local::Local),

@@ -57,7 +57,7 @@ impl MuxSession {
     }
 
     /// Returns a function that waits for the command's exit, or until the session is dropped.
-    pub fn waiter(&self) -> impl FnOnce() -> io::Result<ProcessExit> + Send + use<> {
+    pub(crate) fn waiter(&self) -> impl FnOnce() -> io::Result<ProcessExit> + Send + use<> {
         let control = Arc::clone(&self.0);
         move || match receive(&control, MUX_S_EXIT_MESSAGE) {
             Ok(message) => message.field(2).map(|code| ProcessExit::Code(code.cast_signed())),

@@ -3,7 +3,7 @@
 //! A run needs two ssh sessions for each host: one for its lock, and one for its agent. If the hard limit is too low for
 //! that, agents disconnect after each request, and the hosts are handled in batches.
 
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -25,7 +25,7 @@ pub fn raise_limit() {
 }
 
 /// Prepares this process for a command that may contact the given number of hosts.
-pub fn reserve(hosts: usize) {
+pub(crate) fn reserve(hosts: usize) {
     let batch = || batch_for(hosts, getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX));
     if batch().is_some() {
         raise_limit();

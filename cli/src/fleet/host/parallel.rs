@@ -1,6 +1,6 @@
 //! Parallel execution over hosts with bounded concurrency.
 
-use kq::collections::SharedSort;
+use kq_base::collections::SharedSort;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
@@ -26,7 +26,7 @@ pub fn each<I: Sync, T: Send>(items: &[I], concurrency: usize, work: impl Fn(&I)
 }
 
 /// Separates the hosts' values from their errors.
-pub fn split_results<T, E>(results: Vec<Result<T, E>>) -> (Vec<T>, Vec<E>) {
+pub(crate) fn split_results<T, E>(results: Vec<Result<T, E>>) -> (Vec<T>, Vec<E>) {
     let mut errors = Vec::new();
     let values = results.into_iter().filter_map(|result| result.map_err(|error| errors.push(error)).ok()).collect();
     (values, errors)

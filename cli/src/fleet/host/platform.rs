@@ -1,6 +1,6 @@
 //! The architecture and C library that a host has or that an executable needs, and the choice of a build for a host.
 
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use std::fmt;
 
 /// The oldest glibc for which `config/release/build.sh` builds.

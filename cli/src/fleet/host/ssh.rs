@@ -8,11 +8,11 @@ use super::login_shell::{await_start, command_line};
 use super::open_files::exhaustion;
 use super::ssh_output::{Verdict, diagnose};
 use super::{ConnectOptions, Host, MuxSession, Process};
-use crate::failure::{Failure, Kind};
-use crate::stall;
-use crate::wait::Wait;
 use aws_lc_rs::digest::{Context, SHA256};
-use kq::pacing::Backoff;
+use kq_base::limits::Backoff;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::stall;
+use kq_cli_base::wait::Wait;
 use openssh::Session;
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::collections::BTreeMap;
@@ -60,7 +60,7 @@ impl From<Failure> for ConnectError {
 }
 
 /// A host and its master connection.
-pub struct Ssh {
+pub(crate) struct Ssh {
     name: String,
     /// The master's control socket.
     socket: PathBuf,
@@ -79,14 +79,14 @@ fn runtime() -> &'static Runtime {
 
 impl Ssh {
     /// Reuses the master connection of an earlier command, or opens a new one.
-    pub fn connect(name: &str, options: ConnectOptions) -> Result<Ssh, Failure> {
+    pub(crate) fn connect(name: &str, options: ConnectOptions) -> Result<Ssh, Failure> {
         Ssh::open(name, options).map_err(
             |(ConnectError::Down(failure) | ConnectError::Dropped(failure) | ConnectError::Other(failure))| failure,
         )
     }
 
     /// Whether nothing answers on a host. If so, the command's later connections to it fail without another wait.
-    pub fn is_down(name: &str, options: ConnectOptions) -> bool {
+    pub(crate) fn is_down(name: &str, options: ConnectOptions) -> bool {
         let Err(ConnectError::Down(failure)) = Ssh::open(name, options) else { return false };
         DOWN.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), failure);
         true

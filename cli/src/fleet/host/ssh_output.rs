@@ -31,7 +31,7 @@ const NOISE: [&str; 7] = [
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub(crate) enum Verdict {
     /// Nothing answers on the host.
     Down,
     /// A server has closed the connection before any login, as far as the output shows.
@@ -42,7 +42,7 @@ pub enum Verdict {
 }
 
 /// Returns the verdict, and the line that gives the reason. `log` is ssh's own, and `stderr` has the output of its proxy.
-pub fn diagnose(log: &str, stderr: &str) -> (Verdict, String) {
+pub(crate) fn diagnose(log: &str, stderr: &str) -> (Verdict, String) {
     let has = |line: &str, texts: &[&str]| texts.iter().any(|text| line.contains(text));
     // ssh prints errors in its arguments or configuration before it opens the log.
     let Some(own) = reasons(log).next_back() else {

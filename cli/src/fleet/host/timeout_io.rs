@@ -13,7 +13,7 @@ const CANCEL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// An idle timeout shared by all pipes of a process. It is adjusted for each request.
 #[derive(Clone, Debug)]
-pub struct IdleTimeout(Arc<Mutex<Limits>>);
+pub(crate) struct IdleTimeout(Arc<Mutex<Limits>>);
 
 #[derive(Clone, Debug)]
 struct Limits {
@@ -22,20 +22,20 @@ struct Limits {
 }
 
 impl IdleTimeout {
-    pub fn new(silence: Duration) -> IdleTimeout {
+    pub(crate) fn new(silence: Duration) -> IdleTimeout {
         IdleTimeout(Arc::new(Mutex::new(Limits { silence, cancel: None })))
     }
 
-    pub fn set(&self, silence: Duration) {
+    pub(crate) fn set(&self, silence: Duration) {
         self.limits().silence = silence;
     }
 
-    pub fn get(&self) -> Duration {
+    pub(crate) fn get(&self) -> Duration {
         self.limits().silence
     }
 
     /// Makes waits fail early once `cancel` is set.
-    pub fn cancel_on(&self, cancel: Option<Arc<AtomicBool>>) {
+    pub(crate) fn cancel_on(&self, cancel: Option<Arc<AtomicBool>>) {
         self.limits().cancel = cancel;
     }
 
@@ -45,7 +45,7 @@ impl IdleTimeout {
 }
 
 /// One end of a pipe, with a timeout. The other end stays blocking.
-pub struct TimeoutPipe<P> {
+pub(crate) struct TimeoutPipe<P> {
     pipe: P,
     timeout: IdleTimeout,
 }
@@ -55,7 +55,7 @@ impl<P: AsFd> TimeoutPipe<P> {
     ///
     /// # Errors
     /// The pipe's flags cannot be changed.
-    pub fn new(pipe: P, timeout: &IdleTimeout) -> io::Result<TimeoutPipe<P>> {
+    pub(crate) fn new(pipe: P, timeout: &IdleTimeout) -> io::Result<TimeoutPipe<P>> {
         fcntl_setfl(&pipe, fcntl_getfl(&pipe)? | OFlags::NONBLOCK)?;
         Ok(TimeoutPipe { pipe, timeout: timeout.clone() })
     }

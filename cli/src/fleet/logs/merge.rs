@@ -2,9 +2,9 @@
 //! are buffered briefly, so that earlier lines from other hosts can be delivered first.
 
 use super::source::Event;
-use crate::failure::Failure;
-use crate::fleet::agent::tail::timestamp;
-use crate::wait;
+use crate::agent::tail::timestamp;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::wait;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::{Duration, Instant};

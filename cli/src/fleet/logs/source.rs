@@ -1,11 +1,11 @@
 //! Reads one host's log lines into a bounded queue. When following, it reconnects to an unreachable host and resumes at
 //! the last position.
 
-use crate::failure::{Failure, Kind};
-use crate::fleet::agent::tail::{Batch, IsDenied, LocateLog, LogPosition, Tail};
-use crate::fleet::host::{Agent, ConnectOptions, Host, connect};
-use crate::fleet::topology::Target;
-use crate::wait;
+use crate::agent::tail::{Batch, IsDenied, LocateLog, LogPosition, Tail};
+use crate::host::{Agent, ConnectOptions, Host, connect};
+use crate::topology::Target;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::wait;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -68,7 +68,7 @@ fn follow(target: &Target, reach: ConnectOptions, mut question: Tail, events: &S
 ///
 /// # Errors
 /// The host is unusable, or the log needs sudo and that fails.
-pub fn start_log_reader(host: &Arc<dyn Host>, path: &Path) -> Result<Agent, Failure> {
+pub(crate) fn start_log_reader(host: &Arc<dyn Host>, path: &Path) -> Result<Agent, Failure> {
     let mut agent = Agent::start(host)?;
     if !agent.call(&IsDenied(path.to_owned()))? {
         return Ok(agent);

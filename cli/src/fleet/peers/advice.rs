@@ -1,14 +1,14 @@
 //! What to do about problems between hosts.
 
 use super::problems::{Cause, Problem};
-use crate::fleet::agent::inspect::Firewall;
-use crate::shell::quoted;
-use kq::collections::CollectSet;
+use crate::agent::inspect::Firewall;
+use kq_base::collections::CollectSet;
+use kq_cli_base::shell::quoted;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 /// One step for each wrong name, and one for each kind of firewall.
-pub fn advice(problems: &[&Problem<'_>]) -> String {
+pub(crate) fn advice(problems: &[&Problem<'_>]) -> String {
     let mut entries: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
     let mut addresses: BTreeSet<String> = BTreeSet::new();
     let mut firewalls: BTreeMap<Option<Firewall>, (BTreeSet<&str>, BTreeSet<u16>)> = BTreeMap::new();

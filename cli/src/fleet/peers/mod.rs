@@ -6,16 +6,16 @@ mod problems;
 #[cfg(test)]
 mod tests;
 
-pub use advice::advice;
-pub use problems::{Problem, problems};
+pub(crate) use advice::advice;
+pub(crate) use problems::{Problem, problems};
 
-use crate::failure::Failure;
-use crate::fleet::agent::inspect::{HostNetwork, InspectNetwork, NoConnection, ReleasePorts, TryConnect};
-use crate::fleet::host::{Agent, each, open_files, split_results};
-use crate::fleet::plan::{Hosts, RunOptions, start_agent_read_only};
-use crate::fleet::topology::{Endpoint, Node, Role, Topology};
-use crate::report::Reporter;
-use kq::collections::CollectSet;
+use crate::agent::inspect::{HostNetwork, InspectNetwork, NoConnection, ReleasePorts, TryConnect};
+use crate::host::{Agent, each, open_files, split_results};
+use crate::plan::{Hosts, RunOptions, start_agent_read_only};
+use crate::topology::{Endpoint, Node, Role, Topology};
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use std::sync::{Mutex, PoisonError};
 
 /// A failure lists at most this many problems.
@@ -23,7 +23,7 @@ const CAUSES_MAX: usize = 12;
 
 /// The ports to test.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Scope {
+pub(crate) enum Scope {
     /// Those that the nodes need from each other.
     BetweenNodes,
     /// Also those for clients.
@@ -31,7 +31,7 @@ pub enum Scope {
 }
 
 /// A host that takes part in the test.
-pub struct Participant<'a> {
+pub(crate) struct Participant<'a> {
     pub node: &'a Node,
     pub agent: &'a mut Agent,
     /// Whether the agent may listen on kqd's ports meanwhile, which would make a start of kqd fail.
@@ -48,7 +48,7 @@ pub struct View {
 }
 
 /// Makes the test. The ports are free again when this returns, on every host that still responds.
-pub fn observe(
+pub(crate) fn observe(
     topology: &Topology,
     participants: Vec<Participant<'_>>,
     scope: Scope,
@@ -101,7 +101,7 @@ fn endpoints(topology: &Topology, node: &Node, scope: Scope) -> Vec<(Role, Endpo
 ///
 /// # Errors
 /// One host of the run cannot reach another.
-pub fn check_before_start(
+pub(crate) fn check_before_start(
     reporter: &dyn Reporter,
     topology: &Topology,
     hosts: &Hosts<'_>,
@@ -117,7 +117,10 @@ pub fn check_before_start(
     }));
     for failure in down {
         let message = failure.message_with_host();
-        reporter.warn(&format!("going on without a host: {}", crate::stall::describe(&Failure { message, ..failure })));
+        reporter.warn(&format!(
+            "going on without a host: {}",
+            kq_cli_base::stall::describe(&Failure { message, ..failure })
+        ));
     }
     let mut participants = Vec::new();
     for (host, is_idle) in selected.iter_mut().zip(is_idle) {

@@ -1,15 +1,15 @@
 //! Compares what the hosts have observed.
 
 use super::View;
-use crate::client::connection::host_port;
-use crate::fleet::agent::inspect::Firewall;
-use crate::fleet::topology::{Endpoint, Node, Topology};
+use crate::agent::inspect::Firewall;
+use crate::topology::{Endpoint, Node, Topology};
+use kq_client::connection::host_port;
 use std::fmt;
 use std::net::IpAddr;
 
 /// One host cannot reach another's endpoint.
 #[derive(Debug)]
-pub struct Problem<'a> {
+pub(crate) struct Problem<'a> {
     pub from: &'a Node,
     pub to: &'a Node,
     pub endpoint: &'a Endpoint,
@@ -20,7 +20,7 @@ pub struct Problem<'a> {
 }
 
 #[derive(Debug)]
-pub enum Cause<'a> {
+pub(crate) enum Cause<'a> {
     Unresolved,
     Loopback(IpAddr),
     /// The name leads to this address of another node.
@@ -33,7 +33,7 @@ pub enum Cause<'a> {
 
 impl Problem<'_> {
     /// The reason why the connection has failed, unless the name alone is the problem.
-    pub fn connection_error(&self) -> Option<&str> {
+    pub(crate) fn connection_error(&self) -> Option<&str> {
         match self.cause {
             Cause::UnknownAddress(_, reason) | Cause::Closed(reason) => Some(reason),
             Cause::Unresolved | Cause::Loopback(_) | Cause::OtherNode(..) => None,
@@ -62,7 +62,7 @@ impl fmt::Display for Problem<'_> {
 }
 
 /// The problems of each host. A wrong name counts once, whatever its ports.
-pub fn problems<'a>(topology: &'a Topology, views: &'a [View]) -> Vec<Problem<'a>> {
+pub(crate) fn problems<'a>(topology: &'a Topology, views: &'a [View]) -> Vec<Problem<'a>> {
     let node = |id: i32| topology.nodes.iter().find(|node| node.id == id).expect("the views are of this topology");
     let mut found: Vec<Problem<'a>> = Vec::new();
     for view in views {

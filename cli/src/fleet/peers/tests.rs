@@ -1,7 +1,7 @@
 //! Tests of the diagnosis and the advice, on three hosts `a`, `b` and `c` at 10.0.0.1 to 10.0.0.3.
 
 use super::*;
-use crate::fleet::agent::inspect::Firewall;
+use crate::agent::inspect::Firewall;
 use expect_test::{Expect, expect};
 use std::path::Path;
 

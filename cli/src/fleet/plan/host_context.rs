@@ -5,13 +5,13 @@ use super::interrupt::{Interrupt, interrupted};
 use super::journal::{Outcome, StepResult};
 use super::lock::HostLock;
 use super::progress::RunProgress;
-use crate::failure::{Failure, Kind};
-use crate::fleet::agent::AgentRequest;
-use crate::fleet::agent::lock::Holder;
-use crate::fleet::agent::service::{CONFIG_CHANGED, Config, Deployment, InspectRunAs, ServiceStatus, State};
-use crate::fleet::host::{Agent, ConnectOptions, Host, connect};
-use crate::fleet::topology::{Node, Service, Topology, cluster_of};
-use crate::time::now_ms;
+use crate::agent::AgentRequest;
+use crate::agent::lock::Holder;
+use crate::agent::service::{CONFIG_CHANGED, Config, Deployment, InspectRunAs, ServiceStatus, State};
+use crate::host::{Agent, ConnectOptions, Host, connect};
+use crate::topology::{Node, Service, Topology, cluster_of};
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::time::now_ms;
 use std::sync::Arc;
 
 const STOPPED_WAITING: &str = "stopped waiting";
@@ -38,7 +38,7 @@ pub struct HostContext<'a> {
 
 /// Reports progress and watches for Ctrl-C while the agent is borrowed for a request.
 #[derive(Clone, Copy)]
-pub struct Observer<'a> {
+pub(crate) struct Observer<'a> {
     host: &'a str,
     progress: &'a dyn RunProgress,
     interrupt: &'a Interrupt,
@@ -46,12 +46,12 @@ pub struct Observer<'a> {
 
 impl Observer<'_> {
     /// See [`HostContext::report`].
-    pub fn report(&self, text: &str) {
+    pub(crate) fn report(&self, text: &str) {
         self.progress.host_message(self.host, text);
     }
 
     /// See [`HostContext::is_interrupted`].
-    pub fn is_interrupted(&self) -> bool {
+    pub(crate) fn is_interrupted(&self) -> bool {
         self.interrupt.is_requested()
     }
 }
@@ -86,7 +86,11 @@ pub(super) struct RunParams<'a> {
 ///
 /// # Errors
 /// The host is unusable, sudo requires a password, or another cluster is deployed there.
-pub fn start_agent(cluster: &Topology, node: &Node, host: &Arc<dyn Host>) -> Result<(Agent, Deployment), Failure> {
+pub(crate) fn start_agent(
+    cluster: &Topology,
+    node: &Node,
+    host: &Arc<dyn Host>,
+) -> Result<(Agent, Deployment), Failure> {
     let (agent, deployment, sudo_failure) = start_with_sudo(cluster, node, host)?;
     sudo_failure.map_or_else(|| check_same_cluster(agent, deployment), Err)
 }
@@ -258,18 +262,18 @@ impl<'a> HostContext<'a> {
     }
 
     /// Borrows the agent for a request that reports progress or can be interrupted.
-    pub fn agent_and_observer(&mut self) -> (&mut Agent, Observer<'a>) {
+    pub(crate) fn agent_and_observer(&mut self) -> (&mut Agent, Observer<'a>) {
         let observer = Observer { host: &self.node.host, progress: self.progress, interrupt: self.interrupt };
         (&mut self.agent, observer)
     }
 
     /// Whether the host completed a step whose title starts with `title` before the run was resumed.
-    pub fn completed_earlier(&self, title: &str) -> bool {
+    pub(crate) fn completed_earlier(&self, title: &str) -> bool {
         self.completed_steps.iter().any(|step| step.starts_with(title))
     }
 
     /// Milliseconds since the run was first started.
-    pub fn run_age_ms(&self) -> u64 {
+    pub(crate) fn run_age_ms(&self) -> u64 {
         u64::try_from(now_ms() - self.began_ms).unwrap_or(0)
     }
 
@@ -292,22 +296,22 @@ impl<'a> HostContext<'a> {
     ///
     /// # Errors
     /// Those of [`Agent::call`] and [`HostContext::check_interrupt`].
-    pub fn call_interruptible<A: AgentRequest>(&mut self, request: &A) -> Result<A::Response, Failure> {
+    pub(crate) fn call_interruptible<A: AgentRequest>(&mut self, request: &A) -> Result<A::Response, Failure> {
         self.agent.call_unless(request, self.interrupt.flag())?.ok_or_else(|| interrupted(STOPPED_WAITING))
     }
 
     /// Records that kqd is about to stop or start, so that an interrupted run reports that it may be down.
-    pub fn mark_down(&self) {
+    pub(crate) fn mark_down(&self) {
         self.interrupt.mark_down(self.node);
     }
 
     /// Reverses [`HostContext::mark_down`] once kqd is ready.
-    pub fn mark_up(&self) {
+    pub(crate) fn mark_up(&self) {
         self.interrupt.mark_up(self.node);
     }
 
     /// Checks that the host's lock is still held.
-    pub fn check_lock(&self) -> Result<(), Failure> {
+    pub(crate) fn check_lock(&self) -> Result<(), Failure> {
         self.lock.as_ref().map_or(Ok(()), HostLock::check)
     }
 }

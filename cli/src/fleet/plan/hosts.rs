@@ -4,21 +4,21 @@ use super::host_context::{HostContext, RunParams};
 use super::interrupt::Interrupt;
 use super::progress::{PlanReporter, RunProgress};
 use super::{Plan, Record, RunOptions};
-use crate::failure::Failure;
-use crate::fleet::agent::service::KeepClusterId;
-use crate::fleet::host::{each, split_results};
-use crate::report::Reporter;
-use crate::time::now_ms;
+use crate::agent::service::KeepClusterId;
+use crate::host::{each, split_results};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_cli_base::time::now_ms;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The hosts that could be opened, in the order of the plan.
-pub struct Hosts<'a> {
+pub(crate) struct Hosts<'a> {
     contexts: Vec<Mutex<HostContext<'a>>>,
     concurrency: usize,
 }
 
 /// Opens the hosts of a plan for a command that runs steps itself. `work` also gets the failure of each other host.
-pub fn with_hosts<T>(
+pub(crate) fn with_hosts<T>(
     reporter: &dyn PlanReporter,
     plan: &Plan,
     options: &RunOptions<'_>,
@@ -55,12 +55,12 @@ impl<'a> Hosts<'a> {
         (Hosts { contexts, concurrency }, failures)
     }
 
-    pub fn get(&self, index: usize) -> MutexGuard<'_, HostContext<'a>> {
+    pub(crate) fn get(&self, index: usize) -> MutexGuard<'_, HostContext<'a>> {
         self.contexts[index].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Borrows all hosts at once.
-    pub fn all(&self) -> Vec<MutexGuard<'_, HostContext<'a>>> {
+    pub(crate) fn all(&self) -> Vec<MutexGuard<'_, HostContext<'a>>> {
         (0..self.contexts.len()).map(|index| self.get(index)).collect()
     }
 
@@ -68,13 +68,13 @@ impl<'a> Hosts<'a> {
     ///
     /// # Errors
     /// A host cannot write it.
-    pub fn keep_cluster_id(&self, reporter: &dyn Reporter) -> Result<(), Failure> {
+    pub(crate) fn keep_cluster_id(&self, reporter: &dyn Reporter) -> Result<(), Failure> {
         let (_, failures) = split_results(self.each(|host| host.agent.call(&KeepClusterId(host.deployment.clone()))));
         Failure::of_hosts(reporter, failures, self.contexts.len())
     }
 
     /// Runs `work` on all hosts in parallel.
-    pub fn each<T: Send>(
+    pub(crate) fn each<T: Send>(
         &self,
         work: impl Fn(&mut HostContext<'a>) -> Result<T, Failure> + Sync,
     ) -> Vec<Result<T, Failure>> {

@@ -1,8 +1,8 @@
 //! Ctrl-C and SIGTERM during a run. The first signal lets the steps in progress finish, so that no broker is left half
 //! restarted. A second Ctrl-C exits immediately.
 
-use crate::failure::{Failure, INTERRUPTED, Kind};
-use crate::fleet::topology::{Node, Role};
+use crate::topology::{Node, Role};
+use kq_cli_base::failure::{Failure, INTERRUPTED, Kind};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag::register_conditional_default;
 use signal_hook::iterator::{Handle, Signals};
@@ -26,7 +26,7 @@ static TERMINATES: LazyLock<io::Result<Arc<AtomicBool>>> = LazyLock::new(|| {
 
 /// Whether a run was interrupted, and which nodes it would leave stopped. Shared by all threads of the run.
 #[derive(Default)]
-pub struct Interrupt {
+pub(crate) struct Interrupt {
     requested: Arc<AtomicBool>,
     /// Descriptions of the nodes that may be down, by node id.
     down: Mutex<BTreeMap<i32, String>>,
@@ -50,7 +50,7 @@ impl Interrupt {
     ///
     /// # Errors
     /// The signal handlers cannot be installed, or `work` fails.
-    pub fn watch(
+    pub(crate) fn watch(
         &self,
         on_first: impl Fn() + Send,
         on_second: impl Fn() + Send,
@@ -78,28 +78,28 @@ impl Interrupt {
     }
 
     /// Whether a signal has arrived.
-    pub fn is_requested(&self) -> bool {
+    pub(crate) fn is_requested(&self) -> bool {
         self.requested.load(Ordering::SeqCst)
     }
 
     /// The flag behind [`Interrupt::is_requested`].
-    pub fn flag(&self) -> &Arc<AtomicBool> {
+    pub(crate) fn flag(&self) -> &Arc<AtomicBool> {
         &self.requested
     }
 
     /// Records that kqd on `node` is stopping, stopped or starting.
-    pub fn mark_down(&self, node: &Node) {
+    pub(crate) fn mark_down(&self, node: &Node) {
         let role = if node.is(Role::Broker) { "broker" } else { "controller" };
         self.down().insert(node.id, format!("{role} {} on {}", node.id, node.host));
     }
 
     /// Records that kqd on `node` is ready.
-    pub fn mark_up(&self, node: &Node) {
+    pub(crate) fn mark_up(&self, node: &Node) {
         self.down().remove(&node.id);
     }
 
     /// The failure of an interrupted run. It names the nodes that may be down.
-    pub fn failure(&self, message: &str) -> Failure {
+    pub(crate) fn failure(&self, message: &str) -> Failure {
         let down: Vec<String> = self.down().values().cloned().collect();
         let message =
             if down.is_empty() { message.to_owned() } else { format!("{message}; {} may be down", down.join(", ")) };
@@ -112,14 +112,14 @@ impl Interrupt {
 }
 
 /// A failure with exit code 130.
-pub fn interrupted(message: impl Into<String>) -> Failure {
+pub(crate) fn interrupted(message: impl Into<String>) -> Failure {
     Failure { kind: Kind::Interrupted, ..Failure::new(INTERRUPTED, message) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fleet::topology::Topology;
+    use crate::topology::Topology;
     use std::path::Path;
 
     #[test]

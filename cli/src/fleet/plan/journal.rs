@@ -3,15 +3,14 @@
 //! the progress however kq exited.
 
 use super::redact::redact;
-use crate::client::connection::profile::config_home;
-use crate::failure::{Failure, Kind};
-use crate::time::{format_time, now_ms};
-use crate::wait;
-use kq::collections::SharedSort;
+use kq_base::collections::SharedSort;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::time::{format_time, now_ms};
+use kq_cli_base::wait;
+use kq_client::connection::profile::config_home;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
-use std::fs::Permissions;
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -90,7 +89,7 @@ pub enum StepResult {
 }
 
 /// The open journal of a run.
-pub struct Journal {
+pub(crate) struct Journal {
     pub id: String,
     /// When the run was first started, in milliseconds since the Unix epoch.
     pub began_ms: i64,
@@ -126,7 +125,7 @@ impl Journal {
     ///
     /// # Errors
     /// The journal cannot be written. The run must not start in that case.
-    pub fn begin(mut began: RunHeader) -> Result<Journal, Failure> {
+    pub(crate) fn begin(mut began: RunHeader) -> Result<Journal, Failure> {
         let dir = home();
         // A command line or a diff may hold a secret that is not recognized as one.
         let made_private =
@@ -157,7 +156,7 @@ impl Journal {
     ///
     /// # Errors
     /// The run does not exist or is still in progress.
-    pub fn resume(id: &str, who: String) -> Result<(Journal, Vec<Outcome>), Failure> {
+    pub(crate) fn resume(id: &str, who: String) -> Result<(Journal, Vec<Outcome>), Failure> {
         let run = Run::load(id)?;
         let path = path(&home(), &run.began.id);
         let file = File::options().append(true).open(&path).map_err(|error| failed(&path, &error))?;
@@ -181,7 +180,7 @@ impl Journal {
     ///
     /// # Errors
     /// The write or the sync fails.
-    pub fn write(&self, entry: &Entry) -> Result<(), Failure> {
+    pub(crate) fn write(&self, entry: &Entry) -> Result<(), Failure> {
         let mut value = serde_json::to_value(entry).map_err(|error| failed(Path::new(&self.id), &error.into()))?;
         redact(&mut value);
         self.raw(format!("{value}\n").as_bytes())

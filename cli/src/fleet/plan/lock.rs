@@ -1,8 +1,8 @@
 //! The client side of a host's lock. A thread renews the lock over a dedicated connection during the run.
 
-use crate::failure::Failure;
-use crate::fleet::agent::lock::{Holder, Lock, RENEW};
-use crate::fleet::host::{Agent, Host};
+use crate::agent::lock::{Holder, Lock, RENEW};
+use crate::host::{Agent, Host};
+use kq_cli_base::failure::Failure;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;

@@ -12,15 +12,17 @@ mod record;
 mod redact;
 mod run;
 
-pub use host_context::{HostContext, start_agent, start_agent_read_only, start_client_agent};
-pub use hosts::{Hosts, with_hosts};
+pub(crate) use host_context::{HostContext, start_agent};
+pub use host_context::{start_agent_read_only, start_client_agent};
+pub(crate) use hosts::{Hosts, with_hosts};
 pub use progress::{PlanReporter, RunProgress};
-pub use record::{Intent, Record, operator};
+pub(crate) use record::operator;
+pub use record::{Intent, Record};
 pub use redact::HIDDEN;
 pub use run::{RunOptions, run};
 
-use crate::failure::Failure;
-use crate::fleet::topology::{Node, Security, Topology};
+use crate::topology::{Node, Security, Topology};
+use kq_cli_base::failure::Failure;
 
 /// How a step makes the topology file take effect.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -119,7 +121,7 @@ impl Plan {
 
     /// Marks a plan that may start nodes although the quorum is lost now.
     #[must_use]
-    pub fn recovering(mut self) -> Plan {
+    pub(crate) fn recovering(mut self) -> Plan {
         self.recovers = true;
         self
     }

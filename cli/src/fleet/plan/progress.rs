@@ -1,10 +1,10 @@
 //! The callbacks through which a run reports its steps and their outcome on each host.
 
 use super::journal::Outcome;
-use crate::failure::Failure;
-use crate::fleet::topology::Node;
-use crate::loss::{Consent, Loss};
-use crate::report::Reporter;
+use crate::topology::Node;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::{Consent, Loss};
+use kq_cli_base::report::Reporter;
 
 /// The reporter of a front end that runs plans.
 pub trait PlanReporter: Reporter {

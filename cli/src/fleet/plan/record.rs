@@ -3,12 +3,12 @@
 
 use super::journal::{Entry, Journal, Outcome, RunHeader, StepResult};
 use super::lock::HostLock;
-use crate::failure::Failure;
-use crate::fleet::agent::facts::Facts;
-use crate::fleet::agent::lock::Holder;
-use crate::fleet::host::Host;
-use crate::fleet::topology::Topology;
-use crate::time::now_ms;
+use crate::agent::facts::Facts;
+use crate::agent::lock::Holder;
+use crate::host::Host;
+use crate::topology::Topology;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_ms;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ pub struct Intent<'a> {
 }
 
 /// The user who runs this command, as `user@machine`.
-pub fn operator() -> String {
+pub(crate) fn operator() -> String {
     let facts = Facts::local();
     format!("{}@{}", facts.user, facts.hostname)
 }
@@ -115,7 +115,7 @@ impl Record {
         self.journal.write(&Entry::Ended { at_ms: now_ms(), failure: result.as_ref().err().cloned() })?;
         result.map_err(|mut failure| {
             // A resumed run would lack the flag too.
-            if crate::loss::Loss::is_refusal(&failure) {
+            if kq_cli_base::loss::Loss::is_refusal(&failure) {
                 return failure.and_hint("`kq resume` takes no flags, so repeat the command itself");
             }
             let resume = format!("`kq resume {}`", self.journal.id);

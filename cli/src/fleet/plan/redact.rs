@@ -1,6 +1,6 @@
 //! Keeps secrets out of the journal by hiding the values of keys whose names suggest a secret.
 
-use crate::pattern::{Regex, compile};
+use kq_cli_base::pattern::{Regex, compile};
 use serde_json::Value;
 use std::sync::OnceLock;
 
@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 pub const HIDDEN: &str = "[hidden]";
 
 /// Hides secrets in every string of a JSON value.
-pub fn redact(value: &mut Value) {
+pub(crate) fn redact(value: &mut Value) {
     match value {
         Value::String(text) => *text = redacted(text),
         Value::Array(items) => items.iter_mut().for_each(redact),

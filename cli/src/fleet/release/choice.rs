@@ -2,10 +2,10 @@
 //! release has one build for each platform.
 
 use super::{Home, Version, damaged, links, scripts};
-use crate::failure::Failure;
-use crate::fleet::agent::service::Deployment;
-use crate::fleet::host::{Agent, Platform, required_platform, strip_debug_data};
-use crate::fleet::sync::{Excludes, Item, Options, Source};
+use crate::agent::service::Deployment;
+use crate::host::{Agent, Platform, required_platform, strip_debug_data};
+use crate::sync::{Excludes, Item, Options, Source};
+use kq_cli_base::failure::Failure;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::PermissionsExt;
@@ -54,7 +54,7 @@ impl Release {
     ///
     /// # Errors
     /// The release is not installed.
-    pub fn find_unverified(home: &Home, version: Option<&str>) -> Result<Release, Failure> {
+    pub(crate) fn find_unverified(home: &Home, version: Option<&str>) -> Result<Release, Failure> {
         let named = version.map(str::parse::<Version>).transpose()?.or_else(|| home.current());
         if let Some(version) = named.as_ref().filter(|version| home.release(version).is_dir()) {
             return Release::installed(home, version);
@@ -95,7 +95,7 @@ impl Release {
     ///
     /// # Errors
     /// It can run none.
-    pub fn build_for(&self, agent: &Agent) -> Result<usize, Failure> {
+    pub(crate) fn build_for(&self, agent: &Agent) -> Result<usize, Failure> {
         self.builds.iter().position(|build| agent.platform.runs(build.required.as_ref())).ok_or_else(|| {
             let required: Vec<&Platform> = self.builds.iter().filter_map(|build| build.required.as_ref()).collect();
             agent.platform.refusal(agent.host().name(), &format!("release {}", self.version), &self.version, &required)

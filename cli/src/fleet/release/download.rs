@@ -1,10 +1,10 @@
 //! HTTP downloads that resume after a broken connection.
 
 use super::home::cannot;
-use crate::failure::{Failure, Kind};
-use crate::report::Reporter;
-use crate::wait;
-use kq::pacing::Backoff;
+use kq_base::limits::Backoff;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::report::Reporter;
+use kq_cli_base::wait;
 use reqwest::StatusCode;
 use reqwest::blocking::{Client, Response};
 use reqwest::header::{CONTENT_RANGE, RANGE, RETRY_AFTER};
@@ -46,7 +46,7 @@ fn client(url: &str) -> Result<Client, Failure> {
 ///
 /// # Errors
 /// [`Kind::Unreachable`] if the server does not respond; otherwise the server's error.
-pub fn text(url: &str) -> Result<String, Failure> {
+pub(crate) fn text(url: &str) -> Result<String, Failure> {
     let client = client(url)?;
     let get = || {
         let mut text = String::new();
@@ -70,7 +70,12 @@ pub fn text(url: &str) -> Result<String, Failure> {
 ///
 /// # Errors
 /// As for [`text`], after several consecutive attempts without progress. The partial file is kept for the next call.
-pub fn file(url: &str, path: &Path, reporter: &dyn Reporter, is_complete: impl Fn() -> bool) -> Result<(), Failure> {
+pub(crate) fn file(
+    url: &str,
+    path: &Path,
+    reporter: &dyn Reporter,
+    is_complete: impl Fn() -> bool,
+) -> Result<(), Failure> {
     let client = client(url)?;
     let size = || fs::metadata(path).map_or(0, |meta| meta.len());
     let mut attempts_without_progress = 0;
@@ -221,7 +226,7 @@ mod tests {
             "206 Partial\r\nContent-Range: bytes 4-5/6\r\nContent-Length: 2\r\n\r\nef",
         ]);
         let target = tempfile::NamedTempFile::new().unwrap();
-        file(&url, target.path(), &crate::report::Silent, || false).unwrap();
+        file(&url, target.path(), &kq_cli_base::report::Silent, || false).unwrap();
         assert_eq!(fs::read(&target).unwrap(), b"abcdef");
     }
 }

@@ -3,9 +3,9 @@
 //! layout in `targets/TARGET`.
 
 use super::{Manifest, Version, links, manifest};
-use crate::failure::Failure;
 use aws_lc_rs::digest::{Context, SHA256};
-use kq::collections::SharedSort;
+use kq_base::collections::SharedSort;
+use kq_cli_base::failure::Failure;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::os::unix::fs::symlink;
@@ -98,7 +98,7 @@ impl Home {
     ///
     /// # Errors
     /// The release is not installed. The hint lists those that are.
-    pub fn find_installed(&self, version: &Version) -> Result<PathBuf, Failure> {
+    pub(crate) fn find_installed(&self, version: &Version) -> Result<PathBuf, Failure> {
         let path = self.release(version);
         if path.is_dir() { Ok(path) } else { Err(self.missing(version)) }
     }
@@ -174,14 +174,14 @@ impl Home {
 }
 
 /// The first file or link of a release that does not match the manifest.
-pub fn damaged(dir: &Path, manifest: &Manifest) -> Option<String> {
+pub(crate) fn damaged(dir: &Path, manifest: &Manifest) -> Option<String> {
     let sound = |path: &str, sum: &str| sum_of(&dir.join(path)).is_ok_and(|found| found == sum);
     let file = manifest.files.iter().find(|(path, sum)| !sound(path, sum)).map(|(path, _)| path.clone());
     file.or_else(|| links::first_replaced(dir, manifest))
 }
 
 /// The SHA-256 of a file.
-pub fn sum_of(path: &Path) -> io::Result<manifest::Sum> {
+pub(crate) fn sum_of(path: &Path) -> io::Result<manifest::Sum> {
     let mut file = File::open(path)?;
     let mut hash = Context::new(&SHA256);
     let mut buffer = vec![0; 256 << 10];
@@ -194,11 +194,11 @@ pub fn sum_of(path: &Path) -> io::Result<manifest::Sum> {
 }
 
 /// Syncs a directory's entries to disk.
-pub fn sync(dir: &Path) -> io::Result<()> {
+pub(crate) fn sync(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
 /// The failure for an I/O operation on `path`.
-pub fn cannot(what: &str, path: &Path, error: &io::Error) -> Failure {
+pub(crate) fn cannot(what: &str, path: &Path, error: &io::Error) -> Failure {
     Failure::new("RELEASE", format!("cannot {what} {}", path.display())).because(error)
 }

@@ -3,9 +3,9 @@
 //!
 //! In kq's configuration directory, `release.key` holds the private key and `trusted-keys` has one public key per line.
 
-use crate::client::connection::profile::config_home;
-use crate::failure::Failure;
 use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
+use kq_cli_base::failure::Failure;
+use kq_client::connection::profile::config_home;
 use num_bigint::BigUint;
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
@@ -69,7 +69,7 @@ impl Keys {
     }
 
     /// The keys in `dir`.
-    pub fn in_dir(dir: PathBuf) -> Keys {
+    pub(crate) fn in_dir(dir: PathBuf) -> Keys {
         Keys { dir }
     }
 
@@ -204,7 +204,7 @@ fn cannot(what: &str, path: &Path, error: &io::Error) -> Failure {
 }
 
 /// Encodes bytes as lower-case hexadecimal.
-pub fn hex(bytes: &[u8]) -> String {
+pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 

@@ -3,7 +3,7 @@
 
 use super::home::{cannot, sync};
 use super::{Home, Manifest};
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, utimensat};
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -11,9 +11,9 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 /// The file name of the list in a release.
-pub const FILE: &str = "LINKS";
+pub(crate) const FILE: &str = "LINKS";
 /// The target of every link, relative to `bin`.
-pub const TARGET: &str = "kq";
+pub(crate) const TARGET: &str = "kq";
 /// Maximum size of the list in bytes.
 const BYTES_MAX: u64 = 1 << 20;
 
@@ -21,12 +21,12 @@ const BYTES_MAX: u64 = 1 << 20;
 pub const NAMES: &[&str] = &["xcall.sh", "xsync"];
 
 /// The links of this kq's release.
-pub fn own_paths() -> Vec<String> {
+pub(crate) fn own_paths() -> Vec<String> {
     NAMES.iter().map(|name| format!("bin/{name}")).collect()
 }
 
 /// The contents of `LINKS` for this kq's release.
-pub fn own_list() -> String {
+pub(crate) fn own_list() -> String {
     own_paths().join("\n") + "\n"
 }
 
@@ -35,7 +35,7 @@ pub fn own_list() -> String {
 ///
 /// # Errors
 /// The list cannot be read, or a link is outside `bin` or would replace a file.
-pub fn listed(dir: &Path, manifest: &Manifest) -> Result<Vec<String>, Failure> {
+pub(crate) fn listed(dir: &Path, manifest: &Manifest) -> Result<Vec<String>, Failure> {
     if !manifest.files.contains_key(FILE) {
         return Ok(Vec::new());
     }
@@ -48,7 +48,7 @@ pub fn listed(dir: &Path, manifest: &Manifest) -> Result<Vec<String>, Failure> {
     let check = |path: &str| match path.strip_prefix("bin/").is_some_and(is_plain) && !manifest.files.contains_key(path)
     {
         true => Ok(path.to_owned()),
-        false => Err(Failure::new("ARCHIVE", format!("{FILE}: `{}` is not a valid link", kq::config::excerpt(path)))
+        false => Err(Failure::new("ARCHIVE", format!("{FILE}: `{}` is not a valid link", kq_config::excerpt(path)))
             .hint("do not use this release; pack it again with `kq release pack`")),
     };
     String::from_utf8_lossy(&list).lines().map(check).collect()
@@ -58,7 +58,7 @@ pub fn listed(dir: &Path, manifest: &Manifest) -> Result<Vec<String>, Failure> {
 ///
 /// # Errors
 /// A link cannot be created.
-pub fn create(dir: &Path, paths: &[String]) -> Result<bool, Failure> {
+pub(crate) fn create(dir: &Path, paths: &[String]) -> Result<bool, Failure> {
     let missing: Vec<_> = paths.iter().map(|path| dir.join(path)).filter(|link| !link.is_symlink()).collect();
     // A fixed time lets a later copy to the hosts see the links as unchanged.
     let epoch = Timespec { tv_sec: 0, tv_nsec: 0 };
@@ -77,7 +77,7 @@ pub fn create(dir: &Path, paths: &[String]) -> Result<bool, Failure> {
 
 /// The first link that was replaced by a file or has another target. A missing link is not reported, because kq 0.1.0
 /// installs a release without them.
-pub fn first_replaced(dir: &Path, manifest: &Manifest) -> Option<String> {
+pub(crate) fn first_replaced(dir: &Path, manifest: &Manifest) -> Option<String> {
     let Ok(paths) = listed(dir, manifest) else { return Some(FILE.to_owned()) };
     paths.into_iter().find(|path| match fs::read_link(dir.join(path)) {
         Ok(target) => target != Path::new(TARGET),

@@ -10,22 +10,22 @@
 //! ```
 
 use super::Version;
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::{Component, Path};
 
 /// The file name of the manifest in a release.
-pub const FILE: &str = "MANIFEST";
+pub(crate) const FILE: &str = "MANIFEST";
 /// The file name of the manifest's signature.
-pub const SIGNATURE: &str = "MANIFEST.sig";
+pub(crate) const SIGNATURE: &str = "MANIFEST.sig";
 /// Maximum manifest size in bytes. Bounds how much of an archive is read before its signature is verified.
-pub const BYTES_MAX: u64 = 1 << 20;
+pub(crate) const BYTES_MAX: u64 = 1 << 20;
 
 const HEAD: &str = "# kq release 1";
 
 /// A SHA-256 checksum in hexadecimal.
-pub type Sum = String;
+pub(crate) type Sum = String;
 
 /// The metadata and file list of a release.
 #[derive(Clone, Debug, PartialEq, Eq)]

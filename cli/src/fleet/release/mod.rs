@@ -13,9 +13,9 @@
 mod choice;
 mod download;
 mod home;
-pub mod keys;
+pub(crate) mod keys;
 pub mod links;
-pub mod manifest;
+pub(crate) mod manifest;
 mod pack;
 mod repository;
 pub mod scripts;
@@ -25,7 +25,8 @@ mod unpack;
 mod version;
 
 pub use choice::Release;
-pub use home::{Home, damaged};
+pub use home::Home;
+pub(crate) use home::damaged;
 pub use keys::{Key, Keys};
 pub use manifest::Manifest;
 pub use pack::{Packed, pack};

@@ -3,11 +3,11 @@
 
 use super::keys::hex;
 use super::{Keys, Manifest, Version, links, manifest, repository, scripts};
-use crate::failure::Failure;
-use crate::fleet::host::{required_platform, strip_debug_data};
+use crate::host::{required_platform, strip_debug_data};
 use aws_lc_rs::digest::{SHA256, digest};
 use flate2::{Compression, GzBuilder};
-use kq::collections::CollectMap;
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write};
@@ -33,7 +33,7 @@ const TEXTS: [(&str, &str); 13] = [
 ];
 
 /// File contents by path.
-pub type Files = BTreeMap<String, Vec<u8>>;
+pub(crate) type Files = BTreeMap<String, Vec<u8>>;
 
 /// A packed archive.
 pub struct Packed {
@@ -105,7 +105,7 @@ fn check_version(name: &str, path: &Path, program: &[u8], target: &str) -> Resul
 }
 
 /// Builds the manifest for `files`.
-pub fn manifest_of(version: Version, target: String, files: &Files) -> Manifest {
+pub(crate) fn manifest_of(version: Version, target: String, files: &Files) -> Manifest {
     let sums = files.iter().map(|(path, content)| (path.clone(), hex(digest(&SHA256, content).as_ref()))).collect_map();
     Manifest { version, target, bytes: files.values().map(|content| content.len() as u64).sum(), files: sums }
 }
@@ -114,7 +114,7 @@ pub fn manifest_of(version: Version, target: String, files: &Files) -> Manifest 
 ///
 /// The links follow in a second gzip member (RFC 1952). `tar` reads all members and creates the links. `kq install`
 /// reads only the first, so it never extracts a link, and kq 0.1.0, which rejects links, can install the release.
-pub fn archive(dir: &str, manifest: &str, signature: &str, files: &Files) -> io::Result<Vec<u8>> {
+pub(crate) fn archive(dir: &str, manifest: &str, signature: &str, files: &Files) -> io::Result<Vec<u8>> {
     let member = |before: Vec<u8>| GzBuilder::new().mtime(0).write(before, Compression::new(6));
     let mut archive = Builder::new(member(Vec::new()));
     let list = String::from_utf8_lossy(files.get(links::FILE).map_or(&[][..], Vec::as_slice));
@@ -146,7 +146,7 @@ pub fn archive(dir: &str, manifest: &str, signature: &str, files: &Files) -> io:
 }
 
 /// Writes a file atomically.
-pub fn write_atomically(path: &Path, content: &[u8]) -> io::Result<()> {
+pub(crate) fn write_atomically(path: &Path, content: &[u8]) -> io::Result<()> {
     let mut partial = path.as_os_str().to_owned();
     partial.push(".partial");
     let mut file = fs::File::create(&partial)?;

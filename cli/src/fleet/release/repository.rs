@@ -5,16 +5,15 @@ use super::home::{cannot, sum_of};
 use super::manifest::Sum;
 use super::pack::write_atomically;
 use super::{Home, Version, download};
-use crate::failure::Failure;
-use crate::report::Reporter;
-use kq::collections::{CollectMap, SharedSort};
+use kq_base::collections::{CollectMap, SharedSort};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 /// The file name of the archive list.
-pub const LIST: &str = "SHA256SUMS";
+pub(crate) const LIST: &str = "SHA256SUMS";
 
 /// A source of releases.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -149,7 +148,7 @@ impl Fetched {
 }
 
 /// Adds an archive to the list in its directory.
-pub fn add_to_list(dir: &Path, file: &str, sum: &str) -> io::Result<()> {
+pub(crate) fn add_to_list(dir: &Path, file: &str, sum: &str) -> io::Result<()> {
     let path = dir.join(LIST);
     let mut files = match fs::read_to_string(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => BTreeMap::new(),
@@ -173,7 +172,7 @@ fn list(text: &str) -> BTreeMap<String, Sum> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fleet::release::target;
+    use crate::release::target;
 
     #[test]
     fn a_directory_lists_what_was_packed_into_it() {

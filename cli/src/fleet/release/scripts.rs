@@ -2,7 +2,7 @@
 //! `sh kafka-topics.sh` cannot run a link to an executable.
 
 /// The contents of every script.
-pub const TEXT: &str = include_str!("../../../../config/release/kafka-script.sh");
+pub(crate) const TEXT: &str = include_str!("../../../../config/release/kafka-script.sh");
 
 pub const NAMES: &[&str] = &[
     "kafka-acls.sh",

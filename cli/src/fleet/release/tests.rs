@@ -2,7 +2,7 @@
 
 use super::pack::{Files, archive, manifest_of};
 use super::*;
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use std::fs;
 use std::path::Path;
 use tempfile::TempDir;

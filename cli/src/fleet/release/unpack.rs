@@ -6,10 +6,10 @@
 use super::home::{cannot, damaged, sync};
 use super::keys::hex;
 use super::{Home, Keys, Manifest, Version, links, manifest};
-use crate::failure::Failure;
-use crate::wait;
 use aws_lc_rs::digest::{Context, SHA256};
 use flate2::read::GzDecoder;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::wait;
 use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read, Write};

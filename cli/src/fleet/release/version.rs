@@ -1,6 +1,6 @@
 //! Release versions and their ordering, a lenient form of Semantic Versioning.
 
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use semver::Prerelease;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;

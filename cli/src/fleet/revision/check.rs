@@ -1,18 +1,19 @@
 //! Distinguishes a topology file that was edited from one that is outdated.
 
 use super::{Revision, deploy_dir, digest};
-use crate::failure::Failure;
-use crate::fleet::agent::service::{Config, Deployment, ReadRevision};
-use crate::fleet::host::{Agent, each};
-use crate::fleet::known_cluster::KnownCluster;
-use crate::fleet::plan::{operator, start_agent_read_only};
-use crate::fleet::topology::{HostArgs, Node, Topology};
-use crate::report::Reporter;
+use crate::agent::service::{Config, Deployment, ReadRevision};
+use crate::host::{Agent, each};
+use crate::known_cluster::KnownCluster;
+use crate::plan::{operator, start_agent_read_only};
+use crate::topology::{HostArgs, Node, Topology};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 
-/// How the topology file is compared with the hosts' revision.
-#[derive(Clone, Copy, Debug, Default)]
+/// The flag of the commands that compare the topology file with the hosts' revision.
+#[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub struct RevisionArgs {
-    /// Accept an outdated file.
+    /// Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision's changes
+    #[arg(long, help_heading = "Hosts")]
     pub force_topology: bool,
 }
 
@@ -158,7 +159,7 @@ pub(super) fn outdated(topology: &Topology, latest: &Revision, reason: &str, hos
     let path = topology.path.display().to_string();
     let message = format!("{path} is outdated: {reason}; nothing was changed");
     let diff = latest.share(topology.text.expose()).ok().and_then(|file| latest.diff_from(&path, &file));
-    let flag = if path == crate::fleet::topology::FILE { String::new() } else { format!(" --topology {path}") };
+    let flag = if path == crate::topology::FILE { String::new() } else { format!(" --topology {path}") };
     Failure::refusal("OUTDATED_TOPOLOGY", message)
         .because(format!("cluster {} has {latest}\n{}", topology.name, diff.unwrap_or_default().trim_end()))
         .hint(format!(

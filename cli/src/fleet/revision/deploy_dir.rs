@@ -2,14 +2,14 @@
 //! running cluster for one that was never deployed.
 
 use super::edits::{REDEPLOY_HINT, unsupported};
-use crate::failure::Failure;
-use crate::fleet::agent::daemons::Daemons;
-use crate::fleet::agent::service::{CONFIG, Config, Deployment, InspectData};
-use crate::fleet::host::Agent;
-use crate::fleet::known_cluster::KnownCluster;
-use crate::fleet::topology::{DEPLOY_DIR, Topology, cluster_of};
-use kq::collections::CollectSet;
-use kq::config::{parse_properties, setting};
+use crate::agent::daemons::Daemons;
+use crate::agent::service::{CONFIG, Config, Deployment, InspectData};
+use crate::host::Agent;
+use crate::known_cluster::KnownCluster;
+use crate::topology::{DEPLOY_DIR, Topology, cluster_of};
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::Failure;
+use kq_config::{parse_properties, setting};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
@@ -45,6 +45,6 @@ pub(super) fn refusal(topology: &Topology, agent: &mut Agent, wanted: &Deploymen
 
 fn log_dirs(config: &str) -> Vec<PathBuf> {
     let entries = parse_properties(config).unwrap_or_default();
-    let dirs = entries.iter().rfind(|entry| entry.key == kq::declared!(Broker, "log.dirs"));
+    let dirs = entries.iter().rfind(|entry| entry.key == kq_config::declared!(Broker, "log.dirs"));
     dirs.into_iter().flat_map(|dirs| setting::list(&dirs.value)).map(PathBuf::from).collect()
 }

@@ -2,17 +2,17 @@
 //! one that it would deploy but cannot apply. [`super::deploy_dir`] covers the key that locates the deployment.
 
 use super::Revision;
-use crate::client::connection::zookeeper::parse_connect;
-use crate::failure::Failure;
-use crate::fleet::agent::service::{Config, InspectData, InspectRunAs};
-use crate::fleet::config_change::diff;
-use crate::fleet::host::split_results;
-use crate::fleet::known_cluster::KnownCluster;
-use crate::fleet::plan::{HostContext, Hosts};
-use crate::fleet::topology::{Node, Role, Service, Topology, ZOOKEEPER_CONNECT};
-use crate::report::Reporter;
-use kq::collections::CollectSet;
-use kq::config::parse_properties;
+use crate::agent::service::{Config, InspectData, InspectRunAs};
+use crate::config_change::diff;
+use crate::host::split_results;
+use crate::known_cluster::KnownCluster;
+use crate::plan::{HostContext, Hosts};
+use crate::topology::{Node, Role, Service, Topology, ZOOKEEPER_CONNECT};
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_client::connection::zookeeper::parse_connect;
+use kq_config::parse_properties;
 use std::collections::BTreeSet;
 
 const VERSION: &str = "version";
@@ -22,7 +22,7 @@ const CERTIFICATE_DAYS: &str = "certificate_days";
 /// The table and name of each key that leaves no trace in `server.properties`, and is compared with the revision.
 const UNRENDERED: [(&str, &str); 4] =
     [("cluster", VERSION), ("global", USER), ("global", SERVICE), ("security", CERTIFICATE_DAYS)];
-const ROLES: &str = kq::declared!(Broker, "process.roles");
+const ROLES: &str = kq_config::declared!(Broker, "process.roles");
 
 /// The edits of a topology file.
 pub struct Edits<'a> {
@@ -42,7 +42,12 @@ impl<'a> Edits<'a> {
     ///
     /// # Errors
     /// One of those nodes cannot take an edit.
-    pub fn check_run(&self, reporter: &dyn Reporter, hosts: &Hosts<'_>, deploying: &[i32]) -> Result<(), Failure> {
+    pub(crate) fn check_run(
+        &self,
+        reporter: &dyn Reporter,
+        hosts: &Hosts<'_>,
+        deploying: &[i32],
+    ) -> Result<(), Failure> {
         let results = hosts.each(|host| {
             // A node that is leaving the cluster is no longer in the topology.
             let Some(node) = self.topology.node(&host.node.host) else { return Ok(None) };
@@ -73,7 +78,7 @@ impl<'a> Edits<'a> {
     }
 
     /// Reports an edited `version` that a finished run has not activated.
-    pub fn report_release(&self, reporter: &dyn Reporter, hosts: &Hosts<'_>) {
+    pub(crate) fn report_release(&self, reporter: &dyn Reporter, hosts: &Hosts<'_>) {
         let Some(wanted) = self.topology.version.as_ref().filter(|_| self.keys.contains(VERSION)) else { return };
         let releases = hosts.each(|host| Ok(host.state()?.release));
         if let Some(active) = releases.into_iter().flatten().flatten().find(|active| active != wanted) {

@@ -9,15 +9,15 @@ pub mod pull;
 
 pub use check::{Deployed, RevisionArgs};
 pub use edits::Edits;
-pub use publish::Publisher;
+pub(crate) use publish::Publisher;
 
 use super::plan::operator;
 use super::release::keys::hex;
 use super::topology::Topology;
 use super::topology::shared::Shared;
-use crate::failure::Failure;
-use crate::time::{format_time, now_ms};
 use aws_lc_rs::digest::SHA256;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::{format_time, now_ms};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -51,7 +51,7 @@ impl Revision {
     fn of(file: &str, latest: Option<&Revision>) -> Result<Revision, Failure> {
         let mut next = match latest {
             Some(latest) => latest.clone(),
-            None => Revision { series: crate::password::generate()?.expose().to_owned(), ..Revision::default() },
+            None => Revision { series: kq_cli_base::password::generate()?.expose().to_owned(), ..Revision::default() },
         };
         let shared = next.share(file)?;
         if shared.to_text() == next.text {
@@ -82,7 +82,7 @@ impl Revision {
     }
 
     /// Whether the text of a topology file differs from this revision.
-    pub fn differs_from(&self, file: &str) -> bool {
+    pub(crate) fn differs_from(&self, file: &str) -> bool {
         self.share(file).is_ok_and(|shared| shared.to_text() != self.text)
     }
 
@@ -90,13 +90,13 @@ impl Revision {
     ///
     /// # Errors
     /// This release cannot read the revision.
-    pub fn in_place_of(&self, file: &Topology) -> Result<Topology, Failure> {
+    pub(crate) fn in_place_of(&self, file: &Topology) -> Result<Topology, Failure> {
         let text = file.text.expose();
         Topology::read(&file.path, &self.topology()?.merge_into(text, &self.share(text)?.secrets)?)
     }
 
     /// Whether both are revisions of one cluster.
-    pub fn has_series_of(&self, other: &Revision) -> bool {
+    pub(crate) fn has_series_of(&self, other: &Revision) -> bool {
         self.series == other.series
     }
 
@@ -120,7 +120,7 @@ impl Revision {
 
     /// The changes from a file to this revision, as a unified diff.
     fn diff_from(&self, name: &str, file: &Shared) -> Option<String> {
-        crate::diff::unified([name, &format!("revision {}", self.number)], &file.to_text(), &self.text)
+        kq_cli_base::diff::unified([name, &format!("revision {}", self.number)], &file.to_text(), &self.text)
     }
 }
 

@@ -2,18 +2,18 @@
 
 use super::check::outdated;
 use super::{Edits, Revision};
-use crate::client::procedures::znodes::Owner;
-use crate::failure::Failure;
-use crate::fleet::agent::service::{CONFIG_CHANGED, Config, ReadRevision, WriteRevision};
-use crate::fleet::agent::zookeeper::ReadOwner;
-use crate::fleet::config_change::diff;
-use crate::fleet::known_cluster::KnownCluster;
-use crate::fleet::plan::{Hosts, RunOptions};
-use crate::fleet::topology::Topology;
-use crate::report::Reporter;
+use crate::agent::service::{CONFIG_CHANGED, Config, ReadRevision, WriteRevision};
+use crate::agent::zookeeper::ReadOwner;
+use crate::config_change::diff;
+use crate::known_cluster::KnownCluster;
+use crate::plan::{Hosts, RunOptions};
+use crate::topology::Topology;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_client::procedures::znodes::Owner;
 
 /// Keeps the hosts' revision up to date during a run. In a dry run, it does nothing.
-pub struct Publisher {
+pub(crate) struct Publisher {
     topology: Topology,
     latest: Option<Revision>,
     /// The hosts have the file as it is in `topology`.
@@ -26,7 +26,11 @@ impl Publisher {
     ///
     /// # Errors
     /// Another operator has written a revision since that check.
-    pub fn begin(topology: &Topology, hosts: &Hosts<'_>, options: &RunOptions<'_>) -> Result<Publisher, Failure> {
+    pub(crate) fn begin(
+        topology: &Topology,
+        hosts: &Hosts<'_>,
+        options: &RunOptions<'_>,
+    ) -> Result<Publisher, Failure> {
         let mut latest = KnownCluster::load(topology).latest;
         let dry_run = options.dry_run;
         let stored = hosts.each(|host| {
@@ -57,7 +61,7 @@ impl Publisher {
     ///
     /// # Errors
     /// This machine cannot record it.
-    pub fn publish(&mut self, reporter: &dyn Reporter, hosts: &Hosts<'_>) -> Result<(), Failure> {
+    pub(crate) fn publish(&mut self, reporter: &dyn Reporter, hosts: &Hosts<'_>) -> Result<(), Failure> {
         if self.dry_run || self.is_published {
             return Ok(());
         }
@@ -70,7 +74,7 @@ impl Publisher {
     ///
     /// # Errors
     /// The file cannot be read, or this machine cannot record the revision.
-    pub fn publish_saved(&mut self, reporter: &dyn Reporter, hosts: &Hosts<'_>) -> Result<(), Failure> {
+    pub(crate) fn publish_saved(&mut self, reporter: &dyn Reporter, hosts: &Hosts<'_>) -> Result<(), Failure> {
         if self.latest.is_none() && !self.dry_run {
             // The first revision of a cluster from release 0.3.0 still has the nodes that leave now.
             let first = Revision::of(self.topology.text.expose(), None)?;
@@ -86,7 +90,12 @@ impl Publisher {
     ///
     /// # Errors
     /// This machine cannot record the revision.
-    pub fn finish(mut self, reporter: &dyn Reporter, hosts: &Hosts<'_>, starts_kqd: bool) -> Result<(), Failure> {
+    pub(crate) fn finish(
+        mut self,
+        reporter: &dyn Reporter,
+        hosts: &Hosts<'_>,
+        starts_kqd: bool,
+    ) -> Result<(), Failure> {
         if self.dry_run {
             return Ok(());
         }

@@ -2,13 +2,13 @@
 
 use super::deploy_dir::candidates;
 use super::{Revision, digest};
-use crate::failure::{Failure, TOPOLOGY_ERROR};
-use crate::fleet::agent::service::{ReadRevision, ReadSecrets};
-use crate::fleet::host::{Agent, ConnectOptions, connect, each};
-use crate::fleet::known_cluster::KnownCluster;
-use crate::fleet::topology::shared::Shared;
-use crate::fleet::topology::{HostArgs, Topology, write_file};
-use kq::collections::CollectSet;
+use crate::agent::service::{ReadRevision, ReadSecrets};
+use crate::host::{Agent, ConnectOptions, connect, each};
+use crate::known_cluster::KnownCluster;
+use crate::topology::shared::Shared;
+use crate::topology::{HostArgs, Topology, write_file};
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::{Failure, TOPOLOGY_ERROR};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -137,7 +137,7 @@ impl Pull<'_> {
             let new: Vec<&String> = members.iter().filter(|host| !asked.contains_key(*host)).collect();
             if new.is_empty() {
                 let results: Vec<_> = members.iter().filter_map(|host| asked.remove(host)).collect();
-                let (mut agents, failures) = crate::fleet::host::split_results(results);
+                let (mut agents, failures) = crate::host::split_results(results);
                 if agents.is_empty() {
                     // The revision may list addresses that the hosts no longer have.
                     agents.push(read(self.host, dir, self.hosts.connect_options())?.0);

@@ -1,9 +1,9 @@
 //! Keeps the replication defaults of a topology in step with its number of brokers.
 
-use crate::fleet::topology::{DEFAULT_FACTOR, Edit, MIN_ISR, Topology, replication_defaults};
-use crate::report::Reporter;
+use crate::topology::{DEFAULT_FACTOR, Edit, MIN_ISR, Topology, replication_defaults};
+use kq_cli_base::report::Reporter;
 
-const OFFSETS_FACTOR: &str = kq::declared!(Broker, "offsets.topic.replication.factor");
+const OFFSETS_FACTOR: &str = kq_config::declared!(Broker, "offsets.topic.replication.factor");
 
 /// The edits that give a cluster which grows from `before` to `after` brokers the defaults of a new one of that size. Values
 /// that `kq cluster init` would not have written are the operator's choice, and stay.

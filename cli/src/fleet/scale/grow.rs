@@ -2,23 +2,23 @@
 
 use super::join::{Installation, check_hosts};
 use super::{ScaleOptions, affects_others, defaults, inspect, invalid_result, require_running, warn_of_vital_rack};
-use crate::client::procedures::rebalance::Goal;
-use crate::failure::Failure;
-use crate::fleet::agent::health::HealthReport;
-use crate::fleet::agent::membership::MembershipChange;
-use crate::fleet::agent::service::Config;
-use crate::fleet::plan::{Plan, start_agent_read_only};
-use crate::fleet::step::{
+use crate::agent::health::HealthReport;
+use crate::agent::membership::MembershipChange;
+use crate::agent::service::Config;
+use crate::plan::{Plan, start_agent_read_only};
+use crate::step::{
     CheckSecurity, Healthy, Membership, MoveReplicas, PinMinIsr, ReplicateInternalTopics, SaveTopology, UpdateConfig,
 };
-use crate::fleet::topology::{
+use crate::topology::{
     DEFAULT_FACTOR, Edit, MIN_ISR, NewNode, Node, Role, Topology, check_writable, group_hosts, host_list, host_ranges,
     node_ids, racks_of,
 };
-use crate::report::Reporter;
-use kq::config::parse_properties;
-use kq::placement::redundancy::REPLICAS_RECOMMENDED;
-use kq::placement::voters::{VOTERS_MAX, choose_voters};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_client::procedures::rebalance::Goal;
+use kq_config::parse_properties;
+use kq_placement::redundancy::REPLICAS_RECOMMENDED;
+use kq_placement::voters::{VOTERS_MAX, choose_voters};
 
 /// The hosts to add. Each list other than `hosts` and `roles` is empty or has one entry per host.
 pub struct NewHosts {

@@ -1,16 +1,16 @@
 //! Checks new hosts and installs kqd on them, for `scale-out` and `replace`.
 
 use super::ScaleOptions;
-use crate::failure::Failure;
-use crate::fleet::agent::health::HealthReport;
-use crate::fleet::agent::service::{self, State};
-use crate::fleet::check::collect::{HostFacts, collect};
-use crate::fleet::peers::{Problem, View, advice, problems};
-use crate::fleet::plan::{Plan, start_agent_read_only};
-use crate::fleet::release::Release;
-use crate::fleet::step::{Boot, Check, IssueCertificate, Prepare, PushConfig, PushRelease, Service, Start, Switch};
-use crate::fleet::topology::{Node, Topology};
-use crate::report::Reporter;
+use crate::agent::health::HealthReport;
+use crate::agent::service::{self, State};
+use crate::check::collect::{HostFacts, collect};
+use crate::peers::{Problem, View, advice, problems};
+use crate::plan::{Plan, start_agent_read_only};
+use crate::release::Release;
+use crate::step::{Boot, Check, IssueCertificate, Prepare, PushConfig, PushRelease, Service, Start, Switch};
+use crate::topology::{Node, Topology};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use std::time::Duration;
 
 /// How kqd is installed on new hosts.

@@ -15,8 +15,8 @@ use super::agent::health::{Health, HealthReport};
 use super::host::Agent;
 use super::plan::start_client_agent;
 use super::topology::{HostArgs, Node, Topology};
-use crate::failure::Failure;
-use crate::report::Reporter;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use std::time::Duration;
 
 /// The options that these plans share.

@@ -2,15 +2,15 @@
 
 use super::join::{Installation, check_hosts};
 use super::{ScaleOptions, affects_others, inspect, invalid_result};
-use crate::client::admin::quorum::ZOOKEEPER_HINT;
-use crate::failure::{Failure, Kind};
-use crate::fleet::agent::health::HealthReport;
-use crate::fleet::host::Agent;
-use crate::fleet::plan::Plan;
-use crate::fleet::step::{CheckSecurity, ElectLeaders, Rejoined, SaveTopology, UpdateConfig};
-use crate::fleet::survey::{Survey, is_seen_running};
-use crate::fleet::topology::{Edit, Node, Topology, check_writable, node_ids};
-use crate::report::Reporter;
+use crate::agent::health::HealthReport;
+use crate::host::Agent;
+use crate::plan::Plan;
+use crate::step::{CheckSecurity, ElectLeaders, Rejoined, SaveTopology, UpdateConfig};
+use crate::survey::{Survey, is_seen_running};
+use crate::topology::{Edit, Node, Topology, check_writable, node_ids};
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::report::Reporter;
+use kq_client::admin::quorum::ZOOKEEPER_HINT;
 
 /// A node and its new host.
 pub struct Replacement<'a> {

@@ -1,17 +1,17 @@
 //! The plan of `kq cluster scale-in`.
 
 use super::{ScaleOptions, affects_others, defaults, inspect, invalid_result, require_running, warn_of_vital_rack};
-use crate::client::procedures::rebalance::Goal;
-use crate::failure::Failure;
-use crate::fleet::agent::health::HealthReport;
-use crate::fleet::agent::membership::{CheckHiddenReplicas, MembershipChange};
-use crate::fleet::agent::rebalance::Rebalance;
-use crate::fleet::plan::Plan;
-use crate::fleet::step::{Healthy, Membership, MoveReplicas, Remove, SaveTopology, Stop, UpdateConfig};
-use crate::fleet::topology::{Edit, Node, Role, Topology, check_writable, host_list, node_ids};
-use crate::report::Reporter;
-use crate::safety::Override;
-use kq::placement::voters::VOTERS_MIN;
+use crate::agent::health::HealthReport;
+use crate::agent::membership::{CheckHiddenReplicas, MembershipChange};
+use crate::agent::rebalance::Rebalance;
+use crate::plan::Plan;
+use crate::step::{Healthy, Membership, MoveReplicas, Remove, SaveTopology, Stop, UpdateConfig};
+use crate::topology::{Edit, Node, Role, Topology, check_writable, host_list, node_ids};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_cli_base::safety::Override;
+use kq_client::procedures::rebalance::Goal;
+use kq_placement::voters::VOTERS_MIN;
 use std::cmp::Reverse;
 
 /// The nodes to remove.

@@ -4,14 +4,14 @@
 mod rotation;
 mod trust;
 
-pub use trust::Trust;
+pub(crate) use trust::Trust;
 
-use crate::client::connection::client_file::{TRUST_SETTING, login_setting, trust_setting};
-use crate::client::connection::profile::{JAAS_SETTING, write_private};
-use crate::failure::{Failure, Kind};
-use crate::password;
-use crate::time::now_ms;
-use kq::config::security::{ClientSecurity, Credentials, Mechanism, Secret};
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::password;
+use kq_cli_base::time::now_ms;
+use kq_client::connection::client_file::{TRUST_SETTING, login_setting, trust_setting};
+use kq_client::connection::profile::{JAAS_SETTING, write_private};
+use kq_config::security::{ClientSecurity, Credentials, Mechanism, Secret};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, date_time_ymd,
@@ -25,14 +25,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// The SCRAM user that is a super user.
-pub const ADMIN: &str = "admin";
-pub const ADMIN_MECHANISM: Mechanism = Mechanism::ScramSha512;
+pub(crate) const ADMIN: &str = "admin";
+pub(crate) const ADMIN_MECHANISM: Mechanism = Mechanism::ScramSha512;
 /// All nodes have the same subject, so that adding a node changes no other node's `super.users`.
-pub const NODE_COMMON_NAME: &str = "kq-node";
+pub(crate) const NODE_COMMON_NAME: &str = "kq-node";
 /// The certificates of the trusted CAs, here and beside `server.properties` on the hosts.
 pub const AUTHORITY_FILE: &str = "ca.pem";
 /// A host's key and certificate, beside its `server.properties`. They share a file so that they change atomically.
-pub const KEY_STORE_FILE: &str = "node.pem";
+pub(crate) const KEY_STORE_FILE: &str = "node.pem";
 
 const AUTHORITY_KEY_FILE: &str = "ca.key";
 const ADMIN_FILE: &str = "admin.properties";
@@ -115,7 +115,7 @@ impl Secrets {
     ///
     /// # Errors
     /// The file is missing or invalid.
-    pub fn admin_password(&self) -> Result<Secret, Failure> {
+    pub(crate) fn admin_password(&self) -> Result<Secret, Failure> {
         let failed = |why: &dyn Display| self.unusable(ADMIN_FILE, why);
         let entries = kq_connect::input::read_properties(&self.admin_file()).map_err(|error| failed(&error))?;
         match ClientSecurity::from_entries(&entries).map_err(|error| failed(&error))?.sasl {
@@ -128,7 +128,7 @@ impl Secrets {
     ///
     /// # Errors
     /// The file cannot be read or written, or has the password in another form than kq gave it.
-    pub fn set_admin_password(&self, password: &Secret) -> Result<(), Failure> {
+    pub(crate) fn set_admin_password(&self, password: &Secret) -> Result<(), Failure> {
         self.replace_admin_setting(JAAS_SETTING, &login_setting(ADMIN, password))?;
         if self.admin_password()? != *password {
             return Err(self.unwritable(ADMIN_FILE, &format!("the password is not in {JAAS_SETTING}")));
@@ -184,7 +184,7 @@ impl Authority {
     ///
     /// # Errors
     /// A name is not valid in a certificate.
-    pub fn issue(&self, names: &BTreeSet<String>, days: u32) -> Result<Secret, Failure> {
+    pub(crate) fn issue(&self, names: &BTreeSet<String>, days: u32) -> Result<Secret, Failure> {
         let names: Vec<String> = names.iter().cloned().collect();
         let issue = || -> Result<Secret, rcgen::Error> {
             let key = KeyPair::generate()?;

@@ -1,9 +1,9 @@
 //! The changes to the secrets directory that replace its CA. Each can be repeated, and none needs the old CA's key.
 
 use super::{AUTHORITY_FILE, AUTHORITY_KEY_FILE, Secrets, TRUST_SETTING, Trust, new_authority, trust_setting};
-use crate::client::connection::profile::Profiles;
-use crate::failure::Failure;
-use crate::time::{format_time, now_ms};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::{format_time, now_ms};
+use kq_client::connection::profile::Profiles;
 use std::fs;
 
 /// The new CA's key and certificate. The file exists from the first step of a rotation until the last.
@@ -18,7 +18,7 @@ impl Secrets {
     ///
     /// # Errors
     /// Its file is damaged.
-    pub fn next_authority(&self) -> Result<Option<Trust>, Failure> {
+    pub(crate) fn next_authority(&self) -> Result<Option<Trust>, Failure> {
         if !self.is_rotating() {
             return Ok(None);
         }
@@ -30,7 +30,7 @@ impl Secrets {
     ///
     /// # Errors
     /// The directory cannot be read or written.
-    pub fn add_authority(&self, cluster: &str) -> Result<(), Failure> {
+    pub(crate) fn add_authority(&self, cluster: &str) -> Result<(), Failure> {
         if !self.is_rotating() {
             // Some clients try only the first trusted CA of a name. X.509 limits a name to 64 characters.
             let name = format!("kq CA of {cluster:.30} {}", format_time(now_ms()));
@@ -44,7 +44,7 @@ impl Secrets {
     ///
     /// # Errors
     /// The directory cannot be read or written.
-    pub fn switch_authority(&self) -> Result<(), Failure> {
+    pub(crate) fn switch_authority(&self) -> Result<(), Failure> {
         self.write(AUTHORITY_KEY_FILE, &self.key(NEXT_FILE)?.serialize_pem())
     }
 
@@ -52,7 +52,7 @@ impl Secrets {
     ///
     /// # Errors
     /// The directory cannot be read or written.
-    pub fn drop_old_authority(&self) -> Result<(), Failure> {
+    pub(crate) fn drop_old_authority(&self) -> Result<(), Failure> {
         let Some(next) = self.next_authority()? else { return Ok(()) };
         // Another operator may have reissued the certificates, with a copy of this directory.
         self.switch_authority()?;
@@ -87,7 +87,7 @@ fn update_profiles(old: &str, new: &str) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fleet::secrets::ADMIN_FILE;
+    use crate::secrets::ADMIN_FILE;
 
     #[test]
     fn each_step_can_be_repeated_and_keeps_the_password() {

@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kq::collections::CollectSet;
+use kq_base::collections::CollectSet;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use std::collections::BTreeSet;
@@ -19,7 +19,7 @@ impl Trust {
         Trust(certificates.filter(|der| fields(der).is_some()).map(|der| der.to_vec()).collect_set())
     }
 
-    pub fn to_pem(&self) -> String {
+    pub(crate) fn to_pem(&self) -> String {
         let block = |der: &Vec<u8>| {
             let lines: Vec<String> = der.chunks(48).map(|line| STANDARD.encode(line)).collect();
             format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", lines.join("\n"))
@@ -40,19 +40,19 @@ impl Trust {
     }
 
     /// Whether this has a CA that was created after all of `other`.
-    pub fn is_newer_than(&self, other: &Trust) -> bool {
+    pub(crate) fn is_newer_than(&self, other: &Trust) -> bool {
         let created =
             |trust: &Trust| trust.0.iter().filter_map(|der| Some(fields(der)?.validity().not_before.timestamp())).max();
         created(self) > created(other)
     }
 
     /// The subjects in DER format, as a server names them when it asks for a client's certificate.
-    pub fn subjects(&self) -> BTreeSet<Vec<u8>> {
+    pub(crate) fn subjects(&self) -> BTreeSet<Vec<u8>> {
         self.0.iter().filter_map(|der| Some(fields(der)?.subject().as_raw().to_vec())).collect_set()
     }
 
     /// Those of the CAs that the certificate in a key store names as its issuer.
-    pub fn issuers_of(&self, key_store: &str) -> Trust {
+    pub(crate) fn issuers_of(&self, key_store: &str) -> Trust {
         let der = CertificateDer::from_pem_slice(key_store.as_bytes()).ok();
         let issued = der.as_deref().and_then(fields);
         self.filter(|authority| {

@@ -3,10 +3,10 @@
 use super::hook::Hooks;
 use super::restart::{Restart, RestartPolicy};
 use super::start::{start, start_with};
-use crate::failure::{Failure, PROBE_FAILED};
-use crate::fleet::agent::service::{AcceptsLostLogs, StartAcceptingLostLogs, Stop};
-use crate::fleet::plan::{HostContext, Step};
-use crate::fleet::topology::Role;
+use crate::agent::service::{AcceptsLostLogs, StartAcceptingLostLogs, Stop};
+use crate::plan::{HostContext, Step};
+use crate::topology::Role;
+use kq_cli_base::failure::{Failure, PROBE_FAILED};
 use std::time::Duration;
 
 /// Starts kqd with `--accept-lost-logs`. Stopped nodes start together, because they may need each other for a quorum,

@@ -1,13 +1,13 @@
 //! Checks the address of a node that listens only on it.
 
-use crate::failure::{Failure, Kind};
-use crate::fleet::agent::service::FindOwnAddresses;
-use crate::fleet::plan::HostContext;
-use crate::fleet::topology::Bind;
+use crate::agent::service::FindOwnAddresses;
+use crate::plan::HostContext;
+use crate::topology::Bind;
+use kq_cli_base::failure::{Failure, Kind};
 
 /// # Errors
 /// The host lacks the node's address, or it is a loopback address that the other hosts cannot reach.
-pub fn check_bind(host: &mut HostContext<'_>) -> Result<(), Failure> {
+pub(crate) fn check_bind(host: &mut HostContext<'_>) -> Result<(), Failure> {
     let node = host.node;
     if node.bind == Bind::All {
         return Ok(());

@@ -1,8 +1,8 @@
 //! Step: enable or disable starting kqd at boot.
 
-use crate::failure::Failure;
-use crate::fleet::agent::service;
-use crate::fleet::plan::{HostContext, Step};
+use crate::agent::service;
+use crate::plan::{HostContext, Step};
+use kq_cli_base::failure::Failure;
 
 /// Whether kqd should start at boot.
 pub enum Boot {

@@ -1,14 +1,14 @@
 //! Steps for a cluster with a `[security]` section: check that a change is safe, and issue the hosts' certificates.
 
-use crate::failure::{Failure, Kind};
-use crate::fleet::agent::service::{
+use crate::agent::service::{
     AwaitCertificate, CertificateStatus, InspectCertificate, InspectConfig, InstallCertificate,
 };
-use crate::fleet::plan::{HostContext, Plan, PlanReporter, RunOptions, Step, with_hosts};
-use crate::fleet::secrets::Trust;
-use crate::fleet::topology::{HostArgs, Node, Security, SecurityStage, Topology};
-use kq::collections::CollectSet;
-use kq::config::{BrokerSettings, parse_properties};
+use crate::plan::{HostContext, Plan, PlanReporter, RunOptions, Step, with_hosts};
+use crate::secrets::Trust;
+use crate::topology::{HostArgs, Node, Security, SecurityStage, Topology};
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_config::{BrokerSettings, parse_properties};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -148,7 +148,7 @@ impl Step for ServeCertificate {
     }
 }
 
-pub fn inspect(host: &mut HostContext<'_>) -> Result<CertificateStatus, Failure> {
+pub(crate) fn inspect(host: &mut HostContext<'_>) -> Result<CertificateStatus, Failure> {
     host.agent.call(&InspectCertificate { deployment: host.deployment.clone(), names: host.node.certificate_names() })
 }
 
@@ -157,12 +157,12 @@ fn has_other_authority(security: &Security, status: &CertificateStatus) -> bool 
 }
 
 /// The CAs that a host trusts.
-pub fn trusted(status: &CertificateStatus) -> Trust {
+pub(crate) fn trusted(status: &CertificateStatus) -> Trust {
     Trust::parse(status.authority.as_deref().unwrap_or_default())
 }
 
 /// The refusal of a host that trusts other CAs than this machine.
-pub fn other_authority(security: &Security, host: &HostContext<'_>, status: &CertificateStatus) -> Failure {
+pub(crate) fn other_authority(security: &Security, host: &HostContext<'_>, status: &CertificateStatus) -> Failure {
     let own = security.secrets.trust().unwrap_or_default();
     let name = &host.node.host;
     let hint = if security.secrets.is_rotating() && own.includes(&trusted(status)) {

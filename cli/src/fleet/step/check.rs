@@ -1,12 +1,12 @@
 //! Preflight steps that run before anything is deployed or started on a host.
 
 use super::PushConfig;
-use crate::client::procedures::znodes::Owner;
-use crate::failure::{Failure, Kind};
-use crate::fleet::agent::service::Ports;
-use crate::fleet::agent::zookeeper::{OWN_CHROOT_HINT, ReadOwner};
-use crate::fleet::plan::{HostContext, Step};
-use kq::config::BrokerSettings;
+use crate::agent::service::Ports;
+use crate::agent::zookeeper::{OWN_CHROOT_HINT, ReadOwner};
+use crate::plan::{HostContext, Step};
+use kq_cli_base::failure::{Failure, Kind};
+use kq_client::procedures::znodes::Owner;
+use kq_config::BrokerSettings;
 
 /// Checks that the ports are free, that no other release is running, and that ZooKeeper is usable if it is needed.
 pub struct Check {

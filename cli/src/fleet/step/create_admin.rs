@@ -1,12 +1,12 @@
 //! Step: create the admin user of a secured cluster.
 
-use crate::failure::Failure;
-use crate::fleet::agent::admin_user::{AdminUser, CreateAdminUser};
-use crate::fleet::plan::{HostContext, Step};
-use crate::fleet::secrets::{ADMIN, ADMIN_MECHANISM};
-use crate::fleet::topology::Security;
-use crate::password::random_bytes;
-use kq::security::sasl::scram;
+use crate::agent::admin_user::{AdminUser, CreateAdminUser};
+use crate::plan::{HostContext, Step};
+use crate::secrets::{ADMIN, ADMIN_MECHANISM};
+use crate::topology::Security;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::password::random_bytes;
+use kq_security::sasl::scram;
 use std::time::Duration;
 
 /// Creates the admin if that user is missing. An existing one keeps its password. Needs to run on only one host.

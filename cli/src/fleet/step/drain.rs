@@ -1,9 +1,9 @@
 //! Step: commit the `acks=1` records of brokers that stop together.
 
-use crate::failure::Failure;
-use crate::fleet::agent::service;
-use crate::fleet::plan::{HostContext, Plan, Step};
-use crate::fleet::topology::{Node, Role};
+use crate::agent::service;
+use crate::plan::{HostContext, Plan, Step};
+use crate::topology::{Node, Role};
+use kq_cli_base::failure::Failure;
 use std::time::Duration;
 
 /// A broker that stops alone hands its partitions over instead. The step never refuses a stop.

@@ -1,9 +1,9 @@
 //! Step: move leadership back to the preferred replicas. A restarted broker leads no partitions until then.
 
-use crate::client::procedures::handover::describe_pending;
-use crate::failure::Failure;
-use crate::fleet::agent::election::{Elect, Election, Tally};
-use crate::fleet::plan::{HostContext, Step};
+use crate::agent::election::{Elect, Election, Tally};
+use crate::plan::{HostContext, Step};
+use kq_cli_base::failure::Failure;
+use kq_client::procedures::handover::describe_pending;
 use std::time::Duration;
 
 /// Runs a preferred leader election for all partitions. Needs to run on only one host. A preferred replica that is

@@ -1,9 +1,9 @@
 //! Step: wait until the cluster is healthy.
 
-use crate::failure::Failure;
-use crate::fleet::agent::health::Health;
-use crate::fleet::plan::{HostContext, Step};
-use crate::fleet::topology::Role;
+use crate::agent::health::Health;
+use crate::plan::{HostContext, Step};
+use crate::topology::Role;
+use kq_cli_base::failure::Failure;
 use std::time::Duration;
 
 /// Waits until all brokers are registered and all partitions are fully replicated. Needs to run on only one host.

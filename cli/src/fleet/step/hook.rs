@@ -1,8 +1,8 @@
 //! Hooks that run on the operator's machine around a broker restart, for example to update a load balancer or silence
 //! an alert.
 
-use crate::failure::{Failure, Kind};
-use crate::fleet::plan::HostContext;
+use crate::plan::HostContext;
+use kq_cli_base::failure::{Failure, Kind};
 use rustix::fs::{Access, access};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -12,11 +12,14 @@ use std::process::{Command, Stdio};
 const IGNORE_CTRL_C: &str = r#"trap '' INT; exec "$0""#;
 
 /// User-supplied programs to run around each restart.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, clap::Args)]
 pub struct Hooks {
-    /// Runs before kqd stops.
+    /// Run this program locally before stopping kqd on a host; if it fails, the host is left unchanged. KQ_HOST,
+    /// KQ_NODE and KQ_CLUSTER_NAME identify the host
+    #[arg(long, value_name = "FILE")]
     pub pre_hook: Option<PathBuf>,
-    /// Runs after kqd has restarted and caught up.
+    /// Run this program locally after kqd on a host has restarted and caught up
+    #[arg(long, value_name = "FILE")]
     pub post_hook: Option<PathBuf>,
 }
 

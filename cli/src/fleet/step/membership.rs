@@ -1,12 +1,12 @@
 //! Step: add a voter, remove a voter, or unregister a broker.
 
-use crate::failure::Failure;
-use crate::fleet::agent::membership::{ChangeMembership, MembershipChange};
-use crate::fleet::plan::{HostContext, Step};
+use crate::agent::membership::{ChangeMembership, MembershipChange};
+use crate::plan::{HostContext, Step};
+use kq_cli_base::failure::Failure;
 use std::time::Duration;
 
 /// Changes one node's membership. Runs on any host of the cluster.
-pub struct Membership {
+pub(crate) struct Membership {
     pub node_id: i32,
     pub change: MembershipChange,
     pub within: Duration,

@@ -1,18 +1,18 @@
 //! Steps that copy replicas onto new brokers or off leaving ones.
 
-use crate::client::procedures::rebalance::Goal;
-use crate::failure::Failure;
-use crate::fleet::agent::AgentRequest;
-use crate::fleet::agent::rebalance::{Moved, RaiseInternalTopics, Rebalance, call_with_progress};
-use crate::fleet::plan::{HostContext, Step};
-use crate::units::format_size;
+use crate::agent::AgentRequest;
+use crate::agent::rebalance::{Moved, RaiseInternalTopics, Rebalance, call_with_progress};
+use crate::plan::{HostContext, Step};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::units::format_size;
+use kq_client::procedures::rebalance::Goal;
 use std::time::{Duration, Instant};
 
 /// Interval between progress lines.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Rebalances the cluster. Runs on any host that stays in it.
-pub struct MoveReplicas {
+pub(crate) struct MoveReplicas {
     pub goal: Goal,
     pub within: Duration,
 }
@@ -55,7 +55,7 @@ impl Step for MoveReplicas {
 }
 
 /// Raises the replication factor of the internal topics that were created in a smaller cluster. Runs on any host.
-pub struct ReplicateInternalTopics {
+pub(crate) struct ReplicateInternalTopics {
     /// Replication limit in bytes per second for each broker.
     pub throttle: Option<u64>,
     pub within: Duration,

@@ -1,12 +1,12 @@
 //! Step: keep topics with few replicas writable when the default `min.insync.replicas` rises.
 
-use crate::failure::Failure;
-use crate::fleet::agent::rebalance::Pin;
-use crate::fleet::plan::{HostContext, Step};
+use crate::agent::rebalance::Pin;
+use crate::plan::{HostContext, Step};
+use kq_cli_base::failure::Failure;
 use std::time::Duration;
 
 /// Sets the old minimum on the topics that have fewer than three replicas. Needs to run on only one host.
-pub struct PinMinIsr {
+pub(crate) struct PinMinIsr {
     pub minimum: usize,
     pub within: Duration,
 }

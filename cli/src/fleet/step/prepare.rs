@@ -1,8 +1,8 @@
 //! Step: create the cluster's user and directories.
 
-use crate::failure::Failure;
-use crate::fleet::agent::service;
-use crate::fleet::plan::{HostContext, Step};
+use crate::agent::service;
+use crate::plan::{HostContext, Step};
+use kq_cli_base::failure::Failure;
 
 /// Creates the user and directories that are missing.
 pub struct Prepare;

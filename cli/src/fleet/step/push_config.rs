@@ -1,11 +1,11 @@
 //! Step: write each node's `server.properties`, generated from the topology.
 
 use super::certificate::check_stage;
-use crate::failure::Failure;
-use crate::fleet::agent::service::{CONFIG_MODE, Chown, Config, RecordConfig};
-use crate::fleet::config_change::diff;
-use crate::fleet::plan::{HostContext, Step, TopologyChange};
-use crate::fleet::sync::{CompareIdentity, Identity, IdentityChange, put};
+use crate::agent::service::{CONFIG_MODE, Chown, Config, RecordConfig};
+use crate::config_change::diff;
+use crate::plan::{HostContext, Step, TopologyChange};
+use crate::sync::{CompareIdentity, Identity, IdentityChange, put};
+use kq_cli_base::failure::Failure;
 
 /// Writes the configuration file if it has changed.
 pub struct PushConfig;
@@ -15,7 +15,7 @@ impl PushConfig {
     ///
     /// # Errors
     /// The host has the data of another ID, with which kqd would not start.
-    pub fn check_identity(site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
+    pub(crate) fn check_identity(site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
         let request = CompareIdentity(site.deployment.config(), Identity::of(&site.cluster.entries(site.node)));
         match site.agent.call(&request)? {
             Some(IdentityChange { description, foreign_dir: Some(dir), .. }) => {

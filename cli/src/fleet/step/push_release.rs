@@ -1,10 +1,10 @@
 //! Step: copy a release to every host.
 
-use crate::failure::Failure;
-use crate::fleet::plan::{HostContext, Step};
-use crate::fleet::release::Release;
-use crate::fleet::sync::{Options, Outcome, Source};
-use crate::fleet::topology::Topology;
+use crate::plan::{HostContext, Step};
+use crate::release::Release;
+use crate::sync::{Options, Outcome, Source};
+use crate::topology::Topology;
+use kq_cli_base::failure::Failure;
 
 /// Copies the missing files of a release. A new release appears atomically, and the active release does not change.
 pub struct PushRelease {

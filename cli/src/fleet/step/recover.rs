@@ -1,20 +1,20 @@
 //! The steps of a recovery that change data directories. They never count as done: a resumed recovery inspects the
 //! hosts again, and plans only what is left.
 
-use crate::failure::{Failure, Kind};
-use crate::fleet::agent::service::{
+use crate::agent::service::{
     self, CONFIG_MODE, Chown, ExportMetadata, FixOwnership, InspectData, RecoverQuorum, StoredData,
 };
-use crate::fleet::host::ConnectOptions;
-use crate::fleet::plan::{HostContext, Step, start_agent_read_only};
-use crate::fleet::sync::put;
-use crate::fleet::topology::Node;
+use crate::host::ConnectOptions;
+use crate::plan::{HostContext, Step, start_agent_read_only};
+use crate::sync::put;
+use crate::topology::Node;
+use kq_cli_base::failure::{Failure, Kind};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 /// Checks under the hosts' locks that their data, by node ID, still belongs to the cluster and formation for which the
 /// plan was made. Another operator may have recovered the cluster since.
-pub struct IsUnchanged(pub BTreeMap<i32, StoredData>);
+pub(crate) struct IsUnchanged(pub BTreeMap<i32, StoredData>);
 
 impl Step for IsUnchanged {
     fn title(&self) -> String {
@@ -37,7 +37,7 @@ impl Step for IsUnchanged {
 }
 
 /// Moves the data of any cluster other than this one into a subdirectory.
-pub struct SetAside {
+pub(crate) struct SetAside {
     pub cluster_id: String,
 }
 
@@ -58,7 +58,7 @@ impl Step for SetAside {
 }
 
 /// Makes the first of `survivors` the only voter of a new quorum. Runs on that node.
-pub struct RebuildQuorum {
+pub(crate) struct RebuildQuorum {
     pub survivors: Vec<i32>,
     /// The node that has the latest metadata.
     pub source: Node,
@@ -89,7 +89,7 @@ impl Step for RebuildQuorum {
 
 /// Has a node give up its copy of the metadata, so that it fetches that of the rebuilt quorum. Runs on `survivors`
 /// other than the first.
-pub struct DropMetadata {
+pub(crate) struct DropMetadata {
     pub survivors: Vec<i32>,
 }
 

@@ -1,13 +1,13 @@
 //! Step: wait until nodes have their replicas and votes back.
 
-use crate::failure::Failure;
-use crate::fleet::agent::rejoin::AwaitRejoin;
-use crate::fleet::plan::{HostContext, Step};
-use crate::fleet::topology::Role;
+use crate::agent::rejoin::AwaitRejoin;
+use crate::plan::{HostContext, Step};
+use crate::topology::Role;
+use kq_cli_base::failure::Failure;
 use std::time::Duration;
 
 /// Waits for some nodes only, so other brokers may be down. Needs to run on only one host.
-pub struct Rejoined {
+pub(crate) struct Rejoined {
     pub node_ids: Vec<i32>,
     /// Maximum time to wait.
     pub within: Duration,

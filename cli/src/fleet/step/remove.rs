@@ -1,10 +1,10 @@
 //! Steps: remove the cluster from a host, and from ZooKeeper.
 
-use crate::client::procedures::znodes::Owner;
-use crate::failure::Failure;
-use crate::fleet::agent::service;
-use crate::fleet::agent::zookeeper::{DeleteZnodes, ZnodesDeleted};
-use crate::fleet::plan::{HostContext, Step};
+use crate::agent::service;
+use crate::agent::zookeeper::{DeleteZnodes, ZnodesDeleted};
+use crate::plan::{HostContext, Step};
+use kq_cli_base::failure::Failure;
+use kq_client::procedures::znodes::Owner;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 

@@ -4,16 +4,16 @@
 use super::hook::Hooks;
 use super::start::start;
 use super::switch::switch;
-use crate::failure::{Failure, Kind, PROBE_FAILED};
-use crate::fleet::agent::health::Health;
-use crate::fleet::agent::inspect::TryConnect;
-use crate::fleet::agent::maintenance::MarkMaintenance;
-use crate::fleet::agent::service::{BAD_CONFIG, Deployment, LastLines, Probe, Ready, Running, Stop};
-use crate::fleet::plan::{HostContext, Step};
-use crate::fleet::release::Version;
-use crate::fleet::release_change::check_rolling;
-use crate::fleet::topology::{Node, Role};
-use crate::wait::Wait;
+use crate::agent::health::Health;
+use crate::agent::inspect::TryConnect;
+use crate::agent::maintenance::MarkMaintenance;
+use crate::agent::service::{BAD_CONFIG, Deployment, LastLines, Probe, Ready, Running, Stop};
+use crate::plan::{HostContext, Step};
+use crate::release::Version;
+use crate::release_change::check_rolling;
+use crate::topology::{Node, Role};
+use kq_cli_base::failure::{Failure, Kind, PROBE_FAILED};
+use kq_cli_base::wait::Wait;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 

@@ -1,11 +1,11 @@
 //! Step: change the nodes in the topology file, on the operator's machine.
 
-use crate::failure::Failure;
-use crate::fleet::plan::{HostContext, Step, TopologyChange};
-use crate::fleet::topology::Edit;
+use crate::plan::{HostContext, Step, TopologyChange};
+use crate::topology::Edit;
+use kq_cli_base::failure::Failure;
 
 /// Edits the topology file and updates the cluster's profile. It is a step so that it happens under the hosts' locks.
-pub struct SaveTopology(pub Edit);
+pub(crate) struct SaveTopology(pub Edit);
 
 impl Step for SaveTopology {
     fn title(&self) -> String {

@@ -1,8 +1,8 @@
 //! Step: install the systemd unit. Hosts without systemd use kq's supervisor, which needs no setup.
 
-use crate::failure::Failure;
-use crate::fleet::agent::service::Install;
-use crate::fleet::plan::{HostContext, Step};
+use crate::agent::service::Install;
+use crate::plan::{HostContext, Step};
+use kq_cli_base::failure::Failure;
 
 /// Registers kqd with the host's service manager.
 pub struct Service;

@@ -1,14 +1,14 @@
 //! Step: wait until the cluster can do without a rack.
 
-use crate::failure::Failure;
-use crate::fleet::agent::spare::{AwaitSpare, CheckSpare, Spared};
-use crate::fleet::plan::{HostContext, Step};
-use crate::report::Silent;
-use crate::safety::Override;
+use crate::agent::spare::{AwaitSpare, CheckSpare, Spared};
+use crate::plan::{HostContext, Step};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Silent;
+use kq_cli_base::safety::Override;
 use std::time::Duration;
 
 /// Precedes the restart of several nodes at once. Needs to run on only one host.
-pub struct SpareRack {
+pub(crate) struct SpareRack {
     pub rack: String,
     pub node_ids: Vec<i32>,
     /// Maximum time to wait.

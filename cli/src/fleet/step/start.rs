@@ -1,9 +1,9 @@
 //! Step: start kqd.
 
-use crate::failure::{Failure, Kind};
-use crate::fleet::agent::service::{FixOwnership, Ready, Stop};
-use crate::fleet::agent::{AgentRequest, service};
-use crate::fleet::plan::{HostContext, Step};
+use crate::agent::service::{FixOwnership, Ready, Stop};
+use crate::agent::{AgentRequest, service};
+use crate::plan::{HostContext, Step};
+use kq_cli_base::failure::{Failure, Kind};
 use std::time::Duration;
 
 /// Starts kqd if it is not running, and waits until it is ready.
@@ -49,13 +49,13 @@ impl Step for Start {
 
 /// Starts kqd and waits until it is ready. If it exits instead, the service is stopped so that it does not restart in a
 /// loop.
-pub fn start(site: &mut HostContext<'_>, within: Duration) -> Result<String, Failure> {
+pub(crate) fn start(site: &mut HostContext<'_>, within: Duration) -> Result<String, Failure> {
     let request = service::Start(site.deployment.clone());
     start_with(site, &request, within)
 }
 
 /// Like [`start`], with the agent request that starts kqd.
-pub fn start_with(
+pub(crate) fn start_with(
     site: &mut HostContext<'_>,
     request: &impl AgentRequest,
     within: Duration,

@@ -1,8 +1,8 @@
 //! Step: stop kqd gracefully.
 
-use crate::failure::Failure;
-use crate::fleet::agent::service;
-use crate::fleet::plan::{HostContext, Step};
+use crate::agent::service;
+use crate::plan::{HostContext, Step};
+use kq_cli_base::failure::Failure;
 use std::time::Duration;
 
 /// Stops kqd and waits for it to exit.

@@ -1,8 +1,8 @@
 //! Step: select the release for the next start.
 
-use crate::failure::Failure;
-use crate::fleet::plan::{HostContext, Step};
-use crate::fleet::sync;
+use crate::plan::{HostContext, Step};
+use crate::sync;
+use kq_cli_base::failure::Failure;
 
 /// Activates a release that is already on the hosts.
 pub struct Switch {
@@ -32,7 +32,7 @@ impl Step for Switch {
 }
 
 /// Activates a release for the next start.
-pub fn switch(site: &mut HostContext<'_>, version: &str) -> Result<(), Failure> {
+pub(crate) fn switch(site: &mut HostContext<'_>, version: &str) -> Result<(), Failure> {
     let question = sync::Switch { dir: site.deployment.deploy_dir.clone(), version: version.parse()? };
     site.agent.call(&question).map(drop)
 }

@@ -1,9 +1,9 @@
 //! Step: write a node's configuration file and have the running kqd reload it.
 
 use super::PushConfig;
-use crate::failure::Failure;
-use crate::fleet::agent::service::{Chown, InspectConfig, ReloadConfig, ReloadOutcome};
-use crate::fleet::plan::{HostContext, Step, TopologyChange};
+use crate::agent::service::{Chown, InspectConfig, ReloadConfig, ReloadOutcome};
+use crate::plan::{HostContext, Step, TopologyChange};
+use kq_cli_base::failure::Failure;
 
 /// Writes the configuration file if it has changed, and applies it as far as possible without a restart. The node stays
 /// outdated only if a setting needs one. The step never restarts kqd.

@@ -1,9 +1,9 @@
 //! Step: verify that a release is installed and intact before it is used.
 
-use crate::failure::Failure;
-use crate::fleet::agent::service;
-use crate::fleet::plan::{HostContext, Step};
-use crate::fleet::release::Version;
+use crate::agent::service;
+use crate::plan::{HostContext, Step};
+use crate::release::Version;
+use kq_cli_base::failure::Failure;
 
 /// Verifies every file of the release. Makes no changes.
 pub struct VerifyRelease(pub Version);

@@ -1,8 +1,8 @@
 //! The recorded ID of a cluster. It shows that the cluster existed even if none of its data can be reached.
 
-use crate::fleet::known_cluster::KnownCluster;
-use crate::fleet::topology::Topology;
-use crate::report::Reporter;
+use crate::known_cluster::KnownCluster;
+use crate::topology::Topology;
+use kq_cli_base::report::Reporter;
 
 /// The ID that this machine has recorded, or else the one in the hosts' latest revision.
 pub fn load(topology: &Topology) -> Option<String> {

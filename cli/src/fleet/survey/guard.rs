@@ -2,12 +2,12 @@
 //! clusters as if they were one.
 
 use super::{DataState, Survey, cluster_id};
-use crate::failure::{Failure, Kind};
-use crate::fleet::known_cluster::KnownCluster;
-use crate::fleet::topology::{HostArgs, Role, Topology, host_list};
-use crate::report::Reporter;
-use kq::collections::CollectSet;
-use kq::log::checkpoint::META_PROPERTIES;
+use crate::known_cluster::KnownCluster;
+use crate::topology::{HostArgs, Role, Topology, host_list};
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::report::Reporter;
+use kq_log::checkpoint::META_PROPERTIES;
 use std::collections::BTreeSet;
 
 /// The hint for hosts that have lost the metadata or disagree about it.
@@ -20,7 +20,7 @@ pub const RECOVER_HINT: &str = "if a data disk is not mounted, mount it; otherwi
 ///
 /// # Errors
 /// They could form a new cluster in place of the old one, or they belong to different clusters or formations.
-pub fn check_start(
+pub(crate) fn check_start(
     reporter: &dyn Reporter,
     topology: &Topology,
     starting: &[i32],
@@ -45,7 +45,7 @@ pub fn check_start(
 }
 
 /// Records the ID of a cluster that has just formed.
-pub fn record_new_cluster(reporter: &dyn Reporter, topology: &Topology, args: &HostArgs) {
+pub(crate) fn record_new_cluster(reporter: &dyn Reporter, topology: &Topology, args: &HostArgs) {
     record(reporter, &Survey::take(topology, args));
 }
 
@@ -116,7 +116,7 @@ fn with_evidence(survey: &Survey<'_>, mut failure: Failure) -> Failure {
 }
 
 /// Data that is gone from every host has more likely been moved or unmounted than lost.
-pub fn moved_data_hint(topology: &Topology) -> String {
+pub(crate) fn moved_data_hint(topology: &Topology) -> String {
     let dirs = topology
         .nodes
         .iter()

@@ -7,16 +7,17 @@ mod running;
 #[cfg(test)]
 mod tests;
 
-pub use guard::{RECOVER_HINT, check_start, moved_data_hint, record_new_cluster};
+pub use guard::RECOVER_HINT;
+pub(crate) use guard::{check_start, moved_data_hint, record_new_cluster};
 pub use running::is_seen_running;
 
-use crate::failure::{Failure, Kind};
-use crate::fleet::agent::health::Health;
-use crate::fleet::agent::service::{InspectData, MetadataCopy, ServiceStatus, State, StoredData};
-use crate::fleet::host::{ConnectOptions, each};
-use crate::fleet::plan::{start_agent_read_only, start_client_agent};
-use crate::fleet::topology::{HostArgs, Node, Role, Topology};
-use kq::collections::{CollectMap, CollectSet};
+use crate::agent::health::Health;
+use crate::agent::service::{InspectData, MetadataCopy, ServiceStatus, State, StoredData};
+use crate::host::{ConnectOptions, each};
+use crate::plan::{start_agent_read_only, start_client_agent};
+use crate::topology::{HostArgs, Node, Role, Topology};
+use kq_base::collections::{CollectMap, CollectSet};
+use kq_cli_base::failure::{Failure, Kind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -121,7 +122,7 @@ impl<'a> Survey<'a> {
     }
 
     /// Judges the hosts' data against this cluster.
-    pub fn choose_cluster(&mut self, cluster_id: Option<String>) {
+    pub(crate) fn choose_cluster(&mut self, cluster_id: Option<String>) {
         let own = self.hosts.iter().filter(|host| host.cluster_id() == cluster_id.as_deref());
         let formation = own.filter_map(|host| host.copy()).map(|copy| copy.formation).max();
         for host in &mut self.hosts {
@@ -152,12 +153,12 @@ impl<'a> Survey<'a> {
     }
 
     /// Whether a majority of the voters has the metadata, so that starting them gives a quorum.
-    pub fn has_quorum(&self) -> bool {
+    pub(crate) fn has_quorum(&self) -> bool {
         self.is_majority(|host| host.is_some_and(|host| host.state == DataState::Current))
     }
 
     /// Whether kqd is running with the metadata on a majority of the voters.
-    pub fn has_running_quorum(&self) -> bool {
+    pub(crate) fn has_running_quorum(&self) -> bool {
         self.is_majority(|host| host.is_some_and(|host| host.state == DataState::Current && host.is_running()))
     }
 
@@ -169,7 +170,7 @@ impl<'a> Survey<'a> {
     }
 
     /// Asks the brokers whether the cluster has an active controller.
-    pub fn has_active_controller(&self, options: ConnectOptions) -> bool {
+    pub(crate) fn has_active_controller(&self, options: ConnectOptions) -> bool {
         let Some(host) = self.hosts.iter().find(|host| host.data.is_ok()) else { return false };
         let request = Health { access: self.topology.access(host.node), brokers: Vec::new(), within: Duration::ZERO };
         let report = start_client_agent(self.topology, host.node, options).and_then(|mut agent| agent.call(&request));

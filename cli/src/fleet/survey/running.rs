@@ -1,10 +1,10 @@
 //! Checks whether kqd runs on a host that ssh cannot reach.
 
-use crate::failure::Failure;
-use crate::fleet::agent::health::HealthReport;
-use crate::fleet::agent::inspect::TryConnect;
-use crate::fleet::host::Agent;
-use crate::fleet::topology::{Node, Role};
+use crate::agent::health::HealthReport;
+use crate::agent::inspect::TryConnect;
+use crate::host::Agent;
+use crate::topology::{Node, Role};
+use kq_cli_base::failure::Failure;
 
 /// Asks the cluster about a broker, and tries the ports from the host of `agent`, which belongs to another node. A controller
 /// is not listed among the brokers, and may vote while its broker is fenced.

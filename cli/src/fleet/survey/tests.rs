@@ -2,8 +2,8 @@
 
 use super::guard::refusal;
 use super::{HostData, Responses, Survey};
-use crate::fleet::agent::service::{MetadataCopy, Running, ServiceStatus, StoredData};
-use crate::fleet::topology::Topology;
+use crate::agent::service::{MetadataCopy, Running, ServiceStatus, StoredData};
+use crate::topology::Topology;
 use std::path::Path;
 
 fn topology(nodes: usize) -> Topology {

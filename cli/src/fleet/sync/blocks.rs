@@ -1,12 +1,12 @@
 //! Block checksums of a host's existing file, which let the sender transfer only the missing data.
 
 use aws_lc_rs::digest::{SHA256, digest};
-use kq::record::crc::crc32c;
-use kq::wire::{Reader, WireError, Writer};
+use kq_base::record::crc::crc32c;
+use kq_base::wire::{Reader, WireError, Writer};
 use std::io::{self, Read};
 
 /// Files smaller than this are sent in full.
-pub const DELTA_BYTES_MIN: u64 = 256 << 10;
+pub(crate) const DELTA_BYTES_MIN: u64 = 256 << 10;
 const BLOCK_BYTES_MIN: u64 = 8 << 10;
 const BLOCK_BYTES_MAX: u64 = 16 << 20;
 /// Maximum number of blocks. Data beyond them is sent in full.
@@ -14,7 +14,7 @@ const BLOCKS_MAX: usize = 1 << 18;
 
 /// The checksums of one block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Block {
+pub(crate) struct Block {
     /// CRC-32C.
     pub rolling: u32,
     /// The first 16 bytes of the SHA-256.
@@ -22,13 +22,13 @@ pub struct Block {
 }
 
 impl Block {
-    pub fn of(bytes: &[u8]) -> Block {
+    pub(crate) fn of(bytes: &[u8]) -> Block {
         Block { rolling: crc32c(bytes), strong: strong_checksum(bytes) }
     }
 }
 
 /// The first 16 bytes of the SHA-256 of `bytes`.
-pub fn strong_checksum(bytes: &[u8]) -> [u8; 16] {
+pub(crate) fn strong_checksum(bytes: &[u8]) -> [u8; 16] {
     let mut out = [0; 16];
     out.copy_from_slice(&digest(&SHA256, bytes).as_ref()[..16]);
     out
@@ -36,7 +36,7 @@ pub fn strong_checksum(bytes: &[u8]) -> [u8; 16] {
 
 /// The checksums of all blocks of a file, in order. The last block may be short.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Blocks {
+pub(crate) struct Blocks {
     pub block_bytes: u32,
     pub size: u64,
     pub blocks: Vec<Block>,
@@ -45,7 +45,7 @@ pub struct Blocks {
 impl Blocks {
     /// Computes the checksums of a file. The block size is chosen to give about 16,000 blocks for `size` bytes, within
     /// its limits.
-    pub fn of(file: &mut impl Read, size: u64) -> io::Result<Blocks> {
+    pub(crate) fn of(file: &mut impl Read, size: u64) -> io::Result<Blocks> {
         let block_bytes = (size >> 14).next_power_of_two().clamp(BLOCK_BYTES_MIN, BLOCK_BYTES_MAX);
         let mut blocks = Vec::new();
         let mut buffer = Vec::new();
@@ -61,7 +61,7 @@ impl Blocks {
         }
     }
 
-    pub fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let mut to = Writer::with_capacity(16 + self.blocks.len() * 20);
         to.u32(self.block_bytes);
         to.varlong(self.size as i64);
@@ -72,7 +72,7 @@ impl Blocks {
         to.into_bytes()
     }
 
-    pub fn decode(bytes: &[u8]) -> Result<Blocks, WireError> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Blocks, WireError> {
         let mut from = Reader::new(bytes);
         let block_bytes = from.u32()?;
         let size = from.varlong()? as u64;

@@ -17,14 +17,14 @@ type Key = (u64, u64, i64, i64, u64);
 
 /// A chunk as an encoded operation, and the number of file bytes that it covers.
 #[derive(Clone)]
-pub struct Chunk {
+pub(crate) struct Chunk {
     pub encoded: Arc<[u8]>,
     pub length: u64,
 }
 
 type ChunkSlot = Arc<OnceLock<Result<Chunk, (io::ErrorKind, String)>>>;
 
-pub struct ChunkCache {
+pub(crate) struct ChunkCache {
     hosts: usize,
     kept: Mutex<CacheState>,
 }
@@ -38,12 +38,12 @@ struct CacheState {
 
 impl ChunkCache {
     /// Creates a cache shared by `hosts` senders.
-    pub fn new(hosts: usize) -> ChunkCache {
+    pub(crate) fn new(hosts: usize) -> ChunkCache {
         ChunkCache { hosts, kept: Mutex::default() }
     }
 
     /// The chunk of `file` at `offset`. `meta` is from when the file was opened; its length may have changed since.
-    pub fn get(&self, file: &File, meta: &Metadata, offset: u64) -> io::Result<Chunk> {
+    pub(crate) fn get(&self, file: &File, meta: &Metadata, offset: u64) -> io::Result<Chunk> {
         if self.hosts == 1 {
             return make(file, meta, offset);
         }

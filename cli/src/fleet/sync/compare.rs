@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind};
 /// The data that a host needs from the sender for an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Need {
+pub(crate) enum Need {
     /// Nothing: the entry is up to date or can be created from the listing.
     Nothing = 0,
     /// The full content.
@@ -19,7 +19,7 @@ pub enum Need {
 
 /// The result of comparing an entry with the host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
+pub(crate) enum State {
     /// Up to date. A directory's modification time may differ.
     Same,
     /// Same content, but different permissions or modification time.
@@ -32,13 +32,13 @@ pub enum State {
 
 impl State {
     /// What to request from the sender.
-    pub fn need(self) -> Need {
+    pub(crate) fn need(self) -> Need {
         if let State::Differs { lack, .. } = self { lack } else { Need::Nothing }
     }
 }
 
 /// Compares an entry with the metadata of the existing path. `there` is `None` if the path does not exist.
-pub fn state(entry: &Entry, there: Option<&Metadata>, checksum: bool) -> io::Result<State> {
+pub(crate) fn state(entry: &Entry, there: Option<&Metadata>, checksum: bool) -> io::Result<State> {
     let Some(meta) = there else {
         let lack = if matches!(entry.kind, Kind::File { .. }) { Need::Content } else { Need::Nothing };
         return Ok(State::Differs { new: true, lack });
@@ -74,7 +74,7 @@ pub fn state(entry: &Entry, there: Option<&Metadata>, checksum: bool) -> io::Res
 }
 
 /// The metadata of the entry's path, if it exists.
-pub fn existing_metadata(entry: &Entry) -> io::Result<Option<Metadata>> {
+pub(crate) fn existing_metadata(entry: &Entry) -> io::Result<Option<Metadata>> {
     match fs::symlink_metadata(&entry.path) {
         Ok(meta) => Ok(Some(meta)),
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(None),

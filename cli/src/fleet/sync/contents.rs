@@ -8,7 +8,7 @@ use super::fs_ops::{touch, with_parent};
 use super::op::{Op, PIECE_BYTES, unpacked};
 use super::receive::FileReceiver;
 use super::replace::Partial;
-use crate::fleet::agent::Link;
+use crate::agent::Link;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;

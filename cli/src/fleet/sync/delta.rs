@@ -4,7 +4,7 @@
 
 use super::blocks::{Blocks, strong_checksum};
 use super::op::{Op, PIECE_BYTES, packed};
-use kq::record::crc::crc32c;
+use kq_base::record::crc::crc32c;
 use std::collections::HashMap;
 use std::io::{self, Read};
 
@@ -57,7 +57,7 @@ impl Rolling {
 
 /// Calls `say` with the operations that rebuild `file` from the host's blocks, excluding the final `Done` or `Keep`.
 /// Returns true, without emitting anything, if the files are identical.
-pub fn differences(
+pub(crate) fn differences(
     file: &mut impl Read,
     theirs: &Blocks,
     mut say: impl FnMut(&[u8]) -> io::Result<()>,
@@ -182,8 +182,8 @@ impl DeltaEncoder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fleet::sync::op::unpacked;
     use crate::rng::Rng;
+    use crate::sync::op::unpacked;
 
     /// Rebuilds `new` from `old` as a host would. Returns the bytes sent and whether the files were identical.
     fn check(old: &[u8], new: &[u8]) -> (usize, bool) {

@@ -2,14 +2,13 @@
 
 use super::entry::Entry;
 use super::op::Op;
-use crate::diff::unified;
-use crate::fleet::agent::Link;
-use std::fs;
-use std::io;
+use crate::agent::Link;
+use kq_cli_base::diff::unified;
 use std::path::Path;
+use std::{fs, io};
 
 /// Fetches the host's copy of a file and returns the diff.
-pub fn show(link: &mut Link, number: u32, from: &Path, entry: &Entry) -> io::Result<Option<String>> {
+pub(crate) fn show(link: &mut Link, number: u32, from: &Path, entry: &Entry) -> io::Result<Option<String>> {
     link.send(&Op::Show(number).encode())?;
     link.flush()?;
     let mut old = Vec::new();

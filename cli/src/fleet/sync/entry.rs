@@ -1,7 +1,7 @@
 //! Entries of a file tree and their wire format. Each path is prefix-compressed against the previous one.
 
 use aws_lc_rs::digest::{Context, SHA256};
-use kq::wire::{Reader, WireError, Writer};
+use kq_base::wire::{Reader, WireError, Writer};
 use std::ffi::OsStr;
 use std::fs::{File, Metadata};
 use std::io::{self, Read};
@@ -14,11 +14,11 @@ use std::time::{Duration, SystemTime};
 const TIME_LIMIT_S: i64 = 1 << 40;
 
 /// SHA-256 of a file's content.
-pub type Sum = [u8; 32];
+pub(crate) type Sum = [u8; 32];
 
 /// The desired state of a file, directory or symlink.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub(crate) struct Entry {
     /// The absolute path on the host.
     pub path: PathBuf,
     pub kind: Kind,
@@ -27,7 +27,7 @@ pub struct Entry {
 
 /// The type of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub(crate) enum Kind {
     Directory,
     /// A symlink and its target.
     Link(PathBuf),
@@ -41,7 +41,7 @@ pub enum Kind {
 
 /// Permissions and modification time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Meta {
+pub(crate) struct Meta {
     /// The lower twelve bits of the mode.
     pub mode: u32,
     /// Modification time in seconds since the Unix epoch.
@@ -51,19 +51,19 @@ pub struct Meta {
 }
 
 impl Meta {
-    pub fn of(meta: &Metadata) -> Meta {
+    pub(crate) fn of(meta: &Metadata) -> Meta {
         let mtime_s = meta.mtime().clamp(1 - TIME_LIMIT_S, TIME_LIMIT_S - 1);
         Meta { mode: meta.mode() & 0o7777, mtime_s, mtime_ns: meta.mtime_nsec() as u32 }
     }
 
     /// Whether the modification times match. Some file systems store only whole seconds.
-    pub fn same_time(&self, other: &Meta) -> bool {
+    pub(crate) fn same_time(&self, other: &Meta) -> bool {
         let coarse = self.mtime_ns == 0 || other.mtime_ns == 0;
         self.mtime_s == other.mtime_s && (coarse || self.mtime_ns == other.mtime_ns)
     }
 
     /// The modification time as a `SystemTime`.
-    pub fn modified(&self) -> SystemTime {
+    pub(crate) fn modified(&self) -> SystemTime {
         let part = Duration::from_nanos(self.mtime_ns.into());
         match u64::try_from(self.mtime_s) {
             Ok(after) => SystemTime::UNIX_EPOCH + Duration::from_secs(after) + part,
@@ -71,13 +71,13 @@ impl Meta {
         }
     }
 
-    pub fn encode(&self, to: &mut Writer) {
+    pub(crate) fn encode(&self, to: &mut Writer) {
         to.u16(self.mode as u16);
         to.varlong(self.mtime_s);
         to.u32(self.mtime_ns);
     }
 
-    pub fn decode(from: &mut Reader) -> Result<Meta, WireError> {
+    pub(crate) fn decode(from: &mut Reader) -> Result<Meta, WireError> {
         let meta = Meta { mode: from.u16()?.into(), mtime_s: from.varlong()?, mtime_ns: from.u32()? };
         let sane = meta.mode <= 0o7777 && meta.mtime_ns < 1_000_000_000 && meta.mtime_s.abs() < TIME_LIMIT_S;
         if sane { Ok(meta) } else { Err(WireError::BadLength(meta.mtime_s)) }
@@ -90,7 +90,7 @@ const FILE: i8 = 2;
 const SUMMED_FILE: i8 = 3;
 
 /// Encodes an entry. `before` is the path of the previous entry.
-pub fn encode(entry: &Entry, before: &Path, to: &mut Writer) {
+pub(crate) fn encode(entry: &Entry, before: &Path, to: &mut Writer) {
     let path = entry.path.as_os_str().as_bytes();
     let before = before.as_os_str().as_bytes();
     // Most entries are in the same directory as the previous entry, or below it.
@@ -119,7 +119,7 @@ pub fn encode(entry: &Entry, before: &Path, to: &mut Writer) {
 }
 
 /// Decodes an entry. `before` is the path of the previous entry.
-pub fn decode(before: &Path, from: &mut Reader) -> Result<Entry, WireError> {
+pub(crate) fn decode(before: &Path, from: &mut Reader) -> Result<Entry, WireError> {
     let shared = from.uvarint()? as usize;
     let before = before.as_os_str().as_bytes();
     let mut path = before.get(..shared).ok_or(WireError::BadLength(shared as i64))?.to_vec();
@@ -150,7 +150,7 @@ fn take<'a>(from: &mut Reader<'a>) -> Result<&'a [u8], WireError> {
 }
 
 /// The SHA-256 of a file.
-pub fn sum(path: &Path) -> io::Result<Sum> {
+pub(crate) fn sum(path: &Path) -> io::Result<Sum> {
     let mut file = File::open(path)?;
     let mut hash = Context::new(&SHA256);
     let mut buffer = vec![0; 256 << 10];

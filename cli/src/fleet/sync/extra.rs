@@ -2,7 +2,7 @@
 
 use super::entry::{Entry, Kind};
 use super::replace::PARTIAL;
-use kq::collections::CollectSet;
+use kq_base::collections::CollectSet;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs;
@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 /// Tracks the directories being traversed, outermost first, each with the names that it should contain.
 #[derive(Default)]
-pub struct Extras {
+pub(crate) struct Extras {
     open: Vec<(PathBuf, BTreeSet<OsString>)>,
     keep: BTreeSet<PathBuf>,
     found: Vec<PathBuf>,
@@ -18,17 +18,17 @@ pub struct Extras {
 
 impl Extras {
     /// `keep` holds paths that were deliberately left out of the listing.
-    pub fn except(keep: Vec<PathBuf>) -> Extras {
+    pub(crate) fn except(keep: Vec<PathBuf>) -> Extras {
         Extras { keep: keep.into_iter().collect_set(), ..Extras::default() }
     }
 
     /// Marks another path as not extraneous.
-    pub fn keep(&mut self, path: PathBuf) {
+    pub(crate) fn keep(&mut self, path: PathBuf) {
         self.keep.insert(path);
     }
 
     /// Processes the next entry of the listing. A directory's contents follow it, and entries may be repeated.
-    pub fn see(&mut self, entry: &Entry) {
+    pub(crate) fn see(&mut self, entry: &Entry) {
         while self.open.last().is_some_and(|(dir, _)| entry.path.parent() != Some(dir)) {
             self.close();
         }
@@ -56,7 +56,7 @@ impl Extras {
     }
 
     /// Returns all extraneous paths. Call after the last entry.
-    pub fn all(mut self) -> Vec<PathBuf> {
+    pub(crate) fn all(mut self) -> Vec<PathBuf> {
         while !self.open.is_empty() {
             self.close();
         }
@@ -69,7 +69,7 @@ impl Extras {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fleet::sync::entry::Meta;
+    use crate::sync::entry::Meta;
 
     #[test]
     fn listed_entries_are_never_extraneous() {

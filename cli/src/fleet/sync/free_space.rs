@@ -2,7 +2,7 @@
 
 use super::compare::State;
 use super::entry::{Entry, Kind};
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use rustix::fs::statvfs;
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,7 +10,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 /// Returns a failure if the new files need more than the free space plus the space of the files they replace.
-pub fn check_free_space(entries: &[Entry], states: &[State]) -> Option<Failure> {
+pub(crate) fn check_free_space(entries: &[Entry], states: &[State]) -> Option<Failure> {
     let mut needs: BTreeMap<u64, (&Path, i64)> = BTreeMap::new();
     let mut last: Option<(&Path, u64)> = None;
     for (entry, state) in entries.iter().zip(states) {

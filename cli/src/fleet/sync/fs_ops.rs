@@ -8,7 +8,7 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
 
 /// Runs `work`, creating the parent directory of `path` and retrying if it is missing.
-pub fn with_parent<T>(path: &Path, mut work: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+pub(crate) fn with_parent<T>(path: &Path, mut work: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     match work() {
         Err(error) if error.kind() == ErrorKind::NotFound => {
             fs::create_dir_all(path.parent().unwrap_or(Path::new("/")))?;
@@ -19,7 +19,7 @@ pub fn with_parent<T>(path: &Path, mut work: impl FnMut() -> io::Result<T>) -> i
 }
 
 /// Creates a directory. Its final permissions are set later, after its contents have been written.
-pub fn make_folder(path: &Path) -> io::Result<()> {
+pub(crate) fn make_folder(path: &Path) -> io::Result<()> {
     if fs::symlink_metadata(path).is_ok_and(|there| !there.is_dir()) {
         fs::remove_file(path)?;
     }
@@ -27,7 +27,7 @@ pub fn make_folder(path: &Path) -> io::Result<()> {
 }
 
 /// Sets the permissions and modification time.
-pub fn touch(path: &Path, kind: &Kind, meta: &Meta) -> io::Result<()> {
+pub(crate) fn touch(path: &Path, kind: &Kind, meta: &Meta) -> io::Result<()> {
     if !matches!(kind, Kind::Link(_)) {
         fs::set_permissions(path, Permissions::from_mode(meta.mode))?;
     }
@@ -37,6 +37,6 @@ pub fn touch(path: &Path, kind: &Kind, meta: &Meta) -> io::Result<()> {
 }
 
 /// Removes a path recursively, without following symlinks.
-pub fn remove(path: &Path) -> io::Result<()> {
+pub(crate) fn remove(path: &Path) -> io::Result<()> {
     if fs::symlink_metadata(path)?.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }
 }

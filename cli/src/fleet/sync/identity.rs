@@ -2,18 +2,18 @@
 //! without a message, and never so that the broker loses its data.
 
 use super::protect::{is_data_dir, stored_node_id};
-use crate::failure::Failure;
-use crate::fleet::agent::{AgentRequest, Link};
-use kq::config::{Entry, excerpt, parse_toml};
+use crate::agent::{AgentRequest, Link};
+use kq_cli_base::failure::Failure;
+use kq_config::{Entry, excerpt, parse_toml};
 use kqd::{METADATA_LOG_DIR, has_metadata_log};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
-const LOG_DIR: &str = kq::declared!(Broker, "log.dir");
+const LOG_DIR: &str = kq_config::declared!(Broker, "log.dir");
 
 /// The settings as they are written. Missing ones are `None` or empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Identity {
+pub(crate) struct Identity {
     node_id: Option<String>,
     log_dirs: Vec<String>,
     metadata_dir: Option<String>,
@@ -21,7 +21,7 @@ pub struct Identity {
 
 /// The difference between a host's identity and a new one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct IdentityChange {
+pub(crate) struct IdentityChange {
     /// Such as `node.id from 1 to 0`.
     pub description: String,
     /// A log directory in use that holds the data of another ID than the new one.
@@ -32,34 +32,37 @@ pub struct IdentityChange {
 
 impl Identity {
     /// `None` unless the file is a broker's configuration.
-    pub fn read(path: &Path) -> Option<Identity> {
+    pub(crate) fn read(path: &Path) -> Option<Identity> {
         let entries = match path.extension()?.to_str()? {
             "properties" => kq_connect::input::read_properties(path).ok()?,
             "toml" => parse_toml(&kq_connect::input::read_config(path).ok()?).ok()?,
             _ => return None,
         };
         let has_other_setting =
-            entries.iter().any(|entry| entry.key != LOG_DIR && kq::config::table::find(&entry.key).is_some());
+            entries.iter().any(|entry| entry.key != LOG_DIR && kq_config::table::find(&entry.key).is_some());
         let is_brokers = |entry: &Entry| match entry.key.as_str() {
             // Other programs have a `log.dir` too.
             LOG_DIR => has_other_setting || is_data_dir(Path::new(entry.value.trim())),
             key => [
-                kq::declared!(Broker, "node.id"),
-                kq::declared!(Broker, "broker.id"),
-                kq::declared!(Broker, "log.dirs"),
+                kq_config::declared!(Broker, "node.id"),
+                kq_config::declared!(Broker, "broker.id"),
+                kq_config::declared!(Broker, "log.dirs"),
             ]
             .contains(&key),
         };
         entries.iter().any(is_brokers).then(|| Identity::of(&entries))
     }
 
-    pub fn of(entries: &[Entry]) -> Identity {
+    pub(crate) fn of(entries: &[Entry]) -> Identity {
         let value = |name: &str| Some(entries.iter().rfind(|entry| entry.key == name)?.value.trim());
-        let dirs =
-            value(kq::declared!(Broker, "log.dirs")).or(value(LOG_DIR)).unwrap_or_default().split(',').map(str::trim);
+        let dirs = value(kq_config::declared!(Broker, "log.dirs"))
+            .or(value(LOG_DIR))
+            .unwrap_or_default()
+            .split(',')
+            .map(str::trim);
         Identity {
-            node_id: value(kq::declared!(Broker, "node.id"))
-                .or(value(kq::declared!(Broker, "broker.id")))
+            node_id: value(kq_config::declared!(Broker, "node.id"))
+                .or(value(kq_config::declared!(Broker, "broker.id")))
                 .map(str::to_owned),
             log_dirs: dirs.filter(|dir| !dir.is_empty()).map(str::to_owned).collect(),
             metadata_dir: value(METADATA_LOG_DIR).filter(|dir| !dir.is_empty()).map(str::to_owned),
@@ -67,7 +70,7 @@ impl Identity {
     }
 
     /// Compares the identity in the file at `path` with this one, which is to replace it.
-    pub fn replacing(&self, path: &Path) -> Option<IdentityChange> {
+    pub(crate) fn replacing(&self, path: &Path) -> Option<IdentityChange> {
         let old = Identity::read(path).filter(|old| old != self)?;
         let shown = |value: Option<&str>| {
             value.filter(|value| !value.is_empty()).map_or("none".into(), |value| excerpt(value).to_string())
@@ -100,7 +103,7 @@ impl Identity {
     }
 
     fn dirs(&self) -> impl Iterator<Item = &str> {
-        let default = kq::config::table::find(LOG_DIR).and_then(|setting| setting.default);
+        let default = kq_config::table::find(LOG_DIR).and_then(|setting| setting.default);
         let listed = self.log_dirs.iter().map(String::as_str).chain(default.filter(|_| self.log_dirs.is_empty()));
         let has_metadata = listed.clone().any(|dir| has_metadata_log(Path::new(dir)));
         listed.chain(self.metadata_dir.as_deref().filter(|_| !has_metadata))
@@ -109,7 +112,7 @@ impl Identity {
 
 /// Request: [`Identity::replacing`] on the host.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct CompareIdentity(pub PathBuf, pub Identity);
+pub(crate) struct CompareIdentity(pub PathBuf, pub Identity);
 
 impl AgentRequest for CompareIdentity {
     const NAME: &'static str = "compare-identity";
@@ -132,7 +135,7 @@ mod tests {
         let data = home.path().display().to_string();
         let compare = |old: &str, new: &str| {
             fs::write(&file, old.replace("DATA", &data)).unwrap();
-            let new = Identity::of(&kq::config::parse_properties(&new.replace("DATA", &data)).unwrap());
+            let new = Identity::of(&kq_config::parse_properties(&new.replace("DATA", &data)).unwrap());
             new.replacing(&file).map(|change| (change.foreign_dir.is_some(), change.dropped_dir.is_some()))
         };
         let own = "broker.id=1\nlog.dirs=DATA";

@@ -27,15 +27,15 @@ mod source;
 mod staging;
 mod switch;
 
-pub use identity::{CompareIdentity, Identity, IdentityChange};
-pub use protect::Excludes;
-pub use put::{Put, put, put_with};
-pub use receive::ReceiveFiles;
-pub use source::Source;
-pub use switch::Switch;
+pub(crate) use identity::{CompareIdentity, Identity, IdentityChange};
+pub(crate) use protect::Excludes;
+pub(crate) use put::{Put, put, put_with};
+pub(crate) use receive::ReceiveFiles;
+pub(crate) use source::Source;
+pub(crate) use switch::Switch;
 
-use crate::failure::Failure;
-use crate::report::Reporter;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 

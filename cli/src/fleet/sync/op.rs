@@ -1,19 +1,19 @@
 //! File transfer operations. Each is one frame: a tag letter followed by its arguments.
 
 use super::entry::Meta;
-use kq::record::Codec;
-use kq::record::compress::{compress, decompress};
-use kq::wire::{Reader, WireError, Writer};
+use kq_base::record::Codec;
+use kq_base::record::compress::{compress, decompress};
+use kq_base::wire::{Reader, WireError, Writer};
 use std::io;
 
 /// Maximum size of a chunk of file content.
-pub const PIECE_BYTES: usize = 1 << 20;
+pub(crate) const PIECE_BYTES: usize = 1 << 20;
 /// The fastest zstd level, so that compression does not hold up the network or the disks.
 const LEVEL: i32 = 1;
 
 /// An operation sent to the host.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Op<'a> {
+pub(crate) enum Op<'a> {
     /// Starts or restarts the file with this index in the batch. For a delta transfer, the host replies with its block
     /// checksums.
     Begin(u32),
@@ -40,7 +40,7 @@ pub enum Op<'a> {
 }
 
 impl Op<'_> {
-    pub fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let mut to = Writer::new();
         match self {
             Op::Begin(number) => {
@@ -83,7 +83,7 @@ impl Op<'_> {
         to.into_bytes()
     }
 
-    pub fn decode(frame: &[u8]) -> Result<Op<'_>, WireError> {
+    pub(crate) fn decode(frame: &[u8]) -> Result<Op<'_>, WireError> {
         let (letter, rest) = frame.split_first().ok_or(WireError::Truncated { need: 1, have: 0 })?;
         let mut from = Reader::new(rest);
         Ok(match letter {
@@ -104,7 +104,7 @@ impl Op<'_> {
 }
 
 /// Encodes content, compressed if that saves at least a tenth.
-pub fn packed(bytes: &[u8]) -> Vec<u8> {
+pub(crate) fn packed(bytes: &[u8]) -> Vec<u8> {
     let packed = if bytes.len() < 128 { Vec::new() } else { compress(Codec::Zstd, Some(LEVEL), bytes) };
     match !packed.is_empty() && packed.len() < bytes.len() / 10 * 9 {
         true => Op::Packed(&packed).encode(),
@@ -113,7 +113,7 @@ pub fn packed(bytes: &[u8]) -> Vec<u8> {
 }
 
 /// Decompresses the payload of [`Op::Packed`].
-pub fn unpacked(bytes: &[u8]) -> io::Result<Vec<u8>> {
+pub(crate) fn unpacked(bytes: &[u8]) -> io::Result<Vec<u8>> {
     decompress(Codec::Zstd, bytes, PIECE_BYTES)
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))
 }

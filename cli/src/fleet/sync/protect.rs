@@ -1,29 +1,30 @@
 //! Paths that a copy never touches, locally or on the hosts: broker data directories and paths that the user excludes.
 
-use crate::failure::Failure;
 use globset::{GlobBuilder, GlobSet, GlobSetBuilder};
-use kq::log::checkpoint::{META_PROPERTIES, RECOVERY_POINTS};
+use kq_cli_base::failure::Failure;
+use kq_log::checkpoint::{META_PROPERTIES, RECOVERY_POINTS};
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Whether `dir` is a log directory of kqd or of Kafka.
-pub fn is_data_dir(dir: &Path) -> bool {
+pub(crate) fn is_data_dir(dir: &Path) -> bool {
     stored_node_id(dir).is_some() || dir.join(RECOVERY_POINTS).exists()
 }
 
 /// The ID of the broker that owns a log directory.
-pub fn stored_node_id(dir: &Path) -> Option<String> {
+pub(crate) fn stored_node_id(dir: &Path) -> Option<String> {
     let meta = Some(dir.join(META_PROPERTIES)).filter(|meta| meta.is_file())?;
     let mut entries = kq_connect::input::read_properties(&meta).ok()?.into_iter();
     entries
         .find(|entry| {
-            [kq::declared!(Broker, "node.id"), kq::declared!(Broker, "broker.id")].contains(&entry.key.as_str())
+            [kq_config::declared!(Broker, "node.id"), kq_config::declared!(Broker, "broker.id")]
+                .contains(&entry.key.as_str())
         })
         .map(|entry| entry.value.trim().to_owned())
 }
 
 /// The data directory that contains `path`, if any.
-pub fn enclosing_data_dir(path: &Path) -> Option<PathBuf> {
+pub(crate) fn enclosing_data_dir(path: &Path) -> Option<PathBuf> {
     let real = path.ancestors().skip(1).find_map(|above| fs::canonicalize(above).ok())?;
     real.ancestors().find(|dir| is_data_dir(dir)).map(Path::to_owned)
 }
@@ -55,7 +56,7 @@ impl Excludes {
     }
 
     /// The patterns as they were given.
-    pub fn patterns(&self) -> &[String] {
+    pub(crate) fn patterns(&self) -> &[String] {
         &self.patterns
     }
 
@@ -69,7 +70,7 @@ impl Excludes {
 
 /// Why a path on a host must not be replaced or deleted.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Protected {
+pub(crate) enum Protected {
     /// The path is, or contains, this data directory.
     Data(PathBuf),
     /// The path is, or contains, an excluded path.
@@ -77,7 +78,7 @@ pub enum Protected {
 }
 
 /// Searches a path that is about to be deleted for protected content.
-pub fn find_protected(path: &Path, is_excluded: &impl Fn(&Path) -> bool) -> Option<Protected> {
+pub(crate) fn find_protected(path: &Path, is_excluded: &impl Fn(&Path) -> bool) -> Option<Protected> {
     if is_excluded(path) {
         return Some(Protected::Excluded);
     }

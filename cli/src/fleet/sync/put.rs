@@ -3,10 +3,10 @@
 use super::Options;
 use super::entry::Meta;
 use super::replace::{PendingReplacements, io_failure};
-use crate::diff::unified;
-use crate::failure::Failure;
-use crate::fleet::agent::{AgentRequest, Link};
-use crate::fleet::host::Agent;
+use crate::agent::{AgentRequest, Link};
+use crate::host::Agent;
+use kq_cli_base::diff::unified;
+use kq_cli_base::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io::{self, Write};
@@ -18,7 +18,7 @@ const SHOWN_BYTES_MAX: u64 = 1 << 20;
 
 /// Request: write a file. Its content follows in frames, terminated by an empty one.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Put {
+pub(crate) struct Put {
     to: PathBuf,
     mode: u32,
     dry_run: bool,
@@ -30,7 +30,7 @@ pub struct Put {
 ///
 /// # Errors
 /// The disk is full, permission is denied, or a directory is in the way. The old file is left intact.
-pub fn put(agent: &mut Agent, to: &Path, content: &[u8], mode: u32) -> Result<bool, Failure> {
+pub(crate) fn put(agent: &mut Agent, to: &Path, content: &[u8], mode: u32) -> Result<bool, Failure> {
     Ok(put_with(agent, to, content, mode, &Options::default())?.0)
 }
 
@@ -38,7 +38,7 @@ pub fn put(agent: &mut Agent, to: &Path, content: &[u8], mode: u32) -> Result<bo
 ///
 /// # Errors
 /// As for [`put`].
-pub fn put_with(
+pub(crate) fn put_with(
     agent: &mut Agent,
     to: &Path,
     content: &[u8],

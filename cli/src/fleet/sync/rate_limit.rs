@@ -1,8 +1,8 @@
 //! A bandwidth limit shared by all hosts, so that hosts that have finished leave their share to the others.
 
-use crate::wait;
-use kq::pacing::RateLimiter;
-use kq::types::Millis;
+use kq_base::limits::RateLimiter;
+use kq_base::types::Millis;
+use kq_cli_base::wait;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 const BURST_MS: Millis = 100;
 
 /// A [`RateLimiter`] that threads share and sleep on.
-pub struct BandwidthLimit {
+pub(crate) struct BandwidthLimit {
     bytes_per_s: i64,
     /// Time 0 of the limiter.
     began: Instant,
@@ -18,7 +18,7 @@ pub struct BandwidthLimit {
 }
 
 impl BandwidthLimit {
-    pub fn new(bytes_per_s: u64) -> BandwidthLimit {
+    pub(crate) fn new(bytes_per_s: u64) -> BandwidthLimit {
         BandwidthLimit {
             bytes_per_s: i64::try_from(bytes_per_s).unwrap_or(i64::MAX),
             began: Instant::now(),
@@ -27,7 +27,7 @@ impl BandwidthLimit {
     }
 
     /// Accounts for `bytes` sent and sleeps until more may be sent.
-    pub fn throttle(&self, bytes: u64) {
+    pub(crate) fn throttle(&self, bytes: u64) {
         wait::pause(self.delay(bytes, Instant::now()));
     }
 

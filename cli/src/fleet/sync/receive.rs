@@ -11,9 +11,9 @@ use super::identity::{Identity, IdentityChange};
 use super::protect::{Excludes, Protected, enclosing_data_dir, find_protected, is_data_dir};
 use super::replace::{PendingReplacements, io_failure, is_fatal};
 use super::staging::StagedDir;
-use crate::failure::Failure;
-use crate::fleet::agent::{AgentRequest, Link};
-use kq::wire::{Reader, WireError};
+use crate::agent::{AgentRequest, Link};
+use kq_base::wire::{Reader, WireError};
+use kq_cli_base::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs;
@@ -29,7 +29,7 @@ const PATHS_MAX: (usize, usize) = (1_000, 20_000);
 
 /// Request: receive the files whose listing follows.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct ReceiveFiles {
+pub(crate) struct ReceiveFiles {
     pub checksum: bool,
     pub delete: bool,
     pub dry_run: bool,

@@ -3,8 +3,8 @@
 //! leftover temporary files.
 
 use super::entry::Meta;
-use crate::failure::Failure;
-use crate::fleet::host::each;
+use crate::host::each;
+use kq_cli_base::failure::Failure;
 use rustix::fs::syncfs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, FileTimes, OpenOptions, Permissions};
@@ -13,12 +13,12 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 /// Prefix of temporary file names. The hostname, the writer's pid and a counter follow.
-pub const PARTIAL: &str = ".kq-partial-";
+pub(crate) const PARTIAL: &str = ".kq-partial-";
 /// Up to this many files are synced individually. For more, syncing the file system is faster.
 const SYNCED_SINGLY_MAX: usize = 16;
 
 /// A temporary file next to its destination.
-pub struct Partial {
+pub(crate) struct Partial {
     pub file: File,
     path: PathBuf,
     destination: PathBuf,
@@ -35,7 +35,7 @@ impl Drop for Partial {
 
 /// Completed temporary files that are waiting to be committed.
 #[derive(Default)]
-pub struct PendingReplacements {
+pub(crate) struct PendingReplacements {
     ready: Vec<Ready>,
     /// Kept open while there are few, so that they can be synced regardless of their mode.
     files: Vec<File>,
@@ -51,7 +51,7 @@ struct Ready {
 
 impl PendingReplacements {
     /// Returns an unused temporary path next to `destination`.
-    pub fn temp_path(&mut self, destination: &Path) -> PathBuf {
+    pub(crate) fn temp_path(&mut self, destination: &Path) -> PathBuf {
         let dir = destination.parent().unwrap_or(Path::new("/"));
         if !self.cleared.contains(dir) {
             clear(dir);
@@ -62,7 +62,7 @@ impl PendingReplacements {
     }
 
     /// Creates a temporary file for `destination`.
-    pub fn begin(&mut self, destination: &Path) -> io::Result<Partial> {
+    pub(crate) fn begin(&mut self, destination: &Path) -> io::Result<Partial> {
         let path = self.temp_path(destination);
         // Keep the file private until its final mode is set.
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
@@ -71,7 +71,7 @@ impl PendingReplacements {
 
     /// Queues a completed file for commit, setting its permissions and modification time and copying the owner of the
     /// file it replaces.
-    pub fn finish(&mut self, mut partial: Partial, meta: &Meta) -> io::Result<()> {
+    pub(crate) fn finish(&mut self, mut partial: Partial, meta: &Meta) -> io::Result<()> {
         let own = partial.file.metadata()?;
         if let Ok(old) = fs::symlink_metadata(&partial.destination)
             && (old.uid(), old.gid()) != (own.uid(), own.gid())
@@ -93,7 +93,7 @@ impl PendingReplacements {
 
     /// Renames the completed files into place, calling `way` first to clear each destination. Returns the number
     /// committed and the errors of the files that were discarded.
-    pub fn commit(&mut self, way: impl Fn(&Path) -> io::Result<()>) -> (u64, Vec<(PathBuf, io::Error)>) {
+    pub(crate) fn commit(&mut self, way: impl Fn(&Path) -> io::Result<()>) -> (u64, Vec<(PathBuf, io::Error)>) {
         let files = std::mem::take(&mut self.files);
         let ready = std::mem::take(&mut self.ready);
         let Some(first) = ready.first().map(|ready| ready.destination.clone()) else { return (0, Vec::new()) };
@@ -171,14 +171,14 @@ fn clear(dir: &Path) {
 }
 
 /// Whether the error would affect all remaining files too.
-pub fn is_fatal(error: &io::Error) -> bool {
+pub(crate) fn is_fatal(error: &io::Error) -> bool {
     use ErrorKind::{QuotaExceeded, ReadOnlyFilesystem, StorageFull};
     matches!(error.kind(), StorageFull | QuotaExceeded | ReadOnlyFilesystem)
         || error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error())
 }
 
 /// The failure for a file that could not be written, with a hint.
-pub fn io_failure(path: &Path, error: &io::Error) -> Failure {
+pub(crate) fn io_failure(path: &Path, error: &io::Error) -> Failure {
     let hint = match error.kind() {
         ErrorKind::StorageFull => "free some space on the host and try again; existing files are intact",
         ErrorKind::QuotaExceeded => "the user's disk quota is exceeded: free some space on the host and try again",

@@ -8,11 +8,11 @@ use super::op::{Op, PIECE_BYTES};
 use super::receive::ReceiveFiles;
 use super::source::{Batch, Source};
 use super::{Options, Outcome, diff};
-use crate::failure::Failure;
-use crate::fleet::agent::Link;
-use crate::fleet::host::Agent;
-use kq::collections::CollectMap;
-use kq::wire::Reader;
+use crate::agent::Link;
+use crate::host::Agent;
+use kq_base::collections::CollectMap;
+use kq_base::wire::Reader;
+use kq_cli_base::failure::Failure;
 use rustix::fs::OFlags;
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -41,7 +41,7 @@ impl Source {
     ///
     /// # Errors
     /// As for [`Source::push`].
-    pub fn push_atomic(&self, agent: &mut Agent, options: &Options) -> Result<Outcome, Failure> {
+    pub(crate) fn push_atomic(&self, agent: &mut Agent, options: &Options) -> Result<Outcome, Failure> {
         let destinations = self.items.iter().map(|item| item.to.clone()).collect();
         self.push_with(agent, &Options { delete: true, ..*options }, destinations)
     }

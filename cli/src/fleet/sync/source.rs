@@ -9,9 +9,9 @@ use super::protect::{Excludes, enclosing_data_dir, is_data_dir};
 use super::rate_limit::BandwidthLimit;
 use super::replace::PARTIAL;
 use super::{Item, Options};
-use crate::failure::Failure;
-use crate::fleet::host::each;
-use kq::wire::Writer;
+use crate::host::each;
+use kq_base::wire::Writer;
+use kq_cli_base::failure::Failure;
 use rustix::fs::{SeekFrom, seek};
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
@@ -86,7 +86,7 @@ impl Source {
             check(item)?;
             let meta = fs::symlink_metadata(&item.from).map_err(|error| {
                 let message = format!("cannot copy {}", item.from.display());
-                Failure { kind: crate::failure::Kind::Usage, ..Failure::new("FILE", message) }.because(error)
+                Failure { kind: kq_cli_base::failure::Kind::Usage, ..Failure::new("FILE", message) }.because(error)
             })?;
             match enclosing_data_dir(&item.from) {
                 Some(dir) => source.data_dirs.push(dir),

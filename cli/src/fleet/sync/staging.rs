@@ -2,13 +2,13 @@
 //! repaired in place instead. Uses the same lock as local installations on the host.
 
 use super::replace::io_failure;
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
 /// A directory that is being staged.
-pub struct StagedDir {
+pub(crate) struct StagedDir {
     /// The final path.
     pub destination: PathBuf,
     partial: PathBuf,
@@ -17,7 +17,7 @@ pub struct StagedDir {
 
 impl StagedDir {
     /// Locks the parent directory against concurrent installations.
-    pub fn begin(destination: &Path) -> Result<StagedDir, Failure> {
+    pub(crate) fn begin(destination: &Path) -> Result<StagedDir, Failure> {
         let above = destination.parent().unwrap_or(Path::new("/"));
         let opened = fs::create_dir_all(above).and_then(|()| File::open(above));
         let dir = opened.map_err(|error| io_failure(destination, &error))?;
@@ -36,7 +36,7 @@ impl StagedDir {
     }
 
     /// Rewrites a path under the destination to its staging path.
-    pub fn redirect(&self, path: &mut PathBuf) {
+    pub(crate) fn redirect(&self, path: &mut PathBuf) {
         if let Ok(below) = path.strip_prefix(&self.destination) {
             // Joining an empty path would add a trailing slash.
             let whole = below.as_os_str().is_empty();
@@ -45,7 +45,7 @@ impl StagedDir {
     }
 
     /// Renames the completed directory into place.
-    pub fn commit(&self) -> io::Result<()> {
+    pub(crate) fn commit(&self) -> io::Result<()> {
         fs::rename(&self.partial, &self.destination)?;
         self.folder.sync_all()
     }

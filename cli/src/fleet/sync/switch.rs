@@ -1,14 +1,14 @@
 //! Switches the active release on a host.
 
-use crate::failure::Failure;
-use crate::fleet::agent::{AgentRequest, Link};
-use crate::fleet::release::{Home, Version};
+use crate::agent::{AgentRequest, Link};
+use crate::release::{Home, Version};
+use kq_cli_base::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
 /// Request: point `current` at this release. Returns whether it changed. A running kqd is not affected.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Switch {
+pub(crate) struct Switch {
     /// `deploy_dir`.
     pub dir: PathBuf,
     /// Must be installed in `dir`.

@@ -1,9 +1,9 @@
 //! The addresses and credentials with which an agent connects to the brokers and to ZooKeeper: those of a node.
 
 use super::{Node, Role, Topology};
-use crate::client::connection::{Kafka, host_port};
-use crate::failure::Failure;
-use kq::config::{BrokerSettings, Entry, SecurityProtocol, provider};
+use kq_cli_base::failure::Failure;
+use kq_client::connection::{Kafka, host_port};
+use kq_config::{BrokerSettings, Entry, SecurityProtocol, provider};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
@@ -32,7 +32,7 @@ impl NodeSettings {
     ///
     /// # Errors
     /// A reference in a setting of the remote store cannot be resolved.
-    pub fn resolve_providers(&self) -> Result<NodeSettings, Failure> {
+    pub(crate) fn resolve_providers(&self) -> Result<NodeSettings, Failure> {
         let mut entries = self.entries();
         let is_needed = |name: &str| name.starts_with("remote.") || name.starts_with("rsm.");
         match provider::resolve(&mut entries, &kq_connect::input::Process, is_needed).into_iter().next() {
@@ -56,7 +56,7 @@ pub struct BrokerAccess {
 
 impl BrokerAccess {
     /// Whether the agent may have to read files that belong to kqd's user.
-    pub fn needs_credentials(&self) -> bool {
+    pub(crate) fn needs_credentials(&self) -> bool {
         self.credentials.is_some()
     }
 
@@ -109,7 +109,7 @@ impl Topology {
     }
 
     /// Where the other nodes reach `node`, for each of its roles.
-    pub fn peer_endpoints(&self, node: &Node) -> Vec<(Role, Endpoint)> {
+    pub(crate) fn peer_endpoints(&self, node: &Node) -> Vec<(Role, Endpoint)> {
         let voter = |port| Endpoint { node_id: node.id, name: node.address.clone(), port, bound_port: port };
         let endpoint = |role: &Role| match role {
             Role::Broker => Some((*role, self.inter_broker_endpoint(node)?)),
@@ -130,7 +130,7 @@ impl Topology {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fleet::topology::security::MIGRATION_SECTION;
+    use crate::topology::security::MIGRATION_SECTION;
     use std::path::Path;
 
     #[test]

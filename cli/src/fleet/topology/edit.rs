@@ -3,9 +3,9 @@
 use super::read::{plain_name, without_brackets};
 use super::security::MIGRATION_SECTION;
 use super::{Node, Role, Topology};
-use crate::client::connection::host_port;
-use crate::failure::{Failure, TOPOLOGY_ERROR};
-use kq::config::listener::split_host_port;
+use kq_cli_base::failure::{Failure, TOPOLOGY_ERROR};
+use kq_client::connection::host_port;
+use kq_config::listener::split_host_port;
 use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -14,7 +14,7 @@ use toml_edit::{Array, DocumentMut, Item, RawString, Table, TableLike, Value, va
 
 /// A node to add. Fields that are `None` keep the topology's defaults.
 #[derive(Clone, Debug, Default)]
-pub struct NewNode {
+pub(crate) struct NewNode {
     pub id: i32,
     pub host: String,
     pub address: Option<String>,
@@ -24,7 +24,7 @@ pub struct NewNode {
 
 /// A change to the list of nodes, or to a setting that depends on it. Making it a second time has no effect.
 #[derive(Clone, Debug)]
-pub enum Edit {
+pub(crate) enum Edit {
     Add(Vec<NewNode>),
     /// Removes the nodes on these hosts.
     Remove(Vec<String>),
@@ -45,7 +45,7 @@ impl Edit {
     ///
     /// # Errors
     /// The result is not a valid topology.
-    pub fn preview(&self, before: &Topology) -> Result<Topology, Failure> {
+    pub(crate) fn preview(&self, before: &Topology) -> Result<Topology, Failure> {
         let after = Topology::read(&before.path, &self.edited(&before.path, before.text.expose())?)?;
         Ok(Topology { text: before.text.clone(), ..after })
     }
@@ -54,7 +54,7 @@ impl Edit {
     ///
     /// # Errors
     /// As for [`Edit::preview`], or the file cannot be read or written.
-    pub fn save(&self, path: &Path) -> Result<Topology, Failure> {
+    pub(crate) fn save(&self, path: &Path) -> Result<Topology, Failure> {
         let before = read(path)?;
         let after = self.edited(path, &before)?;
         let topology = Topology::read(path, &after)?;
@@ -117,7 +117,7 @@ pub fn begin_migration(path: &Path) -> Result<Topology, Failure> {
 ///
 /// # Errors
 /// The file or its directory is read-only.
-pub fn check_writable(path: &Path) -> Result<(), Failure> {
+pub(crate) fn check_writable(path: &Path) -> Result<(), Failure> {
     let probe = || {
         fs::File::options().write(true).open(path)?;
         tempfile::tempfile_in(fs::canonicalize(path)?.with_file_name("")).map(drop)
@@ -129,7 +129,7 @@ pub fn check_writable(path: &Path) -> Result<(), Failure> {
 ///
 /// # Errors
 /// The file cannot be written.
-pub fn write_file(path: &Path, text: &str, has_secrets: bool) -> Result<(), Failure> {
+pub(crate) fn write_file(path: &Path, text: &str, has_secrets: bool) -> Result<(), Failure> {
     let write = || {
         let file = fs::File::options().append(true).create(true).open(path)?;
         if has_secrets {
@@ -242,7 +242,9 @@ fn change_host(document: &mut DocumentMut, node: &Node, host: &str, address: Opt
     if let Some(listeners) = table.get_mut("listeners").and_then(Item::as_array_mut) {
         listeners.iter_mut().for_each(move_endpoint);
     }
-    for setting in [kq::declared!(Broker, "http.listener"), kq::declared!(Broker, "schema.registry.listener")] {
+    for setting in
+        [kq_config::declared!(Broker, "http.listener"), kq_config::declared!(Broker, "schema.registry.listener")]
+    {
         let server = table.get_mut("server").and_then(Item::as_table_like_mut);
         if let Some(listener) = server.and_then(|server| server.get_mut(setting)?.as_value_mut()) {
             move_endpoint(listener);

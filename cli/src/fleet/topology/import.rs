@@ -2,31 +2,31 @@
 
 use super::read::{check_replication, plain_name};
 use super::{CLIENT_PORT, CONTROLLER_PORT, Starter};
-use crate::failure::{Failure, TOPOLOGY_ERROR};
-use kq::collections::{CollectMap, SharedSort};
-use kq::config::{BrokerSettings, ConfigError, Entry, Listener, excerpt, table};
+use kq_base::collections::{CollectMap, SharedSort};
+use kq_cli_base::failure::{Failure, TOPOLOGY_ERROR};
+use kq_config::{BrokerSettings, ConfigError, Entry, Listener, excerpt, table};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::Path;
 
 /// Settings that become fields of the topology or are derived from it, and so are not copied to `[server]`.
 const REPLACED: [&str; 16] = [
-    kq::declared!(Broker, "advertised.host.name"),
-    kq::declared!(Broker, "advertised.listeners"),
-    kq::declared!(Broker, "advertised.port"),
-    kq::declared!(Broker, "broker.id"),
-    kq::declared!(Broker, "broker.rack"),
-    kq::declared!(Broker, "controller.listener.names"),
-    kq::declared!(Broker, "controller.quorum.bootstrap.servers"),
-    kq::declared!(Broker, "controller.quorum.voters"),
-    kq::declared!(Broker, "host.name"),
-    kq::declared!(Broker, "listeners"),
-    kq::declared!(Broker, "log.dir"),
-    kq::declared!(Broker, "log.dirs"),
-    kq::declared!(Broker, "node.id"),
-    kq::declared!(Broker, "port"),
-    kq::declared!(Broker, "process.roles"),
-    kq::declared!(Broker, "server.log.dir"),
+    kq_config::declared!(Broker, "advertised.host.name"),
+    kq_config::declared!(Broker, "advertised.listeners"),
+    kq_config::declared!(Broker, "advertised.port"),
+    kq_config::declared!(Broker, "broker.id"),
+    kq_config::declared!(Broker, "broker.rack"),
+    kq_config::declared!(Broker, "controller.listener.names"),
+    kq_config::declared!(Broker, "controller.quorum.bootstrap.servers"),
+    kq_config::declared!(Broker, "controller.quorum.voters"),
+    kq_config::declared!(Broker, "host.name"),
+    kq_config::declared!(Broker, "listeners"),
+    kq_config::declared!(Broker, "log.dir"),
+    kq_config::declared!(Broker, "log.dirs"),
+    kq_config::declared!(Broker, "node.id"),
+    kq_config::declared!(Broker, "port"),
+    kq_config::declared!(Broker, "process.roles"),
+    kq_config::declared!(Broker, "server.log.dir"),
 ];
 /// Maximum number of errors shown after the first.
 const MORE_ERRORS_MAX: usize = 10;
@@ -121,7 +121,7 @@ impl Import {
         let roles = self.settings.cluster.roles;
         if !roles.broker {
             let problem = self.problem(
-                &[kq::declared!(Broker, "process.roles")],
+                &[kq_config::declared!(Broker, "process.roles")],
                 "this file is for a controller that is not a broker",
             );
             return Err(problem.hint("import a broker's file, then add the controllers to the topology"));
@@ -129,7 +129,7 @@ impl Import {
         if !roles.controller && self.settings.cluster.zookeeper.is_none() {
             let hint = "for dedicated controllers, add them to the topology and set `roles` on every node";
             self.warn(
-                &[kq::declared!(Broker, "process.roles")],
+                &[kq_config::declared!(Broker, "process.roles")],
                 "the first nodes will be both brokers and controllers",
                 hint,
             );
@@ -142,7 +142,7 @@ impl Import {
         for (offset, node) in (0..).zip(&mut starter.nodes) {
             node.id = first.checked_add(offset).ok_or_else(|| {
                 self.problem(
-                    &[kq::declared!(Broker, "node.id"), kq::declared!(Broker, "broker.id")],
+                    &[kq_config::declared!(Broker, "node.id"), kq_config::declared!(Broker, "broker.id")],
                     format!("the ids after {first} exceed {}", i32::MAX),
                 )
                 .hint("use a lower id")
@@ -151,7 +151,7 @@ impl Import {
         }
         if self.settings.rack.is_some() && starter.nodes.len() > 1 {
             self.warn(
-                &[kq::declared!(Broker, "broker.rack")],
+                &[kq_config::declared!(Broker, "broker.rack")],
                 "every node gets this rack",
                 "correct `rack` for the nodes in other racks",
             );
@@ -160,7 +160,7 @@ impl Import {
     }
 
     fn copy_directories(&self, starter: &mut Starter) -> Result<(), ConfigError> {
-        const DATA: [&str; 2] = [kq::declared!(Broker, "log.dirs"), kq::declared!(Broker, "log.dir")];
+        const DATA: [&str; 2] = [kq_config::declared!(Broker, "log.dirs"), kq_config::declared!(Broker, "log.dir")];
         let absolute = |names: &[&str], dir: &String| match Path::new(dir).is_absolute() {
             true => Ok(dir.clone()),
             false => Err(self
@@ -172,7 +172,7 @@ impl Import {
             starter.data_dirs = dirs.collect::<Result<_, _>>()?;
         }
         if let Some(dir) = &self.settings.server_log_dir {
-            starter.log_dir = absolute(&[kq::declared!(Broker, "server.log.dir")], dir)?;
+            starter.log_dir = absolute(&[kq_config::declared!(Broker, "server.log.dir")], dir)?;
         }
         Ok(())
     }
@@ -180,11 +180,11 @@ impl Import {
     /// Copies the names and ports of the listeners. A hostname belongs to one machine: if it is one of the hosts, each
     /// node binds its own name instead, and otherwise all interfaces.
     fn copy_listeners(&mut self, starter: &mut Starter) {
-        const BOUND: [&str; 2] = [kq::declared!(Broker, "listeners"), kq::declared!(Broker, "host.name")];
+        const BOUND: [&str; 2] = [kq_config::declared!(Broker, "listeners"), kq_config::declared!(Broker, "host.name")];
         const ADVERTISED: [&str; 3] = [
-            kq::declared!(Broker, "advertised.listeners"),
-            kq::declared!(Broker, "advertised.host.name"),
-            kq::declared!(Broker, "advertised.port"),
+            kq_config::declared!(Broker, "advertised.listeners"),
+            kq_config::declared!(Broker, "advertised.host.name"),
+            kq_config::declared!(Broker, "advertised.port"),
         ];
         let names: Vec<String> = starter.nodes.iter().map(|node| plain_name(&node.host)).collect();
         let is_foreign = |host: &String| {
@@ -236,7 +236,7 @@ impl Import {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fleet::topology::Topology;
+    use crate::topology::Topology;
 
     /// Imports a file for hosts a, b and c. Messages name the file `FILE`.
     fn imported(bytes: &[u8]) -> Result<(Topology, Vec<String>), String> {
@@ -251,7 +251,7 @@ mod tests {
 
     /// A setting as kqd on the second host reads it from its generated file.
     fn setting(topology: &Topology, name: &str) -> Option<String> {
-        let entries = kq::config::parse_properties(&topology.server_properties(&topology.nodes[1])).unwrap();
+        let entries = kq_config::parse_properties(&topology.server_properties(&topology.nodes[1])).unwrap();
         entries.into_iter().find(|entry| entry.key == name).map(|entry| entry.value)
     }
 

@@ -19,27 +19,30 @@ mod starter;
 mod tests;
 mod voters;
 
-pub use access::{BrokerAccess, Endpoint, NodeSettings};
-pub use edit::{Edit, NewNode, begin_migration, check_writable, write_file};
+pub(crate) use access::{BrokerAccess, Endpoint, NodeSettings};
+pub use edit::begin_migration;
+pub(crate) use edit::{Edit, NewNode, check_writable, write_file};
 pub use import::import;
 pub use ranges::{by_hosts, group_hosts, host_ranges};
-pub use read::without_brackets;
-pub use render::cluster_of;
-pub use security::{Security, SecurityStage};
+pub(crate) use read::without_brackets;
+pub(crate) use render::cluster_of;
+pub use security::Security;
+pub(crate) use security::SecurityStage;
 pub use select::{HostArgs, Target, expand_hosts};
-pub use starter::{DEFAULT_FACTOR, MIN_ISR, Starter, replication_defaults};
-pub use voters::{racks_of, voter_count};
+pub use starter::Starter;
+pub(crate) use starter::{DEFAULT_FACTOR, MIN_ISR, replication_defaults};
+pub(crate) use voters::{racks_of, voter_count};
 
-use crate::client::connection::host_port;
-use crate::failure::{Failure, TOPOLOGY_ERROR};
-use kq::config::Entry;
-use kq::config::security::Secret;
+use kq_cli_base::failure::{Failure, TOPOLOGY_ERROR};
+use kq_client::connection::host_port;
+use kq_config::Entry;
+use kq_config::security::Secret;
 use std::path::{Path, PathBuf};
 
 /// The default name of the topology file.
 pub const FILE: &str = "cluster.toml";
 /// The default directory of the releases and the configuration on hosts.
-pub const DEPLOY_DIR: &str = "/opt/kq";
+pub(crate) const DEPLOY_DIR: &str = "/opt/kq";
 /// The default directory of `server.log` on hosts.
 pub const LOG_DIR: &str = "/var/log/kq";
 /// The default client port.
@@ -47,7 +50,7 @@ const CLIENT_PORT: u16 = 9092;
 /// The default port of the metadata quorum.
 const CONTROLLER_PORT: u16 = 9093;
 /// The setting that selects ZooKeeper as the metadata store.
-pub const ZOOKEEPER_CONNECT: &str = kq::declared!(Broker, "zookeeper.connect");
+pub(crate) const ZOOKEEPER_CONNECT: &str = kq_config::declared!(Broker, "zookeeper.connect");
 
 /// A parsed topology file.
 #[derive(Clone, Debug)]
@@ -117,7 +120,7 @@ pub enum Bind {
 }
 
 /// A node's role, as in `process.roles`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
     /// Stores partitions and serves clients.
@@ -179,7 +182,7 @@ impl Node {
     }
 
     /// `metadata.log.dir`, as it is written.
-    pub fn metadata_dir(&self) -> Option<&Path> {
+    pub(crate) fn metadata_dir(&self) -> Option<&Path> {
         metadata_dir_of(&self.settings)
     }
 
@@ -190,7 +193,7 @@ impl Node {
 }
 
 /// The value of `metadata.log.dir` in a node's configuration.
-pub fn metadata_dir_of(entries: &[Entry]) -> Option<&Path> {
+pub(crate) fn metadata_dir_of(entries: &[Entry]) -> Option<&Path> {
     let dir = entries.iter().rfind(|entry| entry.key == kqd::METADATA_LOG_DIR)?.value.trim();
     (!dir.is_empty()).then(|| Path::new(dir))
 }
@@ -224,7 +227,7 @@ impl Topology {
     }
 
     /// The number that `[server]` gives for a setting.
-    pub fn shared_number(&self, setting: &str) -> Option<usize> {
+    pub(crate) fn shared_number(&self, setting: &str) -> Option<usize> {
         self.shared.iter().find(|entry| entry.key == setting)?.value.trim().parse().ok()
     }
 
@@ -245,7 +248,7 @@ impl Topology {
     }
 
     /// Identifies the file on this machine.
-    pub fn file_key(&self) -> String {
+    pub(crate) fn file_key(&self) -> String {
         std::fs::canonicalize(&self.path).as_ref().unwrap_or(&self.path).display().to_string()
     }
 
@@ -261,7 +264,7 @@ impl Topology {
     }
 
     /// Whether the file has a placeholder instead of this setting's secret.
-    pub fn is_hidden(&self, setting: &str) -> bool {
+    pub(crate) fn is_hidden(&self, setting: &str) -> bool {
         self.hidden.iter().any(|entry| entry.key == setting)
     }
 
@@ -284,7 +287,7 @@ impl Topology {
     }
 }
 
-pub fn node_ids(nodes: &[&Node]) -> Vec<i32> {
+pub(crate) fn node_ids(nodes: &[&Node]) -> Vec<i32> {
     nodes.iter().map(|node| node.id).collect()
 }
 

@@ -1,12 +1,12 @@
 //! The profile of a cluster. It has the cluster's name, with a number if that profile belongs to another cluster.
 
 use super::{Node, SecurityStage, Topology};
-use crate::client::connection::profile::{Profile, Profiles};
-use crate::failure::Failure;
-use crate::fleet::known_cluster::KnownCluster;
-use crate::fleet::profile_values::{Connection, Login};
-use crate::fleet::secrets::AUTHORITY_FILE;
-use crate::report::Reporter;
+use crate::known_cluster::KnownCluster;
+use crate::profile_values::{Connection, Login};
+use crate::secrets::AUTHORITY_FILE;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_client::connection::profile::{Profile, Profiles};
 
 impl Topology {
     /// The name that selects this cluster with `-C`.
@@ -65,7 +65,7 @@ impl Topology {
     }
 
     /// Saves the profile after a run that has started kqd. The run has succeeded, so a failure is only a warning.
-    pub fn refresh_profile(&self, reporter: &dyn Reporter) {
+    pub(crate) fn refresh_profile(&self, reporter: &dyn Reporter) {
         // The file may have edits that the brokers lack.
         let connection = match KnownCluster::load(self).latest {
             Some(latest) if latest.differs_from(self.text.expose()) => {
@@ -80,7 +80,7 @@ impl Topology {
     }
 
     /// Whether clients reach one of the nodes at this `HOST:PORT`.
-    pub fn has_address(&self, server: &str) -> bool {
+    pub(crate) fn has_address(&self, server: &str) -> bool {
         self.nodes.iter().any(|node| node.client_address() == server.trim() || node.advertised == server.trim())
     }
 

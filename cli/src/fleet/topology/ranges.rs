@@ -72,7 +72,7 @@ pub fn by_hosts<'a, T: PartialEq>(results: impl Iterator<Item = (&'a str, T)>, f
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fleet::topology::expand_hosts;
+    use crate::topology::expand_hosts;
 
     #[test]
     fn ranges_read_back_as_the_same_hosts() {

@@ -4,19 +4,19 @@ use super::remote_storage::RemoteStorageTable;
 use super::security::SecurityTable;
 use super::shared::is_placeholder;
 use super::{Bind, Global, Node, Role, Service, Topology, ZOOKEEPER_CONNECT, zookeeper_entry};
-use crate::client::connection::host_port;
-use crate::failure::{Failure, TOPOLOGY_ERROR};
-use crate::fleet::host::is_valid_user_name;
-use kq::config::security::Secret;
-use kq::config::text::LineIndex;
-use kq::config::{BrokerSettings, ConfigError, Entry, excerpt};
+use crate::host::is_valid_user_name;
+use kq_cli_base::failure::{Failure, TOPOLOGY_ERROR};
+use kq_client::connection::host_port;
+use kq_config::security::Secret;
+use kq_config::text::LineIndex;
+use kq_config::{BrokerSettings, ConfigError, Entry, excerpt};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 use toml::{Spanned, Value};
 
-const HTTP_LISTENER: &str = kq::declared!(Broker, "http.listener");
+const HTTP_LISTENER: &str = kq_config::declared!(Broker, "http.listener");
 
 type Settings = BTreeMap<String, Spanned<Value>>;
 
@@ -118,7 +118,7 @@ impl Source<'_> {
 }
 
 /// Parses `text`, the contents of the file at `path`.
-pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
+pub(crate) fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
     let source = Source { path, lines: LineIndex::new(text) };
     let file: File = toml::from_str(text).map_err(|error| {
         let line = source.line(error.span().map_or(0, |span| span.start));
@@ -178,7 +178,12 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
     let mut shared = entries(&source, &file.server)?;
     let http_ports = [
         ("metrics_port", HTTP_LISTENER, 9644, global.metrics_port),
-        ("schema_registry_port", kq::declared!(Broker, "schema.registry.listener"), 8081, global.schema_registry_port),
+        (
+            "schema_registry_port",
+            kq_config::declared!(Broker, "schema.registry.listener"),
+            8081,
+            global.schema_registry_port,
+        ),
     ];
     let http_ports = http_ports.map(|(key, setting, usual, port)| Some(HttpPort { key, setting, usual, port: port? }));
     for port in http_ports.iter().flatten() {
@@ -416,7 +421,7 @@ pub(super) fn plain_name(host: &str) -> String {
 }
 
 /// Removes the brackets around an IPv6 address.
-pub fn without_brackets(host: &str) -> &str {
+pub(crate) fn without_brackets(host: &str) -> &str {
     let inner = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
     inner.filter(|inner| inner.parse::<Ipv6Addr>().is_ok()).unwrap_or(host)
 }
@@ -425,15 +430,15 @@ pub fn without_brackets(host: &str) -> &str {
 fn entries(source: &Source<'_>, settings: &Settings) -> Result<Vec<Entry>, Failure> {
     /// Settings that are derived from the topology, each with the fields that determine it.
     const DECIDED: [(&str, &str); 9] = [
-        (kq::declared!(Broker, "node.id"), "id"),
-        (kq::declared!(Broker, "broker.id"), "id"),
-        (kq::declared!(Broker, "process.roles"), "roles"),
-        (kq::declared!(Broker, "listeners"), "address and port"),
-        (kq::declared!(Broker, "advertised.listeners"), "address and port"),
-        (kq::declared!(Broker, "controller.quorum.voters"), "the nodes' roles"),
-        (kq::declared!(Broker, "broker.rack"), "rack"),
-        (kq::declared!(Broker, "log.dirs"), "data_dirs"),
-        (kq::declared!(Broker, "server.log.dir"), "log_dir"),
+        (kq_config::declared!(Broker, "node.id"), "id"),
+        (kq_config::declared!(Broker, "broker.id"), "id"),
+        (kq_config::declared!(Broker, "process.roles"), "roles"),
+        (kq_config::declared!(Broker, "listeners"), "address and port"),
+        (kq_config::declared!(Broker, "advertised.listeners"), "address and port"),
+        (kq_config::declared!(Broker, "controller.quorum.voters"), "the nodes' roles"),
+        (kq_config::declared!(Broker, "broker.rack"), "rack"),
+        (kq_config::declared!(Broker, "log.dirs"), "data_dirs"),
+        (kq_config::declared!(Broker, "server.log.dir"), "log_dir"),
     ];
     let mut entries = Vec::new();
     for (key, value) in settings {
@@ -504,15 +509,15 @@ pub(super) fn check_replication(
         let what = format!("{name} = {wanted}, but there are only {brokers} brokers{consequence}");
         Some(ConfigError::new(what).at(entry.line))
     };
-    let copies = kq::declared!(Broker, "default.replication.factor");
-    let in_sync = kq::declared!(Broker, "min.insync.replicas");
+    let copies = kq_config::declared!(Broker, "default.replication.factor");
+    let in_sync = kq_config::declared!(Broker, "min.insync.replicas");
     let factor = settings.default_replication_factor.max(0);
     let min_isr = settings.topic.min_insync_replicas;
     let offsets_factor = i32::from(settings.groups.offsets_topic_replication_factor);
     for setting in [
         (copies, factor),
         (in_sync, min_isr),
-        (kq::declared!(Broker, "offsets.topic.replication.factor"), offsets_factor),
+        (kq_config::declared!(Broker, "offsets.topic.replication.factor"), offsets_factor),
     ] {
         if let Some(error) = exceeds_brokers(setting, "") {
             return Err(error.hint("add brokers, or lower the value"));
@@ -529,16 +534,16 @@ pub(super) fn check_replication(
     // These are not errors, because release 0.1.0 accepted any value and only some clients depend on them.
     let state_log_factor = i32::from(settings.transactions.state_log_replication_factor);
     let state_log = [
-        (kq::declared!(Broker, "transaction.state.log.replication.factor"), state_log_factor),
-        (kq::declared!(Broker, "transaction.state.log.min.isr"), settings.transactions.state_log_min_isr),
+        (kq_config::declared!(Broker, "transaction.state.log.replication.factor"), state_log_factor),
+        (kq_config::declared!(Broker, "transaction.state.log.min.isr"), settings.transactions.state_log_min_isr),
     ];
     let consequence = ": add brokers or lower the value before you use transactions";
     let mut warnings: Vec<_> =
         state_log.into_iter().filter_map(|setting| exceeds_brokers(setting, consequence)).collect();
     let share_state_factor = i32::from(settings.share.state_topic_replication_factor);
     let share_state = [
-        (kq::declared!(Broker, "share.coordinator.state.topic.replication.factor"), share_state_factor),
-        (kq::declared!(Broker, "share.coordinator.state.topic.min.isr"), settings.share.state_topic_min_isr),
+        (kq_config::declared!(Broker, "share.coordinator.state.topic.replication.factor"), share_state_factor),
+        (kq_config::declared!(Broker, "share.coordinator.state.topic.min.isr"), settings.share.state_topic_min_isr),
     ];
     let consequence = ": add brokers or lower the value before you use share groups";
     warnings.extend(share_state.into_iter().filter_map(|setting| exceeds_brokers(setting, consequence)));
@@ -548,7 +553,7 @@ pub(super) fn check_replication(
 #[cfg(test)]
 impl Topology {
     /// The keys that the parser accepts in the table in which `text` has an unknown one.
-    pub fn expected_keys(text: &str) -> Vec<String> {
+    pub(crate) fn expected_keys(text: &str) -> Vec<String> {
         let Err(error) = toml::from_str::<File>(text) else { return Vec::new() };
         let (_, keys) = error.message().split_once("expected").expect("a list of keys");
         keys.split('`').skip(1).step_by(2).map(str::to_owned).collect()

@@ -369,7 +369,7 @@ fn setting_a_key_to_its_default_changes_nothing() {
 
 #[test]
 fn the_page_is_fresh() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/cluster-toml.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/cluster-toml.md");
     let page = std::fs::read_to_string(&path).expect("the page");
     let (prose, _) = page.split_once(MARKER).expect("the marker");
     let tables: String = TABLES.iter().map(Table::markdown).collect();

@@ -1,7 +1,7 @@
 //! The `[remote_storage]` section of a topology: the bucket for tiered storage and backups.
 
 use super::{Node, Topology};
-use kq::config::{ConfigError, Entry, StoreSettings};
+use kq_config::{ConfigError, Entry, StoreSettings};
 use serde::Deserialize;
 use toml::Spanned;
 

@@ -4,11 +4,11 @@
 //! is denied until an ACL allows it. No generated setting contains a secret.
 
 use super::{Node, Role, Topology};
-use crate::client::connection::host_port;
-use crate::fleet::secrets::{ADMIN, AUTHORITY_FILE, KEY_STORE_FILE, NODE_COMMON_NAME, Secrets};
-use kq::collections::CollectSet;
-use kq::config::listener::split_host_port;
-use kq::config::{ConfigError, Entry};
+use crate::secrets::{ADMIN, AUTHORITY_FILE, KEY_STORE_FILE, NODE_COMMON_NAME, Secrets};
+use kq_base::collections::CollectSet;
+use kq_client::connection::host_port;
+use kq_config::listener::split_host_port;
+use kq_config::{ConfigError, Entry};
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 pub(super) const NEW_CLUSTER_SECTION: &str = "\n# TLS, SCRAM logins and ACLs. `kq cluster init --help` lists the keys.\n\
     [security]\nmetrics_login = true              # metrics need a login from other hosts\n";
 /// The section that begins the migration of a running plaintext cluster.
-pub const MIGRATION_SECTION: &str = "\n# Run `kq cluster apply` for each stage: add-listeners, move-nodes, and secured \
+pub(crate) const MIGRATION_SECTION: &str = "\n# Run `kq cluster apply` for each stage: add-listeners, move-nodes, and secured \
     once all clients use the new port.\n# Keep these ports afterwards.\n[security]\nstage = \"add-listeners\"\n\
     port = 9095\ncontroller_port = 9096\n";
 
@@ -31,27 +31,27 @@ const CERTIFICATE_DAYS: u32 = 730;
 const CERTIFICATE_DAYS_RANGE: RangeInclusive<u32> = 60..=3650;
 /// Starts the comment that records the stage in a generated `server.properties`.
 const STAGE_COMMENT: &str = "# Security stage: ";
-const INTER_BROKER_NAME: &str = kq::declared!(Broker, "inter.broker.listener.name");
-const HTTP_LISTENER: &str = kq::declared!(Broker, "http.listener");
-const HTTP_SECURITY: &str = kq::declared!(Broker, "http.security.listener");
-const PROTOCOL_MAP: &str = kq::declared!(Broker, "listener.security.protocol.map");
+const INTER_BROKER_NAME: &str = kq_config::declared!(Broker, "inter.broker.listener.name");
+const HTTP_LISTENER: &str = kq_config::declared!(Broker, "http.listener");
+const HTTP_SECURITY: &str = kq_config::declared!(Broker, "http.security.listener");
+const PROTOCOL_MAP: &str = kq_config::declared!(Broker, "listener.security.protocol.map");
 /// Prefixes of the settings that the section determines.
 const RESERVED: [&str; 9] = [
-    kq::declared!(Broker, "authorizer.class.name"),
-    kq::declared!(Broker, "controller.listener.names"),
-    kq::declared!(Broker, "security.inter.broker.protocol"),
-    kq::declared!(Broker, "ssl.allow.san.changes"),
-    kq::declared!(Broker, "ssl.client.auth"),
+    kq_config::declared!(Broker, "authorizer.class.name"),
+    kq_config::declared!(Broker, "controller.listener.names"),
+    kq_config::declared!(Broker, "security.inter.broker.protocol"),
+    kq_config::declared!(Broker, "ssl.allow.san.changes"),
+    kq_config::declared!(Broker, "ssl.client.auth"),
     "ssl.key.",
     "ssl.keystore.",
-    kq::declared!(Broker, "ssl.principal.mapping.rules"),
+    kq_config::declared!(Broker, "ssl.principal.mapping.rules"),
     "ssl.truststore.",
 ];
 
 /// How far a cluster is secured. Nodes at adjacent stages work together, so a rolling restart can advance by one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum SecurityStage {
+pub(crate) enum SecurityStage {
     /// There is no `[security]` section.
     #[serde(skip_deserializing)]
     Plaintext,
@@ -67,18 +67,18 @@ pub enum SecurityStage {
 impl SecurityStage {
     const ALL: [SecurityStage; 4] = [Self::Plaintext, Self::AddListeners, Self::MoveNodes, Self::Secured];
 
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         ["plaintext", "add-listeners", "move-nodes", "secured"][self as usize]
     }
 
     /// The stage of a generated `server.properties`.
-    pub fn of(properties: &str) -> SecurityStage {
+    pub(crate) fn of(properties: &str) -> SecurityStage {
         let name = properties.lines().find_map(|line| line.strip_prefix(STAGE_COMMENT));
         Self::ALL.into_iter().find(|stage| Some(stage.name()) == name).unwrap_or(Self::Plaintext)
     }
 
     /// The first stage that a change to `wanted` would skip.
-    pub fn skipped_by(self, wanted: SecurityStage) -> Option<SecurityStage> {
+    pub(crate) fn skipped_by(self, wanted: SecurityStage) -> Option<SecurityStage> {
         let from = self as usize;
         let to = wanted as usize;
         (from.abs_diff(to) > 1).then(|| Self::ALL[if to > from { from + 1 } else { from - 1 }])
@@ -162,7 +162,7 @@ impl Security {
 }
 
 impl Node {
-    pub fn security_stage(&self) -> SecurityStage {
+    pub(crate) fn security_stage(&self) -> SecurityStage {
         self.security.as_ref().map_or(SecurityStage::Plaintext, |security| security.stage)
     }
 
@@ -177,12 +177,12 @@ impl Node {
     }
 
     /// The advertised `HOST:PORT` of that listener.
-    pub fn client_address(&self) -> String {
+    pub(crate) fn client_address(&self) -> String {
         self.advertised_at(self.security_in_use().and_then(|security| security.port))
     }
 
     /// The port at which other nodes connect to this controller.
-    pub fn voter_port(&self) -> u16 {
+    pub(crate) fn voter_port(&self) -> u16 {
         self.security_in_use().and_then(|security| security.controller_port).unwrap_or(self.controller_port)
     }
 
@@ -247,38 +247,38 @@ impl Topology {
         protocols.extend(plaintext(PROTOCOL_MAP));
         let mut super_users = vec![format!("User:CN={NODE_COMMON_NAME};User:{ADMIN}")];
         super_users.extend(is_migrating.then(|| "User:ANONYMOUS".to_owned()));
-        super_users.extend(given(kq::declared!(Broker, "super.users")));
+        super_users.extend(given(kq_config::declared!(Broker, "super.users")));
         let mut settings = vec![
             (
-                kq::declared!(Broker, "listeners"),
-                plaintext(kq::declared!(Broker, "listeners"))
+                kq_config::declared!(Broker, "listeners"),
+                plaintext(kq_config::declared!(Broker, "listeners"))
                     .into_iter()
                     .chain(listeners)
                     .collect::<Vec<_>>()
                     .join(","),
             ),
             (PROTOCOL_MAP, protocols.join(",")),
-            (kq::declared!(Broker, "ssl.keystore.location"), store(KEY_STORE_FILE)),
-            (kq::declared!(Broker, "ssl.truststore.location"), store(AUTHORITY_FILE)),
+            (kq_config::declared!(Broker, "ssl.keystore.location"), store(KEY_STORE_FILE)),
+            (kq_config::declared!(Broker, "ssl.truststore.location"), store(AUTHORITY_FILE)),
             // This applies only to SSL listeners, which are those between nodes.
-            (kq::declared!(Broker, "ssl.client.auth"), "required".to_owned()),
+            (kq_config::declared!(Broker, "ssl.client.auth"), "required".to_owned()),
             // A renewed certificate omits the addresses that the node no longer has.
-            (kq::declared!(Broker, "ssl.allow.san.changes"), "true".to_owned()),
+            (kq_config::declared!(Broker, "ssl.allow.san.changes"), "true".to_owned()),
             (
-                kq::declared!(Broker, "authorizer.class.name"),
+                kq_config::declared!(Broker, "authorizer.class.name"),
                 "org.apache.kafka.metadata.authorizer.StandardAuthorizer".to_owned(),
             ),
-            (kq::declared!(Broker, "super.users"), super_users.join(";")),
+            (kq_config::declared!(Broker, "super.users"), super_users.join(";")),
         ];
         if node.is(Role::Broker) {
-            let advertised = kq::declared!(Broker, "advertised.listeners");
+            let advertised = kq_config::declared!(Broker, "advertised.listeners");
             let mut addresses: Vec<String> = plaintext(advertised).into_iter().collect();
             addresses.push(format!("{CLIENT_LISTENER}://{}", node.advertised_at(security.port)));
             addresses.push(format!("{BROKER_LISTENER}://{}", host_port(&node.address, security.inter_broker_port)));
             settings.push((advertised, addresses.join(",")));
         }
         if node.is(Role::Broker) || has_login_listener {
-            let mechanisms = kq::declared!(Broker, "sasl.enabled.mechanisms");
+            let mechanisms = kq_config::declared!(Broker, "sasl.enabled.mechanisms");
             settings.push((mechanisms, given(mechanisms).unwrap_or_else(|| "SCRAM-SHA-512,SCRAM-SHA-256".to_owned())));
         }
         if node.is(Role::Broker) && has_moved {
@@ -297,7 +297,7 @@ impl Topology {
             if has_login_listener {
                 names = format!("{names},{CLIENT_LISTENER}");
             }
-            settings.push((kq::declared!(Broker, "controller.listener.names"), names));
+            settings.push((kq_config::declared!(Broker, "controller.listener.names"), names));
         }
         for (key, value) in settings {
             match entries.iter().position(|entry| entry.key == key) {
@@ -311,7 +311,7 @@ impl Topology {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::config::{BrokerSettings, Listener, SecurityProtocol};
+    use kq_config::{BrokerSettings, Listener, SecurityProtocol};
 
     const RAFT: &str = "nodes = [{ id = 1, host = \"a\", advertised = \"out:443\" }, { id = 2, host = \"b\", roles = \
         [\"broker\"] }, { id = 3, host = \"c\", roles = [\"controller\"] }]\n[cluster]\nname = \"prod\"\n[server]\n";

@@ -1,24 +1,40 @@
 //! Host selection: all hosts of the topology, filtered by `-N`, `-R` and `-x`.
 
 use super::{Node, Role, Topology, without_brackets};
-use crate::failure::Failure;
-use crate::fleet::host::{ConnectOptions, SshArgs, open_files};
+use crate::host::{ConnectOptions, SshArgs, open_files};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::parse_duration;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The hosts to operate on, and how to connect to them.
-#[derive(Clone, Debug, Default)]
+/// Flags shared by all commands that operate on hosts.
+#[derive(Clone, Debug, Default, clap::Args)]
 pub struct HostArgs {
-    /// Hosts or node ids, such as `kq1,kq3`, `kq[1-3]`, `id=2` or `rack=a`. Empty selects all.
+    /// Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh
+    /// destinations
+    #[arg(short = 'N', long = "node", value_name = "HOSTS", help_heading = "Hosts")]
     pub nodes: Vec<String>,
+    /// Only nodes with this role
+    #[arg(short = 'R', long = "role", value_name = "ROLE", value_enum, help_heading = "Hosts")]
     pub role: Option<Role>,
+    /// Exclude these hosts, node ids or racks
+    #[arg(short = 'x', long = "exclude", value_name = "HOSTS", help_heading = "Hosts")]
     pub exclude: Vec<String>,
+    /// Number of hosts to work on in parallel [default: 16]
+    #[arg(short = 'c', long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..), help_heading = "Hosts")]
     pub concurrency: Option<u16>,
+    /// Treat a host as unreachable if it does not respond within this time [default: 5s]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Hosts")]
     pub connect_timeout: Option<Duration>,
-    /// The name of a recorded cluster.
+    /// Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no
+    /// topology file]
+    #[arg(short = 'C', long, value_name = "NAME", help_heading = "Hosts")]
     pub cluster: Option<String>,
+    /// The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]
+    #[arg(long, value_name = "FILE", help_heading = "Hosts")]
     pub topology: Option<PathBuf>,
+    #[command(flatten)]
     pub ssh: SshArgs,
 }
 

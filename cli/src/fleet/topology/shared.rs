@@ -2,11 +2,11 @@
 //! hold secrets too. Each secret is replaced by a keyed fingerprint, which shows a change but not the value.
 
 use super::read::{plain_name, text};
-use crate::failure::{Failure, TOPOLOGY_ERROR};
-use crate::fleet::release::keys::hex;
+use crate::release::keys::hex;
 use aws_lc_rs::hmac;
-use kq::collections::CollectSet;
-use kq::config::table::is_sensitive;
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::{Failure, TOPOLOGY_ERROR};
+use kq_config::table::is_sensitive;
 use std::collections::{BTreeMap, BTreeSet};
 use toml::{Table, Value};
 use toml_edit::{DocumentMut, Item, TableLike};
@@ -14,7 +14,7 @@ use toml_edit::{DocumentMut, Item, TableLike};
 const PLACEHOLDER_START: &str = "[hidden ";
 
 /// A topology in its shared form.
-pub struct Shared {
+pub(crate) struct Shared {
     table: Table,
     /// The secrets that the file had, by their placeholders.
     pub secrets: BTreeMap<String, Value>,
@@ -22,11 +22,11 @@ pub struct Shared {
     pub placeholders: BTreeSet<String>,
 }
 
-pub fn is_placeholder(value: &str) -> bool {
+pub(crate) fn is_placeholder(value: &str) -> bool {
     value.trim_start().starts_with(PLACEHOLDER_START)
 }
 
-pub fn placeholder(key: &str, secret: &str) -> String {
+pub(crate) fn placeholder(key: &str, secret: &str) -> String {
     let fingerprint = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes()), secret.trim().as_bytes());
     format!("{PLACEHOLDER_START}{}]", hex(&fingerprint.as_ref()[..8]))
 }
@@ -36,7 +36,7 @@ impl Shared {
     ///
     /// # Errors
     /// The text is not TOML.
-    pub fn new(file: &str, key: &str) -> Result<Shared, Failure> {
+    pub(crate) fn new(file: &str, key: &str) -> Result<Shared, Failure> {
         let mut table: Table = file.parse().map_err(|_| not_toml())?;
         // Each operator has their own path to the secrets directory.
         if let Some(Value::Table(security)) = table.get_mut("security") {
@@ -57,27 +57,27 @@ impl Shared {
         Ok(Shared { table, secrets, placeholders })
     }
 
-    pub fn to_text(&self) -> String {
+    pub(crate) fn to_text(&self) -> String {
         self.table.to_string()
     }
 
     /// The ID and ssh destination of each node.
-    pub fn hosts(&self) -> impl Iterator<Item = (i64, &str)> {
+    pub(crate) fn hosts(&self) -> impl Iterator<Item = (i64, &str)> {
         let nodes = self.table.get("nodes").and_then(Value::as_array).into_iter().flatten();
         nodes.filter_map(|node| Some((node.get("id")?.as_integer()?, node.get("host")?.as_str()?)))
     }
 
     /// The ID and hostname of each node.
-    pub fn members(&self) -> BTreeSet<(i64, String)> {
+    pub(crate) fn members(&self) -> BTreeSet<(i64, String)> {
         self.hosts().map(|(id, host)| (id, plain_name(host))).collect_set()
     }
 
     /// A string in one of the file's tables.
-    pub fn get(&self, table: &str, key: &str) -> Option<&str> {
+    pub(crate) fn get(&self, table: &str, key: &str) -> Option<&str> {
         self.value(table, key)?.as_str()
     }
 
-    pub fn value(&self, table: &str, key: &str) -> Option<&Value> {
+    pub(crate) fn value(&self, table: &str, key: &str) -> Option<&Value> {
         self.table.get(table)?.get(key)
     }
 
@@ -85,7 +85,7 @@ impl Shared {
     ///
     /// # Errors
     /// The text is not TOML.
-    pub fn merge_into(&self, file: &str, secrets: &BTreeMap<String, Value>) -> Result<String, Failure> {
+    pub(crate) fn merge_into(&self, file: &str, secrets: &BTreeMap<String, Value>) -> Result<String, Failure> {
         let old: Table = file.parse().map_err(|_| not_toml())?;
         let mut new = self.table.clone();
         for_each_setting(&mut new, |_, value| {
@@ -112,7 +112,7 @@ fn not_toml() -> Failure {
 }
 
 /// Whether `value` is a URL that may hold a password or a token.
-pub fn is_url_with_key(value: &str) -> bool {
+pub(crate) fn is_url_with_key(value: &str) -> bool {
     value.contains("://") && value.contains(['@', '?'])
 }
 
@@ -182,7 +182,7 @@ fn merge(document: &mut dyn TableLike, old: &Table, new: &Table, is_root: bool) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fleet::topology::Topology;
+    use crate::topology::Topology;
     use std::path::Path;
 
     const FILE: &str = r#"# The old key was hunter0.

@@ -2,18 +2,18 @@
 
 use super::security::NEW_CLUSTER_SECTION;
 use super::{Bind, DEPLOY_DIR, LOG_DIR, ZOOKEEPER_CONNECT, voter_count};
-use kq::config::security::Secret;
-use kq::placement::voters::choose_voters;
+use kq_config::security::Secret;
+use kq_placement::voters::choose_voters;
 use serde_json::json;
 use std::fmt::Write;
 
 /// Maximum default replication factor.
 const REPLICAS_MAX: usize = 3;
-pub const DEFAULT_FACTOR: &str = kq::declared!(Broker, "default.replication.factor");
-pub const MIN_ISR: &str = kq::declared!(Broker, "min.insync.replicas");
+pub(crate) const DEFAULT_FACTOR: &str = kq_config::declared!(Broker, "default.replication.factor");
+pub(crate) const MIN_ISR: &str = kq_config::declared!(Broker, "min.insync.replicas");
 
 /// The values of [`DEFAULT_FACTOR`] and [`MIN_ISR`] for a new cluster of this many brokers.
-pub fn replication_defaults(brokers: usize) -> (usize, usize) {
+pub(crate) fn replication_defaults(brokers: usize) -> (usize, usize) {
     let factor = brokers.min(REPLICAS_MAX);
     (factor, factor.max(2) - 1)
 }
@@ -79,11 +79,11 @@ impl Starter {
 
     /// Lets only the nodes read and change the cluster's znodes, unless the settings already decide that.
     pub fn protect_znodes(&mut self, password: &Secret) {
-        const SET_ACL: &str = kq::declared!(Broker, "zookeeper.set.acl");
+        const SET_ACL: &str = kq_config::declared!(Broker, "zookeeper.set.acl");
         if self.has_zookeeper() && self.server.iter().all(|(name, _)| name != SET_ACL) {
             let login = format!("kq:{}", password.expose());
             self.server.push((SET_ACL.to_owned(), "true".to_owned()));
-            self.server.push((kq::declared!(Broker, "zookeeper.digest.login").to_owned(), login));
+            self.server.push((kq_config::declared!(Broker, "zookeeper.digest.login").to_owned(), login));
         }
     }
 
@@ -94,9 +94,9 @@ impl Starter {
     /// A warning if imported settings give topics only one replica, although there are several nodes.
     pub fn single_replica_warning(&self) -> Option<String> {
         const INTERNAL_FACTORS: [&str; 3] = [
-            kq::declared!(Broker, "offsets.topic.replication.factor"),
-            kq::declared!(Broker, "transaction.state.log.replication.factor"),
-            kq::declared!(Broker, "share.coordinator.state.topic.replication.factor"),
+            kq_config::declared!(Broker, "offsets.topic.replication.factor"),
+            kq_config::declared!(Broker, "transaction.state.log.replication.factor"),
+            kq_config::declared!(Broker, "share.coordinator.state.topic.replication.factor"),
         ];
         let factor = |name: &str| self.server.iter().find(|(key, _)| key == name)?.1.parse::<usize>().ok();
         let mut names = Vec::new();

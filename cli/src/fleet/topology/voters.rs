@@ -1,15 +1,15 @@
 //! The racks of a topology's voters.
 
 use super::{Node, Role, Topology, host_list, node_ids};
-use kq::collections::SharedSort;
-use kq::placement::voters::{VOTERS_MAX, VOTERS_MIN, VitalRack, choose_voters};
+use kq_base::collections::SharedSort;
+use kq_placement::voters::{VOTERS_MAX, VOTERS_MIN, VitalRack, choose_voters};
 
 /// The number of voters for a new cluster.
-pub fn voter_count(nodes: usize) -> usize {
+pub(crate) fn voter_count(nodes: usize) -> usize {
     if nodes >= VOTERS_MAX { VOTERS_MAX } else { nodes.min(VOTERS_MIN) }
 }
 
-pub fn racks_of<'a>(nodes: &[&'a Node]) -> Vec<Option<&'a str>> {
+pub(crate) fn racks_of<'a>(nodes: &[&'a Node]) -> Vec<Option<&'a str>> {
     nodes.iter().map(|node| node.rack.as_deref()).collect()
 }
 
@@ -19,13 +19,13 @@ impl Topology {
     }
 
     /// The rack whose loss would stop the quorum, if other voters would avoid that.
-    pub fn vital_rack(&self) -> Option<VitalRack<'_>> {
+    pub(crate) fn vital_rack(&self) -> Option<VitalRack<'_>> {
         let nodes: Vec<&Node> = self.nodes.iter().collect();
         VitalRack::avoidable(&racks_of(&self.voters()), &racks_of(&nodes))
     }
 
     /// The steps that spread the voters over the racks, with as few changes as possible.
-    pub fn voter_advice(&self) -> String {
+    pub(crate) fn voter_advice(&self) -> String {
         let mut nodes: Vec<&Node> = self.nodes.iter().collect();
         nodes.shared_sort_by_key(|node| !node.is(Role::Controller));
         let chosen = choose_voters(&[], &racks_of(&nodes), voter_count(self.voters().len().max(VOTERS_MIN)));

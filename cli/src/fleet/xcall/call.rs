@@ -2,9 +2,9 @@
 //! any reason, the wrapper kills the command's whole process group.
 
 use super::lines::{Piece, Splitter};
-use crate::failure::{Failure, Kind};
-use crate::fleet::host::{ConnectOptions, MuxSession, Process, ProcessExit, connect};
-use crate::shell::quoted;
+use crate::host::{ConnectOptions, MuxSession, Process, ProcessExit, connect};
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::shell::quoted;
 use std::hash::{BuildHasher, RandomState};
 use std::io::{PipeReader, PipeWriter, Read};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Groups hosts with identical output, and diffs the groups.
 
 use super::state::CapturedOutput;
-use kq::collections::SharedSort;
+use kq_base::collections::SharedSort;
 use std::collections::BTreeMap;
 
 /// Groups hosts by output, largest group first. Hosts, and groups of equal size, keep their order.

@@ -8,26 +8,26 @@ const LINE_MAX: usize = 64 << 10;
 
 /// A part of a stream.
 #[derive(PartialEq, Eq, Debug)]
-pub enum Piece {
+pub(crate) enum Piece {
     /// Whole lines, except before a marker, at the end of the stream, and within a very long line.
     Lines(Vec<u8>),
     Marker,
 }
 
 /// The splitter of one stream.
-pub struct Splitter {
+pub(crate) struct Splitter {
     /// Its only newline is its last byte.
     marker: Vec<u8>,
     held: Vec<u8>,
 }
 
 impl Splitter {
-    pub fn new(marker: &str) -> Splitter {
+    pub(crate) fn new(marker: &str) -> Splitter {
         Splitter { marker: marker.as_bytes().to_vec(), held: Vec::new() }
     }
 
     /// Adds the result of a read, which is empty at the end of the stream. Returns the pieces that are complete.
-    pub fn push(&mut self, bytes: &[u8]) -> Vec<Piece> {
+    pub(crate) fn push(&mut self, bytes: &[u8]) -> Vec<Piece> {
         self.held.extend_from_slice(bytes);
         let whole = match self.held.iter().rposition(|byte| *byte == b'\n') {
             _ if bytes.is_empty() => self.held.len(),

@@ -1,8 +1,8 @@
 //! The state and result of the command on each host.
 
 use super::call::Stream;
-use crate::failure::Failure;
-use crate::fleet::host::MuxSession;
+use crate::host::MuxSession;
+use kq_cli_base::failure::Failure;
 use std::io::PipeWriter;
 use std::time::{Duration, Instant};
 

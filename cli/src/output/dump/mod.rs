@@ -3,15 +3,15 @@
 mod segment;
 mod snapshot;
 
-pub use segment::DumpOptions;
+pub(crate) use segment::DumpOptions;
 
 use super::Ui;
-use crate::failure::Failure;
-use crate::log_files::index::{Index, IndexKind};
+use kq_cli_base::failure::Failure;
+use kq_client::log_files::index::{Index, IndexKind};
 use std::path::Path;
 
 /// Options for printing and verifying an index.
-pub struct IndexOptions {
+pub(crate) struct IndexOptions {
     /// Run only the broker's startup sanity check.
     pub sanity_check: bool,
     /// Check the entries against the log without printing them.
@@ -24,7 +24,7 @@ pub struct IndexOptions {
 ///
 /// # Errors
 /// The file cannot be read, or writing to stdout fails.
-pub fn print_file(
+pub(crate) fn print_file(
     ui: &mut Ui,
     path: &Path,
     options: &DumpOptions,

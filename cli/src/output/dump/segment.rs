@@ -1,18 +1,18 @@
 //! Prints the batches and records of `.log` and `.checkpoint` files.
 
-use crate::client::records::console::decoder::Decoder;
-use crate::failure::Failure;
-use crate::log_files::segment::{Batches, control_fields, is_in_metadata_log};
-use crate::log_files::{BATCH_BYTES_MAX, base_offset, metadata, share_state, transaction_state};
 use crate::output::text::escape_json;
 use crate::output::{Ui, printable};
-use kq::record::batch::add_sequence;
-use kq::record::{BatchHeader, Record, check, decode};
+use kq_base::record::batch::add_sequence;
+use kq_base::record::{BatchHeader, Record, check, decode};
+use kq_cli_base::failure::Failure;
+use kq_client::log_files::segment::{Batches, control_fields, is_in_metadata_log};
+use kq_client::log_files::{BATCH_BYTES_MAX, base_offset, metadata, share_state, transaction_state};
+use kq_client::records::console::decoder::Decoder;
 use std::io::{IsTerminal, Write};
 use std::path::Path;
 
 /// Options for printing a log segment.
-pub struct DumpOptions {
+pub(crate) struct DumpOptions {
     /// Print each record.
     pub records: bool,
     /// Print keys and values.
@@ -32,7 +32,7 @@ pub struct DumpOptions {
 }
 
 /// Prints a log file.
-pub fn dump(ui: &mut Ui, path: &Path, depth: &DumpOptions, problems: &mut Vec<String>) -> Result<(), Failure> {
+pub(crate) fn dump(ui: &mut Ui, path: &Path, depth: &DumpOptions, problems: &mut Vec<String>) -> Result<(), Failure> {
     // The metadata log is never printed undecoded, because it may contain SCRAM keys.
     let depth = &DumpOptions { cluster: depth.cluster || is_in_metadata_log(path), ..*depth };
     let is_snapshot = path.extension().is_some_and(|extension| extension == "checkpoint");
@@ -50,7 +50,7 @@ pub fn dump(ui: &mut Ui, path: &Path, depth: &DumpOptions, problems: &mut Vec<St
     let mut gaps: Vec<(i64, i64)> = Vec::new();
     let mut out: Vec<u8> = Vec::new();
     let is_terminal = std::io::stdout().is_terminal();
-    while let Some((position, header, bytes)) = batches.next() {
+    while let Some((position, header, bytes)) = batches.next_batch() {
         let valid = check(&bytes).is_ok();
         batch_line(&header, position, valid, &mut out);
         if depth.records && valid {
@@ -122,7 +122,7 @@ fn batch_line(h: &BatchHeader, position: u64, valid: bool, out: &mut Vec<u8>) {
 }
 
 /// Formats a value like Java's `OptionalLong`.
-pub fn optional_long(value: Option<i64>) -> String {
+pub(crate) fn optional_long(value: Option<i64>) -> String {
     value.map_or("OptionalLong.empty".into(), |value| format!("OptionalLong[{value}]"))
 }
 
@@ -208,7 +208,7 @@ fn control(record: &Record<'_>, out: &mut Vec<u8>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::record::{Builder, Codec};
+    use kq_base::record::{Builder, Codec};
 
     #[test]
     fn decoded_names_stay_text() {

@@ -1,14 +1,14 @@
 //! Prints `.snapshot` (producer state) and `.txnindex` (aborted transaction) files.
 
 use super::segment::optional_long;
-use crate::failure::Failure;
-use crate::log_files::snapshot::{aborted_transactions, producers};
 use crate::output::Ui;
-use kq::record::batch::sub_sequence;
+use kq_base::record::batch::sub_sequence;
+use kq_cli_base::failure::Failure;
+use kq_client::log_files::snapshot::{aborted_transactions, producers};
 use std::path::Path;
 
 /// Prints a producer state snapshot.
-pub fn dump_producers(ui: &mut Ui, path: &Path) -> Result<(), Failure> {
+pub(crate) fn dump_producers(ui: &mut Ui, path: &Path) -> Result<(), Failure> {
     for p in producers(path)? {
         let txn = optional_long(p.txn_first_offset);
         let mut line =
@@ -28,7 +28,7 @@ pub fn dump_producers(ui: &mut Ui, path: &Path) -> Result<(), Failure> {
 }
 
 /// Prints an index of aborted transactions.
-pub fn dump_transactions(ui: &mut Ui, path: &Path) -> Result<(), Failure> {
+pub(crate) fn dump_transactions(ui: &mut Ui, path: &Path) -> Result<(), Failure> {
     for t in aborted_transactions(path)? {
         ui.text(&format!("version: {} producerId: {} firstOffset: {} ", t.version, t.producer_id, t.first_offset))?;
         ui.text(&format!("lastOffset: {} lastStableOffset: {}\n", t.last_offset, t.last_stable_offset))?;

@@ -1,4 +1,4 @@
 //! The tables and the live view of `kq top`.
 
-pub mod sample;
-pub mod screen;
+pub(crate) mod sample;
+pub(crate) mod screen;

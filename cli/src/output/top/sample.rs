@@ -1,13 +1,13 @@
 //! The columns and sort orders of a sample.
 
-use crate::client::procedures::activity::{Broker, Group, Sample, Topic};
 use crate::output::Column;
-use kq::collections::SharedSort;
+use kq_base::collections::SharedSort;
+use kq_client::procedures::activity::{Broker, Group, Sample, Topic};
 use serde_json::{Value, json};
 
 /// Sort order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
-pub enum Sort {
+pub(crate) enum Sort {
     #[default]
     BytesIn,
     Lag,
@@ -16,7 +16,7 @@ pub enum Sort {
 }
 
 impl Sort {
-    pub fn next(self) -> Sort {
+    pub(crate) fn next(self) -> Sort {
         match self {
             Sort::BytesIn => Sort::Lag,
             Sort::Lag => Sort::Size,
@@ -25,7 +25,7 @@ impl Sort {
         }
     }
 
-    pub fn as_str(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             Sort::BytesIn => "bytes-in",
             Sort::Lag => "lag",
@@ -40,7 +40,7 @@ fn rate(value: Option<f64>) -> Value {
     json!(value.map(|value| (value * 10.0).round() / 10.0))
 }
 
-pub const BROKERS: &[Column<Broker>] = &[
+pub(crate) const BROKERS: &[Column<Broker>] = &[
     Column::new("broker", "integer: broker id", |b| json!(b.id)),
     Column::new("host", "string: advertised host", |b| json!(b.host)),
     Column::new("state", "string: up or fenced", |b| json!(b.state)),
@@ -55,7 +55,7 @@ pub const BROKERS: &[Column<Broker>] = &[
     }),
 ];
 
-pub const TOPICS: &[Column<Topic>] = &[
+pub(crate) const TOPICS: &[Column<Topic>] = &[
     Column::new("topic", "string: topic name", |t| json!(t.name)),
     Column::new("partitions", "integer: number of partitions", |t| json!(t.partitions)),
     Column::new("out_of_sync", "integer: partitions with out-of-sync replicas", |t| json!(t.out_of_sync)),
@@ -67,7 +67,7 @@ pub const TOPICS: &[Column<Topic>] = &[
     Column::new("lag", "integer: total lag of all groups", |t| json!(t.lag)),
 ];
 
-pub const GROUPS: &[Column<Group>] = &[
+pub(crate) const GROUPS: &[Column<Group>] = &[
     Column::new("group", "string: group id", |g| json!(g.name)),
     Column::new("state", "string: Stable, Empty, …", |g| json!(g.state)),
     Column::new("members", "integer: number of members", |g| json!(g.members)),
@@ -75,35 +75,33 @@ pub const GROUPS: &[Column<Group>] = &[
     Column::new("records_s", "number or null: records committed per second", |g| rate(g.records_s)),
 ];
 
-impl Sample {
-    /// Sorts each table by its closest equivalent of `sort`, largest first. Ties are broken by name or id.
-    pub fn sort(&mut self, sort: Sort) {
-        let most = |value: Option<f64>| -> i64 { -(value.unwrap_or(0.0) * 1_000.0) as i64 };
-        self.brokers.shared_sort_by_key(|broker| {
-            let first = match sort {
-                Sort::BytesIn => most(broker.gauges.map(|gauges| gauges[0])),
-                Sort::Size => -broker.bytes.unwrap_or(0),
-                Sort::Lag => -(broker.out_of_sync as i64),
-                Sort::Name => 0,
-            };
-            (first, broker.id)
-        });
-        self.topics.shared_sort_by(|a, b| {
-            let first = |topic: &Topic| match sort {
-                Sort::BytesIn => (most(topic.bytes_s), most(topic.records_s)),
-                Sort::Lag => (-topic.lag, 0),
-                Sort::Size => (-topic.bytes.unwrap_or(0), 0),
-                Sort::Name => (0, 0),
-            };
-            (first(a), &a.name).cmp(&(first(b), &b.name))
-        });
-        self.groups.shared_sort_by(|a, b| {
-            let first = |group: &Group| match sort {
-                Sort::BytesIn => most(group.records_s),
-                Sort::Lag | Sort::Size => -group.lag,
-                Sort::Name => 0,
-            };
-            (first(a), &a.name).cmp(&(first(b), &b.name))
-        });
-    }
+/// Sorts each table by its closest equivalent of `sort`, largest first. Ties are broken by name or id.
+pub(crate) fn sort_tables(sample: &mut Sample, sort: Sort) {
+    let most = |value: Option<f64>| -> i64 { -(value.unwrap_or(0.0) * 1_000.0) as i64 };
+    sample.brokers.shared_sort_by_key(|broker| {
+        let first = match sort {
+            Sort::BytesIn => most(broker.gauges.map(|gauges| gauges[0])),
+            Sort::Size => -broker.bytes.unwrap_or(0),
+            Sort::Lag => -(broker.out_of_sync as i64),
+            Sort::Name => 0,
+        };
+        (first, broker.id)
+    });
+    sample.topics.shared_sort_by(|a, b| {
+        let first = |topic: &Topic| match sort {
+            Sort::BytesIn => (most(topic.bytes_s), most(topic.records_s)),
+            Sort::Lag => (-topic.lag, 0),
+            Sort::Size => (-topic.bytes.unwrap_or(0), 0),
+            Sort::Name => (0, 0),
+        };
+        (first(a), &a.name).cmp(&(first(b), &b.name))
+    });
+    sample.groups.shared_sort_by(|a, b| {
+        let first = |group: &Group| match sort {
+            Sort::BytesIn => most(group.records_s),
+            Sort::Lag | Sort::Size => -group.lag,
+            Sort::Name => 0,
+        };
+        (first(a), &a.name).cmp(&(first(b), &b.name))
+    });
 }

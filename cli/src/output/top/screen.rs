@@ -1,10 +1,10 @@
 //! The live terminal view. A background thread samples the cluster, so that key presses are handled immediately.
 
-use super::sample::{BROKERS, GROUPS, Sort, TOPICS};
-use crate::client::procedures::activity::{FENCED, Sample};
-use crate::failure::Failure;
+use super::sample::{BROKERS, GROUPS, Sort, TOPICS, sort_tables};
 use crate::output::{Section, printable_field, section};
-use crate::wait;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::wait;
+use kq_client::procedures::activity::{FENCED, Sample};
 use ratatui::Frame;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -27,14 +27,14 @@ struct Screen {
     error: Option<String>,
 }
 
-pub fn run(
+pub(crate) fn run(
     mut sample: impl FnMut() -> Result<Sample, Failure> + Send + 'static,
     interval: Duration,
     sort: Sort,
 ) -> Result<(), Failure> {
     // Take the first sample before entering full-screen mode, so that a connection error is printed normally.
     let picture = sample()?;
-    crate::stall::mute();
+    kq_cli_base::stall::mute();
     let (sender, pictures) = sync_channel(1);
     std::thread::spawn(move || {
         let mut pause = interval.min(Duration::from_millis(500));
@@ -49,7 +49,7 @@ pub fn run(
     let broken = |error: std::io::Error| Failure::new("TERMINAL", "cannot use the terminal").because(error);
     let mut terminal = ratatui::try_init().map_err(broken)?;
     let mut screen = Screen { sample: picture, sort, scroll: 0, error: None };
-    screen.sample.sort(sort);
+    sort_tables(&mut screen.sample, sort);
     let outcome = screen.event_loop(&mut terminal, &pictures).map_err(broken);
     ratatui::try_restore().map_err(broken)?;
     outcome
@@ -68,7 +68,7 @@ impl Screen {
                     self.sample = picture;
                     self.error = None;
                     changed = true;
-                    self.sample.sort(self.sort);
+                    sort_tables(&mut self.sample, self.sort);
                 }
                 Ok(Err(failure)) => {
                     self.error = Some(failure.message);
@@ -90,7 +90,7 @@ impl Screen {
                 KeyCode::Char('c') if key.modifiers.contains(KeyModifiers::CONTROL) => return Ok(()),
                 KeyCode::Char('s') => {
                     self.sort = self.sort.next();
-                    self.sample.sort(self.sort);
+                    sort_tables(&mut self.sample, self.sort);
                 }
                 KeyCode::Down | KeyCode::Char('j') => self.scroll += 1,
                 KeyCode::Up | KeyCode::Char('k') => self.scroll = self.scroll.saturating_sub(1),
@@ -195,7 +195,7 @@ fn short(value: f64, step: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::procedures::activity::{Broker, Group, Topic};
+    use kq_client::procedures::activity::{Broker, Group, Topic};
     use ratatui::Terminal;
     use ratatui::backend::TestBackend;
 

@@ -11,7 +11,7 @@ use super::process::process_seconds;
 use super::readiness::temporary_topic_name;
 use super::target::Sample;
 use super::throughput::{prepare_page_cache, prepare_produce};
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -73,7 +73,7 @@ impl BareServer {
 ///
 /// # Errors
 /// Fails if the server or the workload fails.
-pub fn compare(bench: &Bench<'_>, program: &Path, plan: &Produce, kqd: &mut Sample) -> Result<(), Failure> {
+pub(crate) fn compare(bench: &Bench<'_>, program: &Path, plan: &Produce, kqd: &mut Sample) -> Result<(), Failure> {
     let file = bench.work.join("bare.log");
     let bare = run(bench, program, &file, plan, kqd);
     let _ = std::fs::remove_file(&file);

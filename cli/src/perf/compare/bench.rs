@@ -3,8 +3,8 @@
 use super::broker::Kind;
 use super::disk;
 use super::jars::Jars;
-use crate::failure::Failure;
-use crate::signal::stop_flag;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::signal::stop_flag;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -14,20 +14,28 @@ const DEFAULT_SECONDS: f64 = 3.0;
 /// Long enough to include checkpoints.
 const DEFAULT_STEADY_SECONDS: f64 = 20.0;
 
-/// How the benchmarked brokers are run.
-#[derive(Debug)]
+/// Flags that control how the benchmarked brokers are run.
+#[derive(Debug, clap::Args)]
 pub struct RunArgs {
-    /// Duration of each run. The default depends on the workload.
+    /// Duration of each run in seconds. Above about 4, disk throughput affects the results [default: 3, or 20 for the
+    /// steady, light, tail, full and tools rows of a comparison]
+    #[arg(long, value_name = "S", value_parser = positive)]
     pub seconds: Option<f64>,
-    /// Duration of the unmeasured load before each workload.
+    /// Seconds of unmeasured warm-up load for each workload. For Kafka it is repeated until JIT compilation settles;
+    /// for kqd it is capped at 1 second
+    #[arg(long, value_name = "S", default_value_t = 8.0, value_parser = not_negative)]
     pub warm_seconds: f64,
-    /// Time after which a warm-up is not repeated.
+    /// Stop repeating Kafka's warm-up load after this many seconds
+    #[arg(long, value_name = "S", default_value_t = 300.0, value_parser = not_negative)]
     pub warm_max_seconds: f64,
-    /// Maximum bytes to write and delete before each run, to pre-fault the memory of the page cache.
+    /// Maximum bytes to write and delete before each run, to pre-fault the memory used by the page cache
+    #[arg(long, value_name = "BYTES", default_value_t = 4 << 30)]
     pub warm_bytes: u64,
-    /// Defaults to the system's temporary directory.
+    /// Directory for broker data, on the disk to measure [default: the system's temporary directory]
+    #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
-    /// Defaults to the kqd built into kq.
+    /// kqd binary to measure [default: the kqd built into kq]
+    #[arg(long, value_name = "FILE")]
     pub kqd: Option<PathBuf>,
 }
 
@@ -105,7 +113,7 @@ impl<'a> Bench<'a> {
     ///
     /// # Errors
     /// Fails if a directory cannot be created.
-    pub(crate) fn place_brokers(&mut self, bases: &[PathBuf]) -> Result<(), Failure> {
+    pub fn place_brokers(&mut self, bases: &[PathBuf]) -> Result<(), Failure> {
         self.broker_dirs = bases.iter().map(|base| work_dir(base)).collect();
         self.broker_dirs.iter().try_for_each(|dir| disk::recreate_dir(dir))
     }
@@ -123,7 +131,7 @@ impl<'a> Bench<'a> {
     }
 
     /// Duration of the warm-up load, in seconds.
-    pub fn warm_seconds(&self, kind: Kind) -> f64 {
+    pub(crate) fn warm_seconds(&self, kind: Kind) -> f64 {
         if kind == Kind::Kqd { self.warm_seconds.min(1.0) } else { self.warm_seconds }
     }
 
@@ -135,4 +143,13 @@ impl<'a> Bench<'a> {
         let env = std::env::var_os("KAFKA_JARS").filter(|value| !value.is_empty()).map(PathBuf::from);
         Jars::find(self.kafka_jars.or(env.as_deref()), &self.work)
     }
+}
+
+fn not_negative(text: &str) -> Result<f64, String> {
+    let seconds = text.parse::<f64>().map_err(|_| "expected a number of seconds".to_string())?;
+    if (0.0..=3600.0).contains(&seconds) { Ok(seconds) } else { Err("expected 0 to 3600 seconds".into()) }
+}
+
+fn positive(text: &str) -> Result<f64, String> {
+    not_negative(text).and_then(|seconds| if seconds > 0.0 { Ok(seconds) } else { Err("expected more than 0".into()) })
 }

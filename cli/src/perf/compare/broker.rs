@@ -8,9 +8,9 @@ use super::plan::Durability;
 use super::process::{ThreadTime, compiler_ticks, field, process_seconds, thread_times};
 use super::readiness;
 use super::readiness::ReadinessCheck;
-use crate::failure::Failure;
-use crate::perf::compare::bench::Bench;
-use kq::config::SecurityProtocol;
+use crate::compare::bench::Bench;
+use kq_cli_base::failure::Failure;
+use kq_config::SecurityProtocol;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -24,9 +24,9 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 /// An arbitrary cluster ID for these short-lived clusters.
 const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
 /// The topic used for the readiness check.
-pub const PROBE: &str = "probe";
+pub(crate) const PROBE: &str = "probe";
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, clap::ValueEnum)]
 pub enum Kind {
     /// kq's broker
     Kqd,
@@ -81,7 +81,7 @@ impl BrokerSetup {
     ///
     /// # Errors
     /// Fails if its files cannot be written.
-    pub fn in_cluster(
+    pub(crate) fn in_cluster(
         bench: &Bench<'_>,
         kind: Kind,
         durability: Durability,
@@ -115,7 +115,7 @@ impl BrokerSetup {
     ///
     /// # Errors
     /// Fails if the configuration cannot be rewritten.
-    pub fn add_listener(&self, protocol: SecurityProtocol, port: u16, settings: &str) -> Result<(), Failure> {
+    pub(crate) fn add_listener(&self, protocol: SecurityProtocol, port: u16, settings: &str) -> Result<(), Failure> {
         let path = self.config();
         let name = protocol.name();
         let plaintext = format!("PLAINTEXT://{}", self.address);
@@ -130,7 +130,7 @@ impl BrokerSetup {
     ///
     /// # Errors
     /// Fails if the configuration cannot be rewritten.
-    pub fn add_settings(&self, settings: &str) -> Result<(), Failure> {
+    pub(crate) fn add_settings(&self, settings: &str) -> Result<(), Failure> {
         let path = self.config();
         let text = std::fs::read_to_string(&path).map_err(cannot_write(&path))?;
         std::fs::write(&path, text + settings).map_err(cannot_write(&path))
@@ -157,7 +157,7 @@ impl BrokerSetup {
             (Kind::Kqd, Some(program)) => Command::new(program),
             (Kind::Kqd, None) => {
                 let mut command = Command::new(&bench.program);
-                command.arg(crate::DAEMON_FLAG);
+                command.arg(kq_cli_base::DAEMON_FLAG);
                 command
             }
         };
@@ -291,18 +291,18 @@ impl Broker {
     }
 
     /// Current and peak resident memory, in MiB.
-    pub fn memory_mib(&self) -> (f64, f64) {
+    pub(crate) fn memory_mib(&self) -> (f64, f64) {
         let status = self.proc("status");
         (field(&status, "VmRSS:").unwrap_or(0.0) / 1024.0, field(&status, "VmHWM:").unwrap_or(0.0) / 1024.0)
     }
 
     /// Lowers the peak resident memory to the current value. See `clear_refs` in proc(5).
-    pub fn reset_peak_memory(&self) {
+    pub(crate) fn reset_peak_memory(&self) {
         let _ = std::fs::write(format!("/proc/{}/clear_refs", self.child.0.id()), "5");
     }
 
     /// Bytes read from the disk so far, if the kernel counts them.
-    pub fn disk_read_bytes(&self) -> Option<f64> {
+    pub(crate) fn disk_read_bytes(&self) -> Option<f64> {
         field(&self.proc("io"), "read_bytes:")
     }
 

@@ -3,7 +3,7 @@
 
 use super::broker::Kind;
 use super::plan::Durability;
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 
@@ -15,7 +15,7 @@ const REPLICAS_MAX: usize = 3;
 
 /// The node ID and ports of one broker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct NodePorts {
+pub(crate) struct NodePorts {
     pub id: i32,
     /// The client listener port.
     pub port: u16,
@@ -27,7 +27,7 @@ pub struct NodePorts {
 ///
 /// # Errors
 /// Fails if there are not enough free ports on 127.0.0.1.
-pub fn allocate_ports(count: u16) -> Result<Vec<NodePorts>, Failure> {
+pub(crate) fn allocate_ports(count: u16) -> Result<Vec<NodePorts>, Failure> {
     let start = std::process::id().wrapping_mul(31);
     let candidates = (0..PORTS).map(|step| PORTS_FROM + start.wrapping_add(step) % PORTS);
     let mut ports = candidates
@@ -38,7 +38,13 @@ pub fn allocate_ports(count: u16) -> Result<Vec<NodePorts>, Failure> {
 }
 
 /// The `server.properties` of the broker `seats[at]`.
-pub fn properties(kind: Kind, all_ports: &[NodePorts], at: usize, data: &Path, durability: Durability) -> String {
+pub(crate) fn properties(
+    kind: Kind,
+    all_ports: &[NodePorts],
+    at: usize,
+    data: &Path,
+    durability: Durability,
+) -> String {
     let messages = match durability {
         Durability::PageCache => Some(i64::MAX),
         Durability::Synced => Some(1),

@@ -1,7 +1,7 @@
 //! Runs child processes with a timeout, and kills them when it expires or the user interrupts.
 
-use crate::failure::{Failure, INTERRUPTED, Kind};
-use crate::wait::{Wait, pause_unless};
+use kq_cli_base::failure::{Failure, INTERRUPTED, Kind};
+use kq_cli_base::wait::{Wait, pause_unless};
 use std::io::Read;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,7 +14,7 @@ const OUTPUT_BYTES_MAX: u64 = 4 << 20;
 const FAST_POLL_PERIOD: Duration = Duration::from_millis(50);
 
 /// The result of a child process that has exited.
-pub struct ChildOutput {
+pub(crate) struct ChildOutput {
     pub status: ExitStatus,
     pub stdout: String,
     pub stderr: String,
@@ -23,7 +23,7 @@ pub struct ChildOutput {
 }
 
 /// Kills the child process on drop.
-pub struct KillOnDrop(pub Child);
+pub(crate) struct KillOnDrop(pub Child);
 
 impl Drop for KillOnDrop {
     fn drop(&mut self) {
@@ -32,7 +32,7 @@ impl Drop for KillOnDrop {
     }
 }
 
-pub fn interrupted() -> Failure {
+pub(crate) fn interrupted() -> Failure {
     Failure { kind: Kind::Interrupted, ..Failure::new(INTERRUPTED, "interrupted") }
 }
 
@@ -48,7 +48,7 @@ pub fn check_interrupt(stop: &AtomicBool) -> Result<(), Failure> {
 ///
 /// # Errors
 /// Fails if `stop` is set.
-pub fn pause(time: Duration, stop: &AtomicBool) -> Result<(), Failure> {
+pub(crate) fn pause(time: Duration, stop: &AtomicBool) -> Result<(), Failure> {
     pause_unless(stop, time);
     check_interrupt(stop)
 }
@@ -57,7 +57,7 @@ pub fn pause(time: Duration, stop: &AtomicBool) -> Result<(), Failure> {
 ///
 /// # Errors
 /// Fails if `stop` is set or the process status cannot be read.
-pub fn wait(child: &mut Child, timeout: Duration, stop: &AtomicBool) -> Result<Option<ExitStatus>, Failure> {
+pub(crate) fn wait(child: &mut Child, timeout: Duration, stop: &AtomicBool) -> Result<Option<ExitStatus>, Failure> {
     let mut wait = Wait::every(Duration::from_micros(100)).within(timeout).stop_on(stop);
     loop {
         let ended = child
@@ -91,7 +91,7 @@ fn reader(from: Option<impl Read + Send + 'static>) -> Option<JoinHandle<String>
 ///
 /// # Errors
 /// Fails if it cannot be started, times out, or the user interrupts.
-pub fn run(command: &mut Command, timeout: Duration, stop: &AtomicBool) -> Result<ChildOutput, Failure> {
+pub(crate) fn run(command: &mut Command, timeout: Duration, stop: &AtomicBool) -> Result<ChildOutput, Failure> {
     let name = command.get_program().to_string_lossy().into_owned();
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let began = Instant::now();
@@ -115,7 +115,7 @@ pub fn run(command: &mut Command, timeout: Duration, stop: &AtomicBool) -> Resul
 }
 
 /// The last few non-empty lines of a program's output.
-pub fn last_lines(text: &str) -> Vec<String> {
+pub(crate) fn last_lines(text: &str) -> Vec<String> {
     let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
     lines[lines.len().saturating_sub(8)..].iter().map(|line| line.to_string()).collect()
 }

@@ -12,16 +12,16 @@ use super::readiness::{Acks, client, delete_topic, end_offsets, temporary_topic_
 use super::shared::SharedBroker;
 use super::target::Sample;
 use super::throughput::prepare_page_cache;
-use crate::client::admin::configs::{Change, Entity, ValidateOnly, alter_configs};
-use crate::client::admin::topics::create::create_topic;
-use crate::client::connection::Kafka;
-use crate::client::records::consumer::fetcher::{Fetched, Fetcher, Next};
-use crate::client::records::consumer::limits::{Limits, OutOfRange};
-use crate::failure::Failure;
-use crate::report::Reporter;
-use crate::time::now_ms;
 use kq::api::create_topics::{CreatableTopic, CreatableTopicConfig};
-use kq::record::{Builder, Codec};
+use kq_base::record::{Builder, Codec};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_cli_base::time::now_ms;
+use kq_client::admin::configs::{Change, Entity, ValidateOnly, alter_configs};
+use kq_client::admin::topics::create::create_topic;
+use kq_client::connection::Kafka;
+use kq_client::records::consumer::fetcher::{Fetched, Fetcher, Next};
+use kq_client::records::consumer::limits::{Limits, OutOfRange};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -45,7 +45,12 @@ const COMPACTION_TIMEOUT: Duration = Duration::from_secs(600);
 ///
 /// # Errors
 /// Fails if the broker fails, does not finish in time, or removes the first of the records that it must keep.
-pub fn sample(reporter: &dyn Reporter, bench: &Bench<'_>, broker: &SharedBroker, keys: u32) -> Result<Sample, Failure> {
+pub(crate) fn sample(
+    reporter: &dyn Reporter,
+    bench: &Bench<'_>,
+    broker: &SharedBroker,
+    keys: u32,
+) -> Result<Sample, Failure> {
     if broker.kind() == Kind::Kafka && broker.previous.is_none() && bench.warm_seconds(Kind::Kafka) > 0.0 {
         compact(reporter, bench, broker, keys / WARM_UP_DIVISOR)?;
         broker.settle(bench)?;
@@ -63,7 +68,8 @@ fn compact(reporter: &dyn Reporter, bench: &Bench<'_>, broker: &SharedBroker, ke
     let first_kept = i64::from(keys);
     let first_padding = 2 * i64::from(keys);
     let (elapsed, cpu) = measure_cpu(broker, || {
-        let policy = (Change::Set, kq::declared!(Topic, "cleanup.policy").to_owned(), Some("compact".to_owned()));
+        let policy =
+            (Change::Set, kq_config::declared!(Topic, "cleanup.policy").to_owned(), Some("compact".to_owned()));
         let began = Instant::now();
         kafka.reset_deadline();
         alter_configs(&mut kafka, &Entity::Topic(topic.clone()), &[policy], ValidateOnly::No)?;
@@ -92,8 +98,8 @@ fn compact(reporter: &dyn Reporter, bench: &Bench<'_>, broker: &SharedBroker, ke
 fn create(kafka: &mut Kafka, name: &str) -> Result<(), Failure> {
     let segment_bytes = SEGMENT_BYTES.to_string();
     let configs = [
-        (kq::declared!(Topic, "segment.bytes"), segment_bytes.as_str()),
-        (kq::declared!(Topic, "min.cleanable.dirty.ratio"), "0"),
+        (kq_config::declared!(Topic, "segment.bytes"), segment_bytes.as_str()),
+        (kq_config::declared!(Topic, "min.cleanable.dirty.ratio"), "0"),
     ]
     .map(|(name, value)| CreatableTopicConfig { name: name.into(), value: Some(value.into()) });
     let topic = CreatableTopic {

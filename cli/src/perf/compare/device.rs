@@ -2,7 +2,7 @@
 
 use super::bench::Bench;
 use super::disk::sync_filesystem;
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use rustix::fs::{major, minor, stat};
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
 //! Directory helpers and page cache warm-up for the benchmarked brokers.
 
 use super::child::check_interrupt;
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use rustix::fs::{Advice, fadvise};
 use std::fs::File;
 use std::io::Write;
@@ -19,7 +19,7 @@ fn failed(what: &str, path: &Path) -> impl FnOnce(std::io::Error) -> Failure {
 ///
 /// # Errors
 /// Fails if it cannot be created.
-pub fn recreate_dir(dir: &Path) -> Result<(), Failure> {
+pub(crate) fn recreate_dir(dir: &Path) -> Result<(), Failure> {
     let _ = std::fs::remove_dir_all(dir);
     std::fs::create_dir_all(dir).map_err(failed("make", dir))
 }
@@ -28,7 +28,7 @@ pub fn recreate_dir(dir: &Path) -> Result<(), Failure> {
 ///
 /// # Errors
 /// Fails on any read or write error.
-pub fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
+pub(crate) fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
     std::fs::create_dir_all(to).map_err(failed("make", to))?;
     for entry in std::fs::read_dir(from).map_err(failed("read", from))?.flatten() {
         let path = entry.path();
@@ -47,7 +47,7 @@ pub fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
 ///
 /// # Errors
 /// Fails if the disk is full or the user interrupts.
-pub fn warm_page_cache(dir: &Path, bytes: u64, stop: &AtomicBool) -> Result<(), Failure> {
+pub(crate) fn warm_page_cache(dir: &Path, bytes: u64, stop: &AtomicBool) -> Result<(), Failure> {
     if bytes == 0 {
         return Ok(());
     }
@@ -70,7 +70,7 @@ pub fn warm_page_cache(dir: &Path, bytes: u64, stop: &AtomicBool) -> Result<(), 
 ///
 /// # Errors
 /// Fails if a segment cannot be opened.
-pub fn evict_from_page_cache(partition: &Path) -> Result<(), Failure> {
+pub(crate) fn evict_from_page_cache(partition: &Path) -> Result<(), Failure> {
     let paths = std::fs::read_dir(partition).map_err(failed("read", partition))?.flatten().map(|entry| entry.path());
     for path in paths.filter(|path| path.extension().is_some_and(|extension| extension == "log")) {
         let file = File::open(&path).map_err(failed("read", &path))?;
@@ -80,7 +80,7 @@ pub fn evict_from_page_cache(partition: &Path) -> Result<(), Failure> {
 }
 
 /// Flushes the file system so that writeback does not disturb the next measurement.
-pub fn sync_filesystem(dir: &Path) {
+pub(crate) fn sync_filesystem(dir: &Path) {
     if let Ok(dir) = File::open(dir) {
         let _ = rustix::fs::syncfs(&dir);
     }

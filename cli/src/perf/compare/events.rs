@@ -1,7 +1,7 @@
 //! Generates record values that compress like application data: JSON events with fixed field names, a few common
 //! values, and random identifiers.
 
-use crate::perf::payload::text;
+use crate::payload::text;
 
 const ACTIONS: [&str; 6] = ["page_view", "search", "add_to_cart", "checkout", "login", "page_view"];
 const COUNTRIES: [&str; 7] = ["US", "DE", "CN", "BR", "IN", "US", "JP"];
@@ -10,7 +10,7 @@ const DEVICES: [&str; 3] = ["android", "ios", "desktop"];
 const ID_BYTES: usize = 16;
 
 /// `count` lines of `size` bytes each, without the line break. The last event of a line is cut off at that size.
-pub fn lines(size: usize, count: usize) -> Vec<u8> {
+pub(crate) fn lines(size: usize, count: usize) -> Vec<u8> {
     let mut lines = Vec::new();
     let mut number: u64 = 0;
     for _ in 0..count {
@@ -47,7 +47,7 @@ fn event(number: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::record::{Builder, Codec};
+    use kq_base::record::{Builder, Codec};
 
     #[test]
     fn a_batch_compresses_to_between_a_half_and_an_eighth() {

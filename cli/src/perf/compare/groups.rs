@@ -11,12 +11,8 @@ use super::shared::SharedBroker;
 use super::target::{Sample, median};
 use super::warm_up::{measure_warm, warm_up};
 use super::work::ReusedSetups;
-use crate::client::connection::{Link, OFFSET_COMMIT_VERSION_MAX, OFFSET_FETCH_VERSION_MAX};
-use crate::failure::Failure;
-use crate::perf::compare::bench::Bench;
-use crate::perf::histogram::Histogram;
-use crate::time::now_ms;
-use crate::wait::{self, Wait};
+use crate::compare::bench::Bench;
+use crate::histogram::Histogram;
 use kq::api::heartbeat::{Heartbeat, HeartbeatRequest};
 use kq::api::join_group::{JoinGroup, JoinGroupRequest, JoinGroupRequestProtocol};
 use kq::api::offset_commit::{
@@ -24,7 +20,11 @@ use kq::api::offset_commit::{
 };
 use kq::api::offset_fetch::{OffsetFetch, OffsetFetchRequest, OffsetFetchRequestGroup};
 use kq::api::sync_group::{SyncGroup, SyncGroupRequest, SyncGroupRequestAssignment};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_ms;
+use kq_cli_base::wait::{self, Wait};
+use kq_client::connection::{Link, OFFSET_COMMIT_VERSION_MAX, OFFSET_FETCH_VERSION_MAX};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Mutex;
@@ -34,7 +34,7 @@ use std::time::{Duration, Instant};
 /// The topic that offsets are committed for.
 const TOPIC: &str = "compare";
 /// Number of partitions for which each group has committed offsets.
-pub const PARTITIONS: u32 = 1_000;
+pub(crate) const PARTITIONS: u32 = 1_000;
 /// Timeout for a single join, commit or offset fetch.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Heartbeat interval of a member that is waiting for the others.
@@ -86,7 +86,7 @@ impl SyncedMembers {
 
 /// Measures the time, in milliseconds, until `members` members of one group all have an assignment in the same
 /// generation.
-pub fn join(bench: &Bench<'_>, broker: &Broker, members: usize) -> Result<Option<Sample>, Failure> {
+pub(crate) fn join(bench: &Bench<'_>, broker: &Broker, members: usize) -> Result<Option<Sample>, Failure> {
     if !has_groups(broker.address)? {
         return Ok(None);
     }
@@ -206,7 +206,12 @@ fn send_commit(link: &mut Link, request: &OffsetCommitRequest<'_>) -> Result<(),
 }
 
 /// Sends single-offset commits at a total of `rate` per second, with one connection per group.
-pub fn commits(bench: &Bench<'_>, shared: &SharedBroker, groups: usize, rate: u32) -> Result<Option<Sample>, Failure> {
+pub(crate) fn commits(
+    bench: &Bench<'_>,
+    shared: &SharedBroker,
+    groups: usize,
+    rate: u32,
+) -> Result<Option<Sample>, Failure> {
     let broker = &shared.process;
     if !has_groups(broker.address)? {
         return Ok(None);
@@ -257,7 +262,7 @@ fn commit_at_rate(broker: &Broker, groups: usize, rate: u32, seconds: f64) -> Re
 
 /// Measures the time from process start until the offsets of all groups can be fetched, for `groups` groups of
 /// [`PARTITIONS`] offsets each. The data is written in the first round and reused.
-pub fn load(
+pub(crate) fn load(
     bench: &Bench<'_>,
     key: (&'static str, Kind),
     site: impl FnOnce() -> Result<BrokerSetup, Failure>,

@@ -1,11 +1,11 @@
 //! Locates Apache Kafka's Maven jars and runs them with the JVM flags of Kafka's start scripts.
 
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The Kafka version that `tests/run` fetches. Other 4.x versions work too.
-pub const VERSION: &str = "4.4.0";
+pub(crate) const VERSION: &str = "4.4.0";
 /// Heap and garbage collector flags from Kafka's start script.
 const SERVER_FLAGS: [&str; 8] = [
     "-Xmx1G",
@@ -84,7 +84,7 @@ impl Jars {
     }
 
     /// The command that starts MirrorMaker 2 for the flows into the cluster with the alias `target`.
-    pub fn mirror_maker(&self, config: &Path) -> Command {
+    pub(crate) fn mirror_maker(&self, config: &Path) -> Command {
         // `tests/run` keeps Connect's jars apart, because they are of another version.
         let connect = self.dir.join("connect");
         let dir = if connect.is_dir() { connect } else { self.dir.clone() };
@@ -94,7 +94,7 @@ impl Jars {
     }
 
     /// The command that runs the tool with the given main class.
-    pub fn tool(&self, class: &str) -> Command {
+    pub(crate) fn tool(&self, class: &str) -> Command {
         let mut command = self.java(&TOOL_FLAGS);
         command.arg(class);
         command

@@ -19,7 +19,7 @@ pub(super) struct KernelCounter {
 
 impl KernelCounter {
     /// Returns `None` without processes, and if `perf` is missing or may not count.
-    pub fn new(bench: &Bench<'_>, process_ids: &[u32]) -> Option<KernelCounter> {
+    pub(crate) fn new(bench: &Bench<'_>, process_ids: &[u32]) -> Option<KernelCounter> {
         if process_ids.is_empty() {
             return None;
         }
@@ -30,7 +30,7 @@ impl KernelCounter {
     }
 
     /// The caller adds the program's arguments.
-    pub fn command(&self, program: &OsStr) -> Command {
+    pub(crate) fn command(&self, program: &OsStr) -> Command {
         let mut command = Command::new("perf");
         command.args(["stat", "-x", ",", "-e", SYSTEM_CALLS, "-e", SWITCHES, "-p", &self.process_ids, "-o"]);
         command.arg(&self.output).arg("--").arg(program);
@@ -38,7 +38,7 @@ impl KernelCounter {
     }
 
     /// The system calls and the switches of the last run.
-    pub fn take_counts(&self) -> Option<(f64, f64)> {
+    pub(crate) fn take_counts(&self) -> Option<(f64, f64)> {
         let text = std::fs::read_to_string(&self.output).ok()?;
         std::fs::remove_file(&self.output).ok()?;
         count_of(&text, SYSTEM_CALLS).zip(count_of(&text, SWITCHES))

@@ -7,10 +7,10 @@ use super::measure::Measure::*;
 use super::plan::Produce;
 use super::process::{ThreadTime, used_since};
 use super::target::Sample;
-use crate::failure::Failure;
-use crate::perf::compare::bench::Bench;
-use kq::collections::CollectMap;
-use kq::record::Codec;
+use crate::compare::bench::Bench;
+use kq_base::collections::CollectMap;
+use kq_base::record::Codec;
+use kq_cli_base::failure::Failure;
 use serde_json::Value;
 use std::ffi::OsString;
 use std::time::Duration;
@@ -18,13 +18,13 @@ use std::time::Duration;
 /// Time that a workload may take beyond its planned duration.
 const GRACE_PERIOD: Duration = Duration::from_secs(60);
 /// Bytes per gigabyte, for the CPU per GB metric.
-pub const GB: f64 = 1_073_741_824.0;
-pub const MB: f64 = 1_048_576.0;
+pub(crate) const GB: f64 = 1_073_741_824.0;
+pub(crate) const MB: f64 = 1_048_576.0;
 /// Number of distinct values in a compressed workload.
 const EVENT_VALUES: usize = 1_024;
 
 /// The target of a workload: a single broker or a cluster.
-pub trait LoadTarget {
+pub(crate) trait LoadTarget {
     fn kind(&self) -> Kind;
     /// The bootstrap servers, as `host:port,…`.
     fn bootstrap(&self) -> String;
@@ -59,7 +59,7 @@ pub trait LoadTarget {
 }
 
 /// The CPU time that the brokers used during a workload.
-pub struct CpuUsage {
+pub(crate) struct CpuUsage {
     pub seconds: f64,
     /// The percentage of it that went to JIT compilation. Only Kafka has one.
     pub compiling_percent: Option<f64>,
@@ -71,7 +71,7 @@ pub struct CpuUsage {
 ///
 /// # Errors
 /// Fails if `work` fails.
-pub fn measure_cpu<T>(
+pub(crate) fn measure_cpu<T>(
     brokers: &dyn LoadTarget,
     work: impl FnOnce() -> Result<T, Failure>,
 ) -> Result<(T, CpuUsage), Failure> {
@@ -89,7 +89,7 @@ pub fn measure_cpu<T>(
 
 /// When a workload stops.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub enum Length {
+pub(crate) enum Length {
     /// Duration in seconds.
     Time(f64),
     Records(u64),
@@ -181,7 +181,7 @@ fn sample(data: &Value, cpu: &CpuUsage) -> Sample {
 ///
 /// # Errors
 /// Fails if any request fails.
-pub fn produce(
+pub(crate) fn produce(
     bench: &Bench<'_>,
     broker: &dyn LoadTarget,
     topic: &str,
@@ -201,7 +201,7 @@ pub fn produce(
 ///
 /// # Errors
 /// Fails if any request fails.
-pub fn consume(
+pub(crate) fn consume(
     bench: &Bench<'_>,
     broker: &dyn LoadTarget,
     topic: &str,
@@ -218,7 +218,7 @@ pub fn consume(
 ///
 /// # Errors
 /// Fails if any request fails.
-pub fn consume_once(
+pub(crate) fn consume_once(
     bench: &Bench<'_>,
     broker: &dyn LoadTarget,
     topic: &str,

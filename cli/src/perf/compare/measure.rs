@@ -168,7 +168,7 @@ pub enum Measure {
 use Measure::*;
 
 /// All metrics, in output order.
-pub const MEASURES: [Measure; 80] = [
+pub(crate) const MEASURES: [Measure; 80] = [
     RequestsPerSec,
     RecordsPerSec,
     CommitsPerSec,
@@ -433,7 +433,7 @@ impl Measure {
 }
 
 /// Formats a number with about three significant digits, or with thousands separators from 1,000 up.
-pub fn number(value: f64) -> String {
+pub(crate) fn number(value: f64) -> String {
     let size = value.abs();
     if size >= 1000.0 {
         let digits = format!("{:.0}", size);

@@ -16,15 +16,15 @@ use super::shared::SharedBroker;
 use super::target::Sample;
 use super::throughput::prepare_page_cache;
 use super::warm_up::warm_up;
-use crate::client::admin::configs::ValidateOnly;
-use crate::client::admin::mirror::{Change, alter_mirror, find_mirror};
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
-use crate::perf::histogram::Histogram;
-use crate::time::now_ms;
+use crate::histogram::Histogram;
 use kq::api::alter_mirror::MirrorAction;
-use kq::collections::CollectMap;
-use kq::record::{Builder, Codec};
+use kq_base::collections::CollectMap;
+use kq_base::record::{Builder, Codec};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_ms;
+use kq_client::admin::configs::ValidateOnly;
+use kq_client::admin::mirror::{Change, alter_mirror, find_mirror};
+use kq_client::connection::Kafka;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -69,8 +69,8 @@ impl Target {
             Some(start_mirror_maker(bench, source, &broker, topic)?)
         } else {
             let settings = [
-                (kq::declared!(Mirror, "bootstrap.servers"), source.bootstrap()),
-                (kq::declared!(Mirror, "topics.include"), topic.to_owned()),
+                (kq_config::declared!(Mirror, "bootstrap.servers"), source.bootstrap()),
+                (kq_config::declared!(Mirror, "topics.include"), topic.to_owned()),
             ];
             let settings = settings.into_iter().map(|(name, value)| (name.to_owned(), Some(value))).collect_map();
             let change = Change { settings, ..Change::default() };
@@ -142,7 +142,12 @@ fn start_mirror_maker(
 ///
 /// # Errors
 /// Fails if a broker or MirrorMaker fails, or the copy does not finish in time.
-pub fn sample(bench: &Bench<'_>, kind: Kind, source: &mut SharedBroker, load: MirrorLoad) -> Result<Sample, Failure> {
+pub(crate) fn sample(
+    bench: &Bench<'_>,
+    kind: Kind,
+    source: &mut SharedBroker,
+    load: MirrorLoad,
+) -> Result<Sample, Failure> {
     let sample = match load {
         MirrorLoad::Backlog => measure_backlog(bench, kind, source),
         MirrorLoad::Steady => with_new_topic(bench, &*source, 1, |topic| measure_lag(bench, kind, source, topic)),

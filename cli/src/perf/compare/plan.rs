@@ -1,7 +1,7 @@
 //! Definitions of workloads, durability settings and hardware baselines.
 
 use super::day::rows::Event;
-use kq::record::Codec;
+use kq_base::record::Codec;
 
 /// How durable a record is when it is acknowledged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -2,7 +2,7 @@
 
 /// The CPU time of one thread.
 #[derive(Clone, PartialEq, Debug)]
-pub struct ThreadTime {
+pub(crate) struct ThreadTime {
     pub process_id: u32,
     pub id: u32,
     pub name: String,
@@ -11,19 +11,19 @@ pub struct ThreadTime {
 
 impl ThreadTime {
     /// Whether this is the first thread of its process. In kqd, that thread runs the event loop.
-    pub fn is_main(&self) -> bool {
+    pub(crate) fn is_main(&self) -> bool {
         self.id == self.process_id
     }
 }
 
 /// The CPU time of a process so far, including that of threads that have exited.
-pub fn process_seconds(process_id: u32) -> f64 {
+pub(crate) fn process_seconds(process_id: u32) -> f64 {
     let stat = std::fs::read_to_string(format!("/proc/{process_id}/stat")).unwrap_or_default();
     ticks(&stat).unwrap_or(0.0) / rustix::param::clock_ticks_per_second() as f64
 }
 
 /// The CPU time of each thread of a process so far. `schedstat` counts nanoseconds, whereas `stat` counts 10 ms ticks.
-pub fn thread_times(process_id: u32) -> Vec<ThreadTime> {
+pub(crate) fn thread_times(process_id: u32) -> Vec<ThreadTime> {
     let read = |thread: std::fs::DirEntry| -> Option<ThreadTime> {
         let file = |name: &str| std::fs::read_to_string(thread.path().join(name)).ok();
         let nanoseconds: f64 = file("schedstat")?.split_whitespace().next()?.parse().ok()?;
@@ -34,7 +34,7 @@ pub fn thread_times(process_id: u32) -> Vec<ThreadTime> {
 }
 
 /// The CPU time that each thread of `after` has used since `before`.
-pub fn used_since(before: &[ThreadTime], mut after: Vec<ThreadTime>) -> Vec<ThreadTime> {
+pub(crate) fn used_since(before: &[ThreadTime], mut after: Vec<ThreadTime>) -> Vec<ThreadTime> {
     for thread in &mut after {
         let earlier = before.iter().find(|earlier| earlier.id == thread.id).map_or(0.0, |earlier| earlier.seconds);
         thread.seconds -= earlier;
@@ -43,7 +43,7 @@ pub fn used_since(before: &[ThreadTime], mut after: Vec<ThreadTime>) -> Vec<Thre
 }
 
 /// User plus system time from `/proc/PID/stat`, in clock ticks.
-pub fn ticks(stat: &str) -> Option<f64> {
+pub(crate) fn ticks(stat: &str) -> Option<f64> {
     // The command name in parentheses may contain any character.
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
     let user: f64 = fields.next()?.parse().ok()?;
@@ -53,12 +53,12 @@ pub fn ticks(stat: &str) -> Option<f64> {
 
 /// Like [`ticks`] for a thread's `stat`, but only for JIT compiler threads. Their names ("C2 CompilerThread0") are
 /// truncated to 15 bytes.
-pub fn compiler_ticks(stat: &str) -> Option<f64> {
+pub(crate) fn compiler_ticks(stat: &str) -> Option<f64> {
     ticks(stat).filter(|_| stat.contains(" CompilerThre) "))
 }
 
 /// The number in a line of `/proc/PID/status` (in KiB) or `/proc/PID/io` (in bytes).
-pub fn field(status: &str, name: &str) -> Option<f64> {
+pub(crate) fn field(status: &str, name: &str) -> Option<f64> {
     status.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
 }
 

@@ -2,20 +2,20 @@
 
 use super::child::check_interrupt;
 use super::load::LoadTarget;
-use crate::client::admin::topics::create::ensure_topic;
-use crate::client::admin::topics::delete::delete_topics;
-use crate::client::connection::profile::Profiles;
-use crate::client::connection::{Kafka, PRODUCE_VERSION_MAX, SettingSources, Settings, To};
-use crate::client::records::offsets::{LATEST, list_offsets, select_partitions};
-use crate::failure::Failure;
-use crate::perf::compare::bench::Bench;
-use crate::time::now_ms;
-use crate::wait::Wait;
+use crate::compare::bench::Bench;
 use kq::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
-use kq::error::ErrorCode;
-use kq::record::{Builder, Codec};
-use kq::wire::Records;
+use kq_base::record::{Builder, Codec};
+use kq_base::types::ErrorCode;
+use kq_base::wire::Records;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_ms;
+use kq_cli_base::wait::Wait;
+use kq_client::admin::topics::create::ensure_topic;
+use kq_client::admin::topics::delete::delete_topics;
+use kq_client::connection::profile::Profiles;
+use kq_client::connection::{Kafka, PRODUCE_VERSION_MAX, SettingSources, Settings, To};
+use kq_client::records::offsets::{LATEST, list_offsets, select_partitions};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -26,7 +26,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for each setup step.
 const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 /// The prefix of the topics that are deleted after one run.
-pub const TEMPORARY_PREFIX: &str = "load-";
+pub(crate) const TEMPORARY_PREFIX: &str = "load-";
 
 /// The conditions under which a broker counts as ready.
 #[derive(Clone, Copy, Debug)]
@@ -41,7 +41,7 @@ pub struct ReadinessCheck<'a> {
 
 /// The `acks` of a Produce request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Acks {
+pub(crate) enum Acks {
     One = 1,
     All = -1,
 }
@@ -50,7 +50,7 @@ pub enum Acks {
 ///
 /// # Errors
 /// Does not fail for loopback addresses.
-pub fn client(address: impl ToString) -> Result<Kafka, Failure> {
+pub(crate) fn client(address: impl ToString) -> Result<Kafka, Failure> {
     let connect = SettingSources { bootstrap_server: Some(address.to_string()), ..Default::default() };
     let settings = Settings::resolve(&connect, Some(STEP_TIMEOUT), &Profiles::default())?;
     Ok(Kafka::new(settings))
@@ -60,7 +60,7 @@ pub fn client(address: impl ToString) -> Result<Kafka, Failure> {
 ///
 /// # Errors
 /// Fails if the broker rejects the request.
-pub fn make_topic(kafka: &mut Kafka, name: &str, partitions: u32) -> Result<(), Failure> {
+pub(crate) fn make_topic(kafka: &mut Kafka, name: &str, partitions: u32) -> Result<(), Failure> {
     create(kafka, name, partitions)?;
     kafka.await_topics(&[name])
 }
@@ -69,7 +69,7 @@ pub fn make_topic(kafka: &mut Kafka, name: &str, partitions: u32) -> Result<(), 
 ///
 /// # Errors
 /// Fails if the broker rejects the request.
-pub fn create(kafka: &mut Kafka, name: &str, partitions: u32) -> Result<(), Failure> {
+pub(crate) fn create(kafka: &mut Kafka, name: &str, partitions: u32) -> Result<(), Failure> {
     ensure_topic(kafka, name, i32::try_from(partitions).unwrap_or(i32::MAX), None)
 }
 
@@ -77,7 +77,7 @@ pub fn create(kafka: &mut Kafka, name: &str, partitions: u32) -> Result<(), Fail
 ///
 /// # Errors
 /// Fails if a partition does not become available.
-pub fn end_offsets(kafka: &mut Kafka, topic: &str) -> Result<Vec<i64>, Failure> {
+pub(crate) fn end_offsets(kafka: &mut Kafka, topic: &str) -> Result<Vec<i64>, Failure> {
     kafka.reset_deadline();
     kafka.await_topics(&[topic])?;
     let partitions = select_partitions(kafka, topic, &[])?;
@@ -89,7 +89,7 @@ pub fn end_offsets(kafka: &mut Kafka, topic: &str) -> Result<Vec<i64>, Failure> 
     Ok(ends)
 }
 
-pub fn temporary_topic_name() -> String {
+pub(crate) fn temporary_topic_name() -> String {
     format!("{TEMPORARY_PREFIX}{}", now_ms())
 }
 
@@ -97,7 +97,7 @@ pub fn temporary_topic_name() -> String {
 ///
 /// # Errors
 /// Fails if the broker rejects the request.
-pub fn delete_topic(kafka: &mut Kafka, name: &str) -> Result<(), Failure> {
+pub(crate) fn delete_topic(kafka: &mut Kafka, name: &str) -> Result<(), Failure> {
     kafka.reset_deadline();
     match delete_topics(kafka, &[name.to_owned()])? {
         Some(error) => Err(Failure::from_error_code(error.code, format!("topic {name}"), Some(error.message.as_str()))),
@@ -110,7 +110,7 @@ pub fn delete_topic(kafka: &mut Kafka, name: &str) -> Result<(), Failure> {
 ///
 /// # Errors
 /// Fails if the brokers reject a request or `work` fails.
-pub fn with_new_topic<T>(
+pub(crate) fn with_new_topic<T>(
     bench: &Bench<'_>,
     brokers: &dyn LoadTarget,
     partitions: u32,
@@ -148,7 +148,13 @@ fn write_one(kafka: &mut Kafka, topic: &str, partition: i32) -> Result<(), Failu
 ///
 /// # Errors
 /// Fails if the broker rejects the batch. It is not sent again.
-pub fn write_batch(kafka: &mut Kafka, topic: &str, partition: i32, batch: &[u8], acks: Acks) -> Result<(), Failure> {
+pub(crate) fn write_batch(
+    kafka: &mut Kafka,
+    topic: &str,
+    partition: i32,
+    batch: &[u8],
+    acks: Acks,
+) -> Result<(), Failure> {
     let leader = kafka.cluster.leader(topic, partition).map_err(|code| Failure::from_error_code(code, topic, None))?.id;
     let deadline = kafka.deadline();
     let data = PartitionProduceData { index: partition, records: Some(Records::Bytes(batch.into())) };
@@ -187,7 +193,7 @@ fn attempt(
 ///
 /// # Errors
 /// Fails on timeout, with the last attempt's error as the cause, or if the user interrupts.
-pub fn wait(
+pub(crate) fn wait(
     address: SocketAddr,
     sign: &ReadinessCheck<'_>,
     timeout: Duration,
@@ -218,7 +224,7 @@ pub fn wait(
 ///
 /// # Errors
 /// Fails if the broker does not respond.
-pub fn has_groups(address: SocketAddr) -> Result<bool, Failure> {
+pub(crate) fn has_groups(address: SocketAddr) -> Result<bool, Failure> {
     let mut kafka = client(address)?;
     let wait = Wait::every(Duration::from_millis(100)).within(Duration::from_secs(20));
     loop {

@@ -5,8 +5,8 @@ use super::plan::{
     Baseline, Durability, MirrorLoad, Produce, SerialLoad, ShareConsumers, Transactions, VolumeLoad, Workload,
 };
 use super::target::Goal::{self, AtLeast, AtMost, AtMostPlus, Minimum, Within};
-use kq::collections::SharedSort;
-use kq::record::Codec;
+use kq_base::collections::SharedSort;
+use kq_base::record::Codec;
 
 /// One benchmark of the comparison.
 pub struct Row {
@@ -36,7 +36,7 @@ impl Row {
 }
 
 /// One small record per request.
-pub const TINY: Produce = Produce {
+pub(crate) const TINY: Produce = Produce {
     record_bytes: 100,
     records_per_batch: 1,
     connections: 64,
@@ -47,7 +47,7 @@ pub const TINY: Produce = Produce {
     codec: Codec::None,
 };
 /// 16 KB batches on one connection. Also used to fill topics for other benchmarks.
-pub const ONE: Produce = Produce {
+pub(crate) const ONE: Produce = Produce {
     record_bytes: 1024,
     records_per_batch: 16,
     connections: 1,
@@ -58,13 +58,13 @@ pub const ONE: Produce = Produce {
     codec: Codec::None,
 };
 /// 16 KB batches on many connections.
-pub const SIXTEEN: Produce = Produce { connections: 16, ..ONE };
+pub(crate) const SIXTEEN: Produce = Produce { connections: 16, ..ONE };
 /// The same, compressed with zstd.
 const SIXTEEN_ZSTD: Produce = Produce { codec: Codec::Zstd, ..SIXTEEN };
 /// 1 MB batches.
-pub const LARGE: Produce = Produce { records_per_batch: 1000, connections: 4, ..ONE };
+pub(crate) const LARGE: Produce = Produce { records_per_batch: 1000, connections: 4, ..ONE };
 /// Requests at a fixed rate.
-pub const PACED: Produce = Produce {
+pub(crate) const PACED: Produce = Produce {
     records_per_batch: 1,
     connections: 16,
     in_flight: 64,
@@ -75,13 +75,13 @@ pub const PACED: Produce = Produce {
     codec: Codec::None,
 };
 /// Partition count of the rows that use many partitions.
-pub const MANY: u32 = 1_000;
+pub(crate) const MANY: u32 = 1_000;
 /// Partition count of the `partitions-5000` row.
-pub const VERY_MANY: u32 = 5_000;
+pub(crate) const VERY_MANY: u32 = 5_000;
 /// Partition count of the rows that measure the serial figure.
-pub const SERIAL_PARTITIONS: u32 = 8;
+pub(crate) const SERIAL_PARTITIONS: u32 = 8;
 /// Handing work to other threads must not cost much more CPU time than doing it inline.
-pub const THREAD_OVERHEAD_TARGET: (Measure, Goal) = (ThreadOverhead, Within(1.4));
+pub(crate) const THREAD_OVERHEAD_TARGET: (Measure, Goal) = (ThreadOverhead, Within(1.4));
 const STEADY_TARGETS: &[(Measure, Goal)] = &[(P50, AtMostPlus(1.0, 2.0)), (P99, AtMostPlus(1.5, 2.0))];
 const SHARE: ShareConsumers = ShareConsumers { consumers: 8, record_bytes: 100, records_per_batch: 100 };
 const ALWAYS: u32 = u32::MAX;
@@ -90,12 +90,17 @@ const TINY_BYTES: u32 = 210;
 const BATCH_BYTES: u32 = 16_640;
 
 /// A row with the same number of runs for Kafka and kqd.
-pub const fn row(name: &'static str, about: &'static str, work: Workload, targets: &'static [(Measure, Goal)]) -> Row {
+pub(crate) const fn row(
+    name: &'static str,
+    about: &'static str,
+    work: Workload,
+    targets: &'static [(Measure, Goal)],
+) -> Row {
     Row { name, about, work, targets, headline: &[], kafka_rounds_max: ALWAYS, baseline: None }
 }
 
 /// A row that measures the serial figure.
-pub const fn serial_row(
+pub(crate) const fn serial_row(
     name: &'static str,
     about: &'static str,
     work: Workload,
@@ -555,12 +560,12 @@ pub fn execution_order(rows: &[&Row]) -> Vec<usize> {
 }
 
 /// The workloads that the `memory` row runs in sequence.
-pub const MEMORY_LOADS: [Produce; 4] = [TINY, SIXTEEN, LARGE, Produce { partitions: MANY, ..TINY }];
+pub(crate) const MEMORY_LOADS: [Produce; 4] = [TINY, SIXTEEN, LARGE, Produce { partitions: MANY, ..TINY }];
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::perf::compare::plan::Preset;
+    use crate::compare::plan::Preset;
 
     #[test]
     fn row_names_are_unique_and_all_but_two_rows_have_goals() {

@@ -10,12 +10,12 @@ use super::plan::{Durability, Produce};
 use super::readiness::{client, create, end_offsets};
 use super::rows::TINY;
 use super::target::Sample;
-use crate::client::connection::{Kafka, To};
-use crate::client::records::offsets::LATEST;
-use crate::failure::Failure;
-use crate::wait;
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::wait;
+use kq_client::connection::{Kafka, To};
+use kq_client::records::offsets::LATEST;
 use std::time::{Duration, Instant};
 
 /// Delay between two checks of whether a topic's last partition is open.
@@ -33,7 +33,7 @@ const GROWTH: [(Measure, Measure); 4] = [
 ///
 /// # Errors
 /// Fails if the broker or the workload fails, or if a partition has lost its record after the restart.
-pub fn sample(bench: &Bench<'_>, kind: Kind, topics: u32, partitions: u32) -> Result<Sample, Failure> {
+pub(crate) fn sample(bench: &Bench<'_>, kind: Kind, topics: u32, partitions: u32) -> Result<Sample, Failure> {
     let small = measure(bench, kind, 1, partitions)?;
     Ok(with_growth(&small, measure(bench, kind, topics, partitions)?))
 }

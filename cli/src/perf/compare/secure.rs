@@ -11,13 +11,13 @@ use super::plan::{Durability, Produce};
 use super::readiness::{client, make_topic};
 use super::target::{Sample, median};
 use super::throughput::{prepare_page_cache, prepare_produce};
-use crate::client::connection::profile::write_private;
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
 use kq::api::create_acls::{AclCreation, CreateAcls, CreateAclsRequest};
-use kq::config::SecurityProtocol;
-use kq::error::ErrorCode;
-use kq::security::acl::{Operation, PatternType, Permission, ResourceKind};
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::profile::write_private;
+use kq_client::connection::{Kafka, To};
+use kq_config::SecurityProtocol;
+use kq_security::acl::{Operation, PatternType, Permission, ResourceKind};
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -73,7 +73,7 @@ impl LoadTarget for SecureBroker {
 ///
 /// # Errors
 /// Fails if the broker does not start.
-pub fn start_tls(bench: &Bench<'_>, kind: Kind, more: &str) -> Result<(Broker, BrokerSetup, PathBuf), Failure> {
+pub(crate) fn start_tls(bench: &Bench<'_>, kind: Kind, more: &str) -> Result<(Broker, BrokerSetup, PathBuf), Failure> {
     let SecureBroker { broker, client_config, _setup: setup } =
         start(bench, kind, "secure", SecurityProtocol::SaslSsl, more)?;
     Ok((broker, setup, client_config))
@@ -87,7 +87,7 @@ pub fn start_tls(bench: &Bench<'_>, kind: Kind, more: &str) -> Result<(Broker, B
 ///
 /// # Errors
 /// Fails if a broker or the workload fails.
-pub fn measure_acls(bench: &Bench<'_>, kind: Kind, plan: &Produce, count: u32) -> Result<Sample, Failure> {
+pub(crate) fn measure_acls(bench: &Bench<'_>, kind: Kind, plan: &Produce, count: u32) -> Result<Sample, Failure> {
     let baseline = start(bench, kind, "baseline", SecurityProtocol::SaslPlaintext, "")?;
     let target = start(bench, kind, "acls", SecurityProtocol::SaslPlaintext, AUTHORIZER)?;
     create_acls(&mut client(target.bootstrap())?, count)?;

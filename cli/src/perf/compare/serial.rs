@@ -13,11 +13,11 @@ use super::shared::SharedBroker;
 use super::target::{Sample, median};
 use super::throughput::{FOUR_IN_64K, prepare_page_cache, prepare_produce};
 use super::warm_up::{measure_warm, warm_up};
-use crate::failure::Failure;
-use kq::collections::SharedSort;
+use kq_base::collections::SharedSort;
+use kq_cli_base::failure::Failure;
 
 /// With this many cores, kqd hands all the work that it can to other threads.
-pub const MANY_CORES: u32 = 8;
+pub(crate) const MANY_CORES: u32 = 8;
 const FETCHED_TOPIC: &str = "serial";
 /// Number of 1 KB records in it. It is small, because every run of kqd fills it again.
 const FETCHED_RECORDS: u64 = 128 << 10;
@@ -25,7 +25,7 @@ const FETCHED_RECORDS: u64 = 128 << 10;
 const NAMED_THREADS_MAX: usize = 4;
 
 /// The result of one run.
-pub struct Run {
+pub(crate) struct Run {
     pub sample: Sample,
     /// The CPU time that each of kqd's threads used.
     threads: Vec<ThreadTime>,
@@ -36,7 +36,10 @@ pub struct Run {
 ///
 /// # Errors
 /// Fails if `run` fails.
-pub fn measure_kqd(notes: &mut Vec<String>, run: impl Fn(u32) -> Result<Run, Failure>) -> Result<Sample, Failure> {
+pub(crate) fn measure_kqd(
+    notes: &mut Vec<String>,
+    run: impl Fn(u32) -> Result<Run, Failure>,
+) -> Result<Sample, Failure> {
     let Run { mut sample, threads } = run(MANY_CORES)?;
     if let Some(inline) = run(1)?.sample.get(&CpuPerRequest).copied().filter(|micros| *micros > 0.0) {
         let overhead = sample.get(&CpuPerRequest).map(|micros| (ThreadOverhead, micros / inline));
@@ -79,7 +82,7 @@ pub fn add_figure(kqd: &mut [Sample], kafka: &[Sample]) {
 ///
 /// # Errors
 /// Fails if the broker or the workload fails.
-pub fn run(bench: &Bench<'_>, broker: &SharedBroker, load: SerialLoad) -> Result<Run, Failure> {
+pub(crate) fn run(bench: &Bench<'_>, broker: &SharedBroker, load: SerialLoad) -> Result<Run, Failure> {
     match load {
         SerialLoad::Produce(plan) => run_produce(bench, broker, &plan, broker.previous.as_ref()),
         SerialLoad::Fetch(bytes) => run_fetch(bench, broker, bytes),
@@ -90,7 +93,7 @@ pub fn run(bench: &Bench<'_>, broker: &SharedBroker, load: SerialLoad) -> Result
 ///
 /// # Errors
 /// Fails if a broker or the workload fails.
-pub fn run_produce(
+pub(crate) fn run_produce(
     bench: &Bench<'_>,
     brokers: &dyn LoadTarget,
     plan: &Produce,

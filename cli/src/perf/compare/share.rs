@@ -15,16 +15,16 @@ use super::rows::ONE;
 use super::shared::SharedBroker;
 use super::target::Sample;
 use super::warm_up::{measure_warm, warm_up};
-use crate::client::admin::configs::{Change, Documented, Entity, ValidateOnly, alter_configs, describe_configs};
-use crate::client::admin::groups::share::set_start_offsets;
-use crate::client::connection::{Kafka, To};
-use crate::client::records::commits::{Committed, Offsets};
-use crate::failure::Failure;
-use crate::perf::engine::Engine;
-use crate::perf::share::{FilledPartition, ShareLoad, Totals};
-use crate::time::now_ms;
+use crate::engine::Engine;
+use crate::share::{FilledPartition, ShareLoad, Totals};
 use kq::api::share_fetch::ShareFetch;
-use kq::share::SHARE_STATE_TOPIC;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_ms;
+use kq_client::admin::configs::{Change, Documented, Entity, ValidateOnly, alter_configs, describe_configs};
+use kq_client::admin::groups::share::set_start_offsets;
+use kq_client::connection::{Kafka, To};
+use kq_client::records::commits::{Committed, Offsets};
+use kq_share::SHARE_STATE_TOPIC;
 use std::time::Duration;
 
 pub(super) const TOPIC: &str = "share";
@@ -46,7 +46,11 @@ pub(super) struct Consumers {
 ///
 /// # Errors
 /// Fails if the broker or a request fails, or if an offset is delivered twice or skipped.
-pub fn sample(bench: &Bench<'_>, shared: &SharedBroker, plan: &ShareConsumers) -> Result<Option<Sample>, Failure> {
+pub(crate) fn sample(
+    bench: &Bench<'_>,
+    shared: &SharedBroker,
+    plan: &ShareConsumers,
+) -> Result<Option<Sample>, Failure> {
     let broker = &shared.process;
     let mut kafka = client(broker.address)?;
     if kafka.link(To::Any)?.connection().version_of::<ShareFetch>().is_err() {
@@ -77,10 +81,9 @@ pub(super) fn records_for_run(bench: &Bench<'_>, plan: &ShareConsumers) -> usize
 /// the high watermark advances and its share coordinator responds.
 fn check_state_is_synced(kafka: &mut Kafka, kind: Kind) -> Result<(), Failure> {
     let settings = describe_configs(kafka, &[Entity::Topic(SHARE_STATE_TOPIC.into())], Documented::No)?.remove(0)?;
-    if settings
-        .iter()
-        .any(|setting| setting.name == kq::declared!(Topic, "flush.messages") && setting.value.as_deref() == Some("1"))
-    {
+    if settings.iter().any(|setting| {
+        setting.name == kq_config::declared!(Topic, "flush.messages") && setting.value.as_deref() == Some("1")
+    }) {
         return Ok(());
     }
     let message = format!("{kind} does not sync acknowledgements: flush.messages of {SHARE_STATE_TOPIC} is not 1");
@@ -89,7 +92,7 @@ fn check_state_is_synced(kafka: &mut Kafka, kind: Kind) -> Result<(), Failure> {
 
 impl Consumers {
     /// Connects to the leader of the filled topic.
-    pub fn connect(mut kafka: Kafka, plan: &ShareConsumers, records: usize) -> Result<Consumers, Failure> {
+    pub(crate) fn connect(mut kafka: Kafka, plan: &ShareConsumers, records: usize) -> Result<Consumers, Failure> {
         kafka.reset_deadline();
         kafka.require_topics(&[TOPIC])?;
         let leader = kafka.cluster.leader(TOPIC, 0).map_err(|code| Failure::from_error_code(code, TOPIC, None))?.id;
@@ -108,7 +111,7 @@ impl Consumers {
     }
 
     /// Creates a share group whose start offset is 0, and returns its id.
-    pub fn create_group(&mut self, setting: Option<(&str, &str)>) -> Result<String, Failure> {
+    pub(crate) fn create_group(&mut self, setting: Option<(&str, &str)>) -> Result<String, Failure> {
         self.groups_created += 1;
         let group = format!("compare-{}-{}", now_ms(), self.groups_created);
         let offsets = Offsets::from([((TOPIC.to_string(), 0), Committed::at(0))]);
@@ -122,7 +125,7 @@ impl Consumers {
     }
 
     /// Consumes for `seconds` in total. Given the partition's number of keys, the groups order by key.
-    pub fn consume(
+    pub(crate) fn consume(
         &mut self,
         bench: &Bench<'_>,
         kind: Kind,
@@ -131,7 +134,7 @@ impl Consumers {
     ) -> Result<Totals, Failure> {
         let duration = Duration::from_secs_f64(seconds);
         let mut totals = Totals::default();
-        let setting = ordered_keys.map(|_| (kq::declared!(Group, "share.ordering"), "key"));
+        let setting = ordered_keys.map(|_| (kq_config::declared!(Group, "share.ordering"), "key"));
         while totals.elapsed < duration {
             let group = self.create_group(setting)?;
             let remaining = duration - totals.elapsed;
@@ -148,7 +151,7 @@ impl Consumers {
     }
 
     /// Measures groups with default settings for `seconds` in total.
-    pub fn measure(&mut self, bench: &Bench<'_>, broker: &Broker, seconds: f64) -> Result<Sample, Failure> {
+    pub(crate) fn measure(&mut self, bench: &Bench<'_>, broker: &Broker, seconds: f64) -> Result<Sample, Failure> {
         let (totals, cpu) = measure_cpu(broker, || self.consume(bench, broker.kind, seconds, None))?;
         let latencies = &totals.latencies;
         let mut sample = Sample::from([

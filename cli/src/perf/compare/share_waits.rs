@@ -12,19 +12,19 @@ use super::rows::ONE;
 use super::share::{Consumers, TOPIC, records_for_run};
 use super::target::Sample;
 use super::warm_up::warm_up;
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
-use crate::perf::payload::text;
-use crate::perf::share::{ShareLoad, Totals, key_of};
-use crate::time::now_ms;
-use kq::record::{Builder, Codec};
+use crate::payload::text;
+use crate::share::{ShareLoad, Totals, key_of};
+use kq_base::record::{Builder, Codec};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_ms;
+use kq_client::connection::Kafka;
 use std::cell::Cell;
 use std::time::Duration;
 
 /// The time allowed for the records that pass the waiting one.
 const PASS_TIMEOUT: Duration = Duration::from_secs(300);
 /// Longer than [`PASS_TIMEOUT`], so that a second delivery is an error.
-const BACKOFF: (&str, &str) = (kq::declared!(Group, "share.retry.backoff.ms"), "600000");
+const BACKOFF: (&str, &str) = (kq_config::declared!(Group, "share.retry.backoff.ms"), "600000");
 
 /// Releases the first record, and accepts at least `others` while it waits.
 ///

@@ -12,7 +12,7 @@ use super::process::ThreadTime;
 use super::readiness::{TEMPORARY_PREFIX, client, end_offsets, make_topic};
 use super::secure;
 use super::target::Sample;
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ffi::OsString;
@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 
 /// By default Kafka removes no deleted topic in its first 30 seconds, and syncs a no-op metadata record twice a second,
 /// which would disturb kqd's turn.
-pub const KAFKA_SETTINGS: &str = "log.initial.task.delay.ms=1000\nmetadata.max.idle.interval.ms=0\n";
+pub(crate) const KAFKA_SETTINGS: &str = "log.initial.task.delay.ms=1000\nmetadata.max.idle.interval.ms=0\n";
 /// Keeps the cleaner's sleep out of the measured time.
 const CLEANER_SETTINGS: &str = "log.cleaner.backoff.ms=100\n";
 /// Time allowed for removing the files of a deleted topic.
@@ -34,7 +34,7 @@ const IDLE_CPU_SECONDS: f64 = 0.025;
 const IDLE_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// A running broker that several rows use.
-pub struct SharedBroker {
+pub(crate) struct SharedBroker {
     /// As a [`LoadTarget`], this addresses the plaintext listener.
     pub process: Broker,
     /// Deletes the files, after `process` has been dropped.
@@ -82,7 +82,7 @@ impl LoadTarget for SharedBroker {
 ///
 /// # Errors
 /// Fails if a topic is not removed in time, or the user interrupts.
-pub fn await_idle(bench: &Bench<'_>, brokers: &dyn LoadTarget, setups: &[BrokerSetup]) -> Result<(), Failure> {
+pub(crate) fn await_idle(bench: &Bench<'_>, brokers: &dyn LoadTarget, setups: &[BrokerSetup]) -> Result<(), Failure> {
     let began = Instant::now();
     while setups.iter().any(has_temporary_files) {
         if began.elapsed() > REMOVAL_TIMEOUT {
@@ -134,7 +134,7 @@ impl SharedBroker {
     ///
     /// # Errors
     /// Fails if it does not start.
-    pub fn start_with_cores(bench: &Bench<'_>, cores: u32) -> Result<SharedBroker, Failure> {
+    pub(crate) fn start_with_cores(bench: &Bench<'_>, cores: u32) -> Result<SharedBroker, Failure> {
         let mut setup = BrokerSetup::new(bench, Kind::Kqd, Durability::PageCache, "cores")?;
         setup.cores = Some(cores);
         let process = setup.start(bench, PROBE, 0)?;
@@ -145,7 +145,13 @@ impl SharedBroker {
     ///
     /// # Errors
     /// Fails if the broker rejects a request.
-    pub fn fill_once(&self, bench: &Bench<'_>, topic: &str, plan: &Produce, records: u64) -> Result<(), Failure> {
+    pub(crate) fn fill_once(
+        &self,
+        bench: &Bench<'_>,
+        topic: &str,
+        plan: &Produce,
+        records: u64,
+    ) -> Result<(), Failure> {
         let mut kafka = client(self.bootstrap())?;
         make_topic(&mut kafka, topic, plan.partitions)?;
         if end_offsets(&mut kafka, topic)?.iter().all(|end| *end == 0) {
@@ -170,7 +176,7 @@ impl SharedBrokers {
     ///
     /// # Errors
     /// Fails if it does not start.
-    pub fn mirror_source(&mut self, bench: &Bench<'_>) -> Result<&mut SharedBroker, Failure> {
+    pub(crate) fn mirror_source(&mut self, bench: &Bench<'_>) -> Result<&mut SharedBroker, Failure> {
         Ok(match self.0.entry((Kind::Kafka, Preset::MirrorSource)) {
             Entry::Occupied(running) => running.into_mut(),
             Entry::Vacant(free) => free.insert(SharedBroker::start(bench, Kind::Kafka, Preset::MirrorSource)?),
@@ -181,7 +187,7 @@ impl SharedBrokers {
     ///
     /// # Errors
     /// Fails if the broker or `work` fails. The broker is then stopped, and the next turn starts a new one.
-    pub fn take_turn(
+    pub(crate) fn take_turn(
         &mut self,
         bench: &Bench<'_>,
         kind: Kind,

@@ -11,7 +11,7 @@ use super::readiness::{client, end_offsets, with_new_topic};
 use super::target::Sample;
 use super::throughput::prepare_page_cache;
 use super::warm_up::warm_up;
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use serde_json::{Value, json};
 use std::process::Command;
 use std::time::Duration;
@@ -37,7 +37,7 @@ pub(crate) enum Readers {
 ///
 /// # Errors
 /// Fails if Python or its `confluent_kafka` package is missing.
-pub(crate) fn require_client(bench: &Bench<'_>) -> Result<(), Failure> {
+pub fn require_client(bench: &Bench<'_>) -> Result<(), Failure> {
     let mut command = Command::new(&bench.python);
     command.args(["-c", "import confluent_kafka"]);
     let causes = match run(&mut command, GRACE_PERIOD, &bench.stop) {

@@ -152,10 +152,10 @@ pub fn draw(outcomes: &[Outcome]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::perf::compare::day;
-    use crate::perf::compare::report::tests::{outcome, outcomes};
-    use crate::perf::compare::rows::ROWS;
-    use crate::perf::compare::target::{Sample, findings};
+    use crate::compare::day;
+    use crate::compare::report::tests::{outcome, outcomes};
+    use crate::compare::rows::ROWS;
+    use crate::compare::target::{Sample, findings};
     use expect_test::expect;
 
     #[test]

@@ -1,7 +1,7 @@
 //! Evaluates samples against performance targets: medians, ratios and verdicts.
 
 use super::measure::{MEASURES, Measure};
-use kq::collections::SharedSort;
+use kq_base::collections::SharedSort;
 use std::collections::BTreeMap;
 use std::fmt;
 

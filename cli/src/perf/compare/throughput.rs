@@ -12,8 +12,8 @@ use super::shared::SharedBroker;
 use super::target::Sample;
 use super::tools::{consumer_tool, producer_tool};
 use super::warm_up::{measure_warm, warm_up, warm_up_producing};
-use crate::failure::Failure;
-use kq::record::Codec;
+use kq_base::record::Codec;
+use kq_cli_base::failure::Failure;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
@@ -32,13 +32,13 @@ const MARGIN_AFTER_WARM_UP: f64 = 2.0;
 /// Lower bound on the compression ratio of the JSON events.
 const COMPRESSION_RATIO_MIN: f64 = 2.0;
 /// Four of these batches nearly fill a 64 KB fetch.
-pub const FOUR_IN_64K: Produce = Produce { records_per_batch: 15, ..ONE };
+pub(crate) const FOUR_IN_64K: Produce = Produce { records_per_batch: 15, ..ONE };
 
 /// Measures pipelined Produce requests to a new topic.
 ///
 /// # Errors
 /// Fails if the broker or the workload fails.
-pub fn measure_produce(bench: &Bench<'_>, broker: &SharedBroker, plan: &Produce) -> Result<Sample, Failure> {
+pub(crate) fn measure_produce(bench: &Bench<'_>, broker: &SharedBroker, plan: &Produce) -> Result<Sample, Failure> {
     let needed = prepare_produce(bench, broker, plan, broker.previous.as_ref())?;
     measure_warm(bench, || {
         with_new_topic(bench, broker, plan.partitions, |topic| {
@@ -72,7 +72,7 @@ pub(crate) fn measure_disk_bytes(bench: &Bench<'_>, broker: &SharedBroker, plan:
 ///
 /// # Errors
 /// Fails if the warm-up fails.
-pub fn prepare_produce(
+pub(crate) fn prepare_produce(
     bench: &Bench<'_>,
     brokers: &dyn LoadTarget,
     plan: &Produce,
@@ -92,7 +92,7 @@ pub fn prepare_produce(
 ///
 /// # Errors
 /// Fails if the disk is full or the user interrupts.
-pub fn prepare_page_cache(bench: &Bench<'_>, bytes: u64) -> Result<(), Failure> {
+pub(crate) fn prepare_page_cache(bench: &Bench<'_>, bytes: u64) -> Result<(), Failure> {
     bench.data_dirs().iter().for_each(|dir| sync_filesystem(dir));
     warm_page_cache(&bench.work, bytes.min(bench.warm_bytes), &bench.stop)
 }
@@ -101,7 +101,7 @@ pub fn prepare_page_cache(bench: &Bench<'_>, bytes: u64) -> Result<(), Failure> 
 ///
 /// # Errors
 /// Fails if the broker or the workload fails.
-pub fn measure_fetch(
+pub(crate) fn measure_fetch(
     bench: &Bench<'_>,
     broker: &SharedBroker,
     fill: &Produce,
@@ -121,7 +121,7 @@ pub fn measure_fetch(
 ///
 /// # Errors
 /// Fails if the broker, the producer or the consumer fails.
-pub fn measure_cold_read(bench: &Bench<'_>, broker: &SharedBroker, plan: &Produce) -> Result<Sample, Failure> {
+pub(crate) fn measure_cold_read(bench: &Bench<'_>, broker: &SharedBroker, plan: &Produce) -> Result<Sample, Failure> {
     broker.fill_once(bench, FETCHED_TOPIC, &FOUR_IN_64K, FETCHED_RECORDS)?;
     let run = |seconds: f64| {
         with_new_topic(bench, broker, plan.partitions, |topic| {
@@ -175,7 +175,7 @@ fn produce_during_cold_read(
 ///
 /// # Errors
 /// Fails if the broker or the tool fails.
-pub fn measure_producer_tool(
+pub(crate) fn measure_producer_tool(
     bench: &Bench<'_>,
     broker: &SharedBroker,
     (records, bytes): (u32, u32),
@@ -198,7 +198,7 @@ pub fn measure_producer_tool(
 ///
 /// # Errors
 /// Fails if the broker or the tool fails.
-pub fn measure_consumer_tool(
+pub(crate) fn measure_consumer_tool(
     bench: &Bench<'_>,
     broker: &SharedBroker,
     records: u32,

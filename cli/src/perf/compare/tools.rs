@@ -4,8 +4,8 @@ use super::child::{ChildOutput, last_lines, run};
 use super::load::{GB, LoadTarget, measure_cpu};
 use super::measure::Measure::*;
 use super::target::Sample;
-use crate::failure::Failure;
-use crate::perf::compare::bench::Bench;
+use crate::compare::bench::Bench;
+use kq_cli_base::failure::Failure;
 use std::process::Command;
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ fn producer_line(stdout: &str) -> Option<[f64; 6]> {
 ///
 /// # Errors
 /// Fails if it prints no result.
-pub fn producer_tool(
+pub(crate) fn producer_tool(
     bench: &Bench<'_>,
     broker: &dyn LoadTarget,
     topic: &str,
@@ -74,7 +74,12 @@ pub fn producer_tool(
 ///
 /// # Errors
 /// Fails if it prints no result.
-pub fn consumer_tool(bench: &Bench<'_>, broker: &dyn LoadTarget, topic: &str, records: u32) -> Result<Sample, Failure> {
+pub(crate) fn consumer_tool(
+    bench: &Bench<'_>,
+    broker: &dyn LoadTarget,
+    topic: &str,
+    records: u32,
+) -> Result<Sample, Failure> {
     let class = "org.apache.kafka.tools.ConsumerPerformance";
     let count = records.to_string();
     let words = ["--topic", topic, "--num-records", &count, "--hide-header"];
@@ -99,7 +104,7 @@ pub fn consumer_tool(bench: &Bench<'_>, broker: &dyn LoadTarget, topic: &str, re
 ///
 /// # Errors
 /// Fails if the command fails.
-pub fn whole_process(bench: &Bench<'_>, command: &mut Command) -> Result<f64, Failure> {
+pub(crate) fn whole_process(bench: &Bench<'_>, command: &mut Command) -> Result<f64, Failure> {
     let ended = run(command, TOOL_TIMEOUT, &bench.stop)?;
     if !ended.status.success() {
         let mut failure = Failure::new("LOAD", format!("listing topics failed: {}", ended.status));

@@ -11,15 +11,15 @@ use super::shared::SharedBroker;
 use super::target::Sample;
 use super::throughput::prepare_page_cache;
 use super::warm_up::{measure_warm, warm_up};
-use crate::client::connection::{Kafka, To};
-use crate::client::records::consumer::fetcher::{Fetched, Fetcher, Next};
-use crate::client::records::consumer::limits::{Limits, OutOfRange};
-use crate::client::records::offsets::{LATEST, list_offsets, select_partitions};
-use crate::client::records::transactions::init_transactional_id;
-use crate::failure::Failure;
-use crate::perf::engine::Engine;
-use crate::perf::transactions::{TRANSACTION_TIMEOUT_MS, TransactionLoad, TransactionalProducer, is_supported};
-use crate::report::Reporter;
+use crate::engine::Engine;
+use crate::transactions::{TRANSACTION_TIMEOUT_MS, TransactionLoad, TransactionalProducer, is_supported};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_client::connection::{Kafka, To};
+use kq_client::records::consumer::fetcher::{Fetched, Fetcher, Next};
+use kq_client::records::consumer::limits::{Limits, OutOfRange};
+use kq_client::records::offsets::{LATEST, list_offsets, select_partitions};
+use kq_client::records::transactions::init_transactional_id;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -32,7 +32,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 ///
 /// # Errors
 /// Fails if the broker or a transaction fails, or if the records of the acknowledged commits cannot be read.
-pub fn sample(
+pub(crate) fn sample(
     reporter: &dyn Reporter,
     bench: &Bench<'_>,
     shared: &SharedBroker,

@@ -14,7 +14,7 @@ use super::target::Sample;
 use super::throughput::prepare_page_cache;
 use super::tools::producer_tool;
 use super::warm_up::warm_up_producing;
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use std::fs::File;
 use std::io::Write;
 use std::time::{Duration, Instant};

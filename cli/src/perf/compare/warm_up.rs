@@ -8,12 +8,12 @@ use super::plan::Produce;
 use super::readiness::with_new_topic;
 use super::rows::SERIAL_PARTITIONS;
 use super::target::Sample;
-use crate::failure::Failure;
-use crate::perf::compare::bench::Bench;
+use crate::compare::bench::Bench;
+use kq_cli_base::failure::Failure;
 use std::time::{Duration, Instant};
 
 /// Brokers are warm when JIT compilation takes less than this percentage of their CPU time.
-pub const COMPILING_MAX: f64 = 5.0;
+pub(crate) const COMPILING_MAX: f64 = 5.0;
 /// A JVM that has used this much CPU time has compiled the code that all workloads have in common.
 const WARM_CPU_SECONDS: f64 = 60.0;
 /// Maximum warm-up time for each further workload of such a JVM.
@@ -31,7 +31,7 @@ fn is_cold(sample: &Sample) -> bool {
 ///
 /// # Errors
 /// Fails if the workload fails.
-pub fn warm_up(
+pub(crate) fn warm_up(
     bench: &Bench<'_>,
     brokers: &dyn LoadTarget,
     mut load: impl FnMut(f64) -> Result<Sample, Failure>,
@@ -61,7 +61,11 @@ pub fn warm_up(
 ///
 /// # Errors
 /// Fails if the workload fails.
-pub fn warm_up_producing(bench: &Bench<'_>, brokers: &dyn LoadTarget, plan: &Produce) -> Result<Sample, Failure> {
+pub(crate) fn warm_up_producing(
+    bench: &Bench<'_>,
+    brokers: &dyn LoadTarget,
+    plan: &Produce,
+) -> Result<Sample, Failure> {
     let paced = plan.rate.map(|_| *plan);
     // Several partitions make every broker of a cluster a leader. Thousands would take long to create.
     let partitions = plan.partitions.min(SERIAL_PARTITIONS);
@@ -81,7 +85,10 @@ pub fn warm_up_producing(bench: &Bench<'_>, brokers: &dyn LoadTarget, plan: &Pro
 ///
 /// # Errors
 /// Fails if the workload fails.
-pub fn measure_warm(bench: &Bench<'_>, mut run: impl FnMut() -> Result<Sample, Failure>) -> Result<Sample, Failure> {
+pub(crate) fn measure_warm(
+    bench: &Bench<'_>,
+    mut run: impl FnMut() -> Result<Sample, Failure>,
+) -> Result<Sample, Failure> {
     let mut sample = run()?;
     for _ in 1..ATTEMPTS_MAX {
         if is_cold(&sample) && bench.warm_seconds(Kind::Kafka) > 0.0 {

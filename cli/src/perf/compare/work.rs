@@ -1,38 +1,29 @@
 //! Executes one run of one row, on a shared broker or on brokers that the run starts itself.
 
-use super::bare;
 use super::broker::{Broker, BrokerSetup, Kind, PROBE};
 use super::child::pause;
-use super::compaction;
 use super::disk::sync_filesystem;
-use super::groups;
 use super::load::{Length, consume, produce};
 use super::measure::Measure;
 use super::measure::Measure::*;
-use super::mirror;
 use super::plan::{ClusterWorkload, Durability, Preset, Produce, Workload};
 use super::readiness::{client, end_offsets, make_topic};
 use super::rows::{MEMORY_LOADS, ONE as FILL, Row};
-use super::scaling;
-use super::secure;
-use super::serial;
-use super::share;
-use super::share_waits;
 use super::shared::{SharedBroker, SharedBrokers};
-use super::steady;
 use super::target::Sample;
 use super::throughput::{
     FOUR_IN_64K, measure_cold_read, measure_consumer_tool, measure_disk_bytes, measure_fetch, measure_produce,
     measure_producer_tool,
 };
 use super::tools::whole_process;
-use super::transactions;
 use super::trio::{self, WarmCluster};
-use super::volume;
-use crate::failure::Failure;
-use crate::perf::compare::bench::Bench;
-use crate::report::Reporter;
-use kq::collections::CollectMap;
+use super::{
+    bare, compaction, groups, mirror, scaling, secure, serial, share, share_waits, steady, transactions, volume,
+};
+use crate::compare::bench::Bench;
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::time::Duration;

@@ -2,15 +2,15 @@
 
 use super::super::frame::{FixedFields, Producer, Template, error_at};
 use super::super::outbox::Outbox;
-use crate::client::connection::PRODUCE_VERSION_MAX;
-use crate::failure::Failure;
 use kq::api::Api;
 use kq::api::api_versions::ApiVersions;
 use kq::client::frame_length;
-use kq::error::ErrorCode;
-use kq::record::{Builder, Codec};
-use kq::wire::Writer;
-use kq::wire::header::RequestHeader;
+use kq_base::record::{Builder, Codec};
+use kq_base::types::ErrorCode;
+use kq_base::wire::Writer;
+use kq_base::wire::header::RequestHeader;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::PRODUCE_VERSION_MAX;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
@@ -52,7 +52,7 @@ fn read_response(stream: &mut TcpStream) -> Result<Vec<u8>, Failure> {
 ///
 /// # Errors
 /// Fails if the system or the broker does not allow that many connections.
-pub fn open_idle_connections(address: SocketAddr, count: u32) -> Result<Vec<TcpStream>, Failure> {
+pub(crate) fn open_idle_connections(address: SocketAddr, count: u32) -> Result<Vec<TcpStream>, Failure> {
     let header =
         RequestHeader { api_key: ApiVersions::KEY, api_version: 0, correlation_id: 1, client_id: Some("idle".into()) };
     let mut writer = Writer::new();
@@ -73,7 +73,7 @@ pub fn open_idle_connections(address: SocketAddr, count: u32) -> Result<Vec<TcpS
 ///
 /// # Errors
 /// Fails if a write is rejected.
-pub fn register_producers(address: SocketAddr, topic: &str, count: u32) -> Result<(), Failure> {
+pub(crate) fn register_producers(address: SocketAddr, topic: &str, count: u32) -> Result<(), Failure> {
     let fixed = FixedFields {
         topic: topic.into(),
         client_id: "crowd".into(),
@@ -82,7 +82,7 @@ pub fn register_producers(address: SocketAddr, topic: &str, count: u32) -> Resul
         version: PRODUCE_VERSION_MAX,
     };
     let mut builder = Builder::new(Codec::None, None);
-    builder.push(crate::time::now_ms(), None, Some(b"once"), &[]);
+    builder.push(kq_cli_base::time::now_ms(), None, Some(b"once"), &[]);
     let mut template = Template::new(&fixed, builder.finish(), 1, 4);
     let error_at = error_at(topic, fixed.version);
     let mut stream = connect(address)?;

@@ -1,11 +1,11 @@
 //! Scalability curves.
 
-pub mod idle_clients;
+pub(crate) mod idle_clients;
 pub mod point;
-pub mod sparse;
+pub(crate) mod sparse;
 
 /// The dimension to scale.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 pub enum Curve {
     /// Number of partitions, written round-robin
     Partitions,

@@ -1,16 +1,15 @@
 //! Measures one point of a curve: sets up the state in kqd and then runs the workload.
 
-use super::super::compare::broker::Broker;
-use super::super::compare::broker::{BrokerSetup, Kind, PROBE};
+use super::super::compare::broker::{Broker, BrokerSetup, Kind, PROBE};
 use super::super::compare::disk::{sync_filesystem, warm_page_cache};
 use super::super::compare::load::{Length, produce};
 use super::super::compare::measure::Measure;
 use super::super::compare::plan::{Durability, Produce};
 use super::{Curve, idle_clients, sparse};
-use crate::failure::Failure;
-use crate::perf::compare::bench::Bench;
-use crate::perf::compare::readiness::{client, make_topic};
-use kq::record::Codec;
+use crate::compare::bench::Bench;
+use crate::compare::readiness::{client, make_topic};
+use kq_base::record::Codec;
+use kq_cli_base::failure::Failure;
 
 const TOPIC: &str = "curve";
 /// A topic whose partitions are not written during the measurement.

@@ -1,9 +1,9 @@
 //! Generates a large log that uses almost no disk space: valid segments of zero-filled records, stored as sparse files.
 //! Every batch has a correct length and checksum, so it passes any validation by the broker.
 
-use crate::failure::Failure;
-use crate::time::now_ms;
-use kq::record::{BatchHeader, Builder, Codec};
+use kq_base::record::{BatchHeader, Builder, Codec};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_ms;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -24,7 +24,7 @@ fn failed(path: &Path) -> impl Fn(std::io::Error) -> Failure {
 ///
 /// # Errors
 /// Fails if the files cannot be written.
-pub fn grow(dir: &Path, gigabytes: u32) -> Result<(), Failure> {
+pub(crate) fn grow(dir: &Path, gigabytes: u32) -> Result<(), Failure> {
     if gigabytes == 0 {
         return Ok(());
     }
@@ -80,7 +80,7 @@ fn write_segment(dir: &Path, base: i64, batch: &[u8]) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::record::batch::check;
+    use kq_base::record::batch::check;
     use std::os::unix::fs::MetadataExt;
 
     #[test]

@@ -8,15 +8,15 @@ use super::frame::{decode, encode};
 use super::histogram::Histogram;
 use super::outbox::Outbox;
 use super::payload::text;
-use crate::failure::Failure;
-use crate::time::now_ms;
 use kq::api::end_txn::{EndTxn, EndTxnRequest};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::client::Connection;
-use kq::error::ErrorCode;
-use kq::record::batch::set_producer;
-use kq::record::{Builder, Codec};
-use kq::wire::Records;
+use kq_base::record::batch::set_producer;
+use kq_base::record::{Builder, Codec};
+use kq_base::types::ErrorCode;
+use kq_base::wire::Records;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_ms;
 use std::collections::VecDeque;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
@@ -28,16 +28,16 @@ const END_TXN_VERSION: i16 = 5;
 /// Delay before a retry. The Java client waits 100 ms, which would count against the broker.
 const RETRY_BACKOFF: Duration = Duration::from_millis(1);
 /// Time allowed for one transaction, including retries.
-pub const TRANSACTION_TIMEOUT_MS: i32 = 60_000;
+pub(crate) const TRANSACTION_TIMEOUT_MS: i32 = 60_000;
 
 /// Whether the broker supports the request versions of this workload.
-pub fn is_supported(connection: &Connection) -> bool {
+pub(crate) fn is_supported(connection: &Connection) -> bool {
     connection.version_of::<Produce>().is_ok_and(|version| version >= PRODUCE_VERSION)
         && connection.version_of::<EndTxn>().is_ok_and(|version| version >= END_TXN_VERSION)
 }
 
 /// The state of one producer and its connection.
-pub struct TransactionalProducer {
+pub(crate) struct TransactionalProducer {
     transactional_id: String,
     producer_id: i64,
     epoch: i16,
@@ -52,7 +52,7 @@ pub struct TransactionalProducer {
 
 impl TransactionalProducer {
     /// Takes the producer ID and epoch that InitProducerId returned.
-    pub fn new(transactional_id: String, (producer_id, epoch): (i64, i16)) -> TransactionalProducer {
+    pub(crate) fn new(transactional_id: String, (producer_id, epoch): (i64, i16)) -> TransactionalProducer {
         TransactionalProducer {
             transactional_id,
             producer_id,
@@ -66,7 +66,7 @@ impl TransactionalProducer {
 }
 
 /// The state of all producers. A producer has the index of its connection.
-pub struct TransactionLoad {
+pub(crate) struct TransactionLoad {
     topic: String,
     client_id: String,
     /// One batch per partition. Only its producer fields and checksum change between requests.
@@ -84,7 +84,7 @@ pub struct TransactionLoad {
 
 impl TransactionLoad {
     /// Creates a workload whose transactions write `records[p]` values of `record_bytes` each to partition `p`.
-    pub fn new(
+    pub(crate) fn new(
         topic: &str,
         client_id: &str,
         records: &[u64],
@@ -119,7 +119,12 @@ impl TransactionLoad {
     ///
     /// # Errors
     /// Fails on a lost connection, a timeout, or an error that is not retriable.
-    pub fn run(&mut self, engine: &mut Engine, duration: Duration, stop: &AtomicBool) -> Result<Histogram, Failure> {
+    pub(crate) fn run(
+        &mut self,
+        engine: &mut Engine,
+        duration: Duration,
+        stop: &AtomicBool,
+    ) -> Result<Histogram, Failure> {
         self.start(Instant::now(), duration);
         engine.run(self, stop)?;
         match self.failure.take() {

@@ -4,9 +4,9 @@ use super::*;
 use kq::api::Api;
 use kq::api::end_txn::EndTxnResponse;
 use kq::api::produce::{PartitionProduceResponse, ProduceResponse, TopicProduceResponse};
-use kq::record::check_produced;
-use kq::wire::header::{RequestHeader, encode_response};
-use kq::wire::{Message, Reader, Writer};
+use kq_base::record::check_produced;
+use kq_base::wire::header::{RequestHeader, encode_response};
+use kq_base::wire::{Message, Reader, Writer};
 
 /// One producer whose transactions write two records to partition 0 and one to partition 1, for one second.
 fn started(now: Instant) -> TransactionLoad {

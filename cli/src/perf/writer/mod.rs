@@ -10,15 +10,16 @@ use super::frame::{FixedFields, Producer, Template, error_at};
 use super::outbox::Outbox;
 use super::payload::Values;
 use super::stats::{Errors, Reporter, Stats, summarize_errors};
-use crate::failure::Failure;
 use kq::api::Api;
 use kq::api::api_versions::ApiVersions;
 use kq::api::produce::{Produce, ProduceResponse};
 use kq::client::ClientError;
-use kq::error::ErrorCode;
-use kq::record::{Codec, batch::add_sequence};
-use kq::wire::header::{RequestHeader, decode_response};
-use kq::wire::{Message, Reader, Writer};
+use kq_base::record::Codec;
+use kq_base::record::batch::add_sequence;
+use kq_base::types::ErrorCode;
+use kq_base::wire::header::{RequestHeader, decode_response};
+use kq_base::wire::{Message, Reader, Writer};
+use kq_cli_base::failure::Failure;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
@@ -159,7 +160,7 @@ impl ProduceLoad {
     }
 
     /// Number of records that are still in flight, for example after an interrupt.
-    pub fn in_flight_records(&self) -> u64 {
+    pub(crate) fn in_flight_records(&self) -> u64 {
         self.connections.iter().flat_map(|connection| &connection.pending).map(|sent| sent.records).sum()
     }
 

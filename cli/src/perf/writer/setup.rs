@@ -1,15 +1,15 @@
 //! Prepares the produce workload: its plan from the client settings, and its connections.
 
 use super::{Plan, ProducerConnection};
-use crate::client::connection::{Kafka, Link, PRODUCE_VERSION_MAX, Settings, Stream};
-use crate::failure::Failure;
-use crate::perf::frame::FixedFields;
-use crate::perf::payload::Values;
-use crate::perf::targets::ConnectionTarget;
+use crate::frame::FixedFields;
+use crate::payload::Values;
+use crate::targets::ConnectionTarget;
 use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};
 use kq::api::produce::Produce;
-use kq::error::ErrorCode;
-use kq::record::{Builder, Codec, HEADER_BYTES};
+use kq_base::record::{Builder, Codec, HEADER_BYTES};
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::{Kafka, Link, PRODUCE_VERSION_MAX, Settings, Stream};
 use std::time::Duration;
 
 /// Maximum size of a request, far above the limits that brokers use.
@@ -24,17 +24,17 @@ impl Plan {
     /// # Errors
     /// Returns a usage error for an invalid value.
     pub fn new(topic: &str, settings: &Settings, codec: Option<&str>, acks: Option<&str>) -> Result<Plan, Failure> {
-        let codec = codec.or(settings.get(kq::declared!(Client, "compression.type"))).unwrap_or("none");
+        let codec = codec.or(settings.get(kq_config::declared!(Client, "compression.type"))).unwrap_or("none");
         let codec = Codec::from_name(codec)
             .ok_or_else(|| Failure::usage(format!("compression {codec}: expected none, gzip, snappy, lz4 or zstd")))?;
-        let acks = match acks.or(settings.get(kq::declared!(Client, "acks"))).unwrap_or("all") {
+        let acks = match acks.or(settings.get(kq_config::declared!(Client, "acks"))).unwrap_or("all") {
             "all" | "-1" => -1,
             "1" => 1,
             "0" => 0,
             other => return Err(Failure::usage(format!("acks={other}: expected all, 1 or 0"))),
         };
         let in_flight = settings
-            .number(kq::declared!(Client, "max.in.flight.requests.per.connection"))?
+            .number(kq_config::declared!(Client, "max.in.flight.requests.per.connection"))?
             .unwrap_or(5)
             .clamp(1, 1_024);
         Ok(Plan {
@@ -88,7 +88,7 @@ impl Plan {
         let record_bytes = exact_size(&longest);
         let batch_size = match bytes {
             Some(bytes) => bytes as u64,
-            None => settings.number(kq::declared!(Client, "batch.size"))?.unwrap_or(16_384),
+            None => settings.number(kq_config::declared!(Client, "batch.size"))?.unwrap_or(16_384),
         };
         let room = batch_size.saturating_sub(HEADER_BYTES as u64);
         let records = records.unwrap_or((room / record_bytes).max(1));

@@ -1,10 +1,10 @@
 //! Tests of the produce workload against canned responses: record accounting and open-loop latency.
 
 use super::*;
-use crate::client::connection::PRODUCE_VERSION_MAX;
 use kq::api::produce::{PartitionProduceResponse, ProduceRequest, TopicProduceResponse};
-use kq::record::check;
-use kq::wire::header::encode_response;
+use kq_base::record::check;
+use kq_base::wire::header::encode_response;
+use kq_client::connection::PRODUCE_VERSION_MAX;
 
 fn plan(records: u64, records_per_batch: u64) -> Plan {
     Plan {

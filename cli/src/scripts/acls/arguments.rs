@@ -1,10 +1,10 @@
 //! The command line of `kafka-acls.sh`: the resources, and the entries for each.
 
-use crate::client::admin::acls::grant::{Operations, parse_operation};
-use crate::failure::Failure;
 use crate::scripts::options::{ClusterOptions, ControllerOptions};
 use clap::{ArgGroup, Parser};
-use kq::security::acl::{CLUSTER_NAME, Operation, PatternFilter, PatternType, Permission, ResourceKind, WILDCARD};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::acls::grant::{Operations, parse_operation};
+use kq_security::acl::{CLUSTER_NAME, Operation, PatternFilter, PatternType, Permission, ResourceKind, WILDCARD};
 use std::collections::BTreeSet;
 
 const LITERAL: PatternFilter = PatternFilter::Exact(PatternType::Literal);
@@ -13,7 +13,7 @@ const LITERAL: PatternFilter = PatternFilter::Exact(PatternType::Literal);
 #[derive(Parser, Debug)]
 #[command(name = "kafka-acls.sh")]
 #[command(group(ArgGroup::new("action").required(true).args(["list", "add", "remove"])))]
-pub struct Options {
+pub(crate) struct Options {
     #[command(flatten)]
     pub connection: ClusterOptions,
     #[command(flatten)]
@@ -87,7 +87,7 @@ pub struct Options {
 
 /// A resource pattern, or a filter for patterns.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Resource {
+pub(crate) struct Resource {
     pub kind: ResourceKind,
     pub pattern: PatternFilter,
     pub name: String,
@@ -95,7 +95,7 @@ pub struct Resource {
 
 /// An ACL without its resource.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Entry {
+pub(crate) struct Entry {
     pub principal: String,
     pub host: String,
     pub operation: Operation,
@@ -103,14 +103,14 @@ pub struct Entry {
 }
 
 /// The resources to change, each with its entries.
-pub type Changes = Vec<(Resource, BTreeSet<Entry>)>;
+pub(crate) type Changes = Vec<(Resource, BTreeSet<Entry>)>;
 
 impl Options {
     /// Returns the changes of `--add` or `--remove`. A resource without entries stands for all of its ACLs.
     ///
     /// # Errors
     /// The options are incomplete or contradict each other.
-    pub fn changes(&self) -> Result<Changes, Failure> {
+    pub(crate) fn changes(&self) -> Result<Changes, Failure> {
         self.check()?;
         if self.list {
             return Ok(Vec::new());
@@ -163,13 +163,13 @@ impl Options {
     }
 
     /// Returns the first principal that has no type.
-    pub fn malformed_principal(&self) -> Option<&str> {
+    pub(crate) fn malformed_principal(&self) -> Option<&str> {
         let all = self.allow_principal.iter().chain(&self.deny_principal).chain(&self.principal);
         all.map(|principal| principal.trim()).find(|principal| !principal.contains(':'))
     }
 
     /// Returns the distinct resources. As in Kafka, `--cluster` counts only with the literal pattern type.
-    pub fn resources(&self) -> Vec<Resource> {
+    pub(crate) fn resources(&self) -> Vec<Resource> {
         let pattern = self.resource_pattern_type;
         let flags = [
             (ResourceKind::Topic, &self.topic),

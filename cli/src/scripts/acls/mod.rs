@@ -6,20 +6,20 @@ mod arguments;
 use super::admin::{self, print, print_fields};
 use super::java_library::{DEFAULT_CAPACITY, sort_by_bucket, string_hash};
 use super::options;
-use crate::client::admin::acls::{create_acls, delete_acls, list_acls};
-use crate::client::admin::configs::Bootstrap;
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
 use crate::output::Ui;
-use crate::target;
 use arguments::{Changes, Entry, Options, Resource};
-use kq::collections::CollectSet;
-use kq::security::acl::{Acl, AclFilter, PatternFilter, PatternType};
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::acls::{create_acls, delete_acls, list_acls};
+use kq_client::admin::configs::Bootstrap;
+use kq_client::connection::{Kafka, To};
+use kq_fleet::target;
+use kq_security::acl::{Acl, AclFilter, PatternFilter, PatternType};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fmt;
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     let options: Options = match options::parse(words) {
         Ok(options) => options,
         Err(code) => return code,

@@ -1,14 +1,14 @@
 //! The command line of `kafka-configs.sh`: the entity, and the changes to its configs.
 
 use super::clients::Component;
-use crate::client::admin::configs::{ConfigChanges, ResourceKind};
-use crate::failure::Failure;
 use crate::scripts::options::{ClusterOptions, ControllerOptions};
 use clap::{ArgGroup, Parser};
-use kq::collections::CollectMap;
-use kq::config::excerpt;
-use kq::security::quota_config::{CLIENT_ID, IP, USER};
-use kq::types::NodeId;
+use kq_base::collections::CollectMap;
+use kq_base::types::NodeId;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::{ConfigChanges, ResourceKind};
+use kq_config::excerpt;
+use kq_security::quota_config::{CLIENT_ID, IP, USER};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::net::ToSocketAddrs;
@@ -18,7 +18,7 @@ use std::path::PathBuf;
 #[derive(Parser, Debug)]
 #[command(name = "kafka-configs.sh")]
 #[command(group(ArgGroup::new("action").required(true).args(["describe", "alter"])))]
-pub struct Options {
+pub(crate) struct Options {
     #[command(flatten)]
     pub cluster: ClusterOptions,
     #[command(flatten)]
@@ -91,7 +91,7 @@ pub struct Options {
 }
 
 /// The entity that the options select. The default entity has the empty name.
-pub enum Target<'a> {
+pub(crate) enum Target<'a> {
     /// A type, and its name if there is one.
     Resource(ResourceKind, Option<&'a str>),
     /// Users, clients, both together, or ips.
@@ -103,7 +103,7 @@ impl Options {
     ///
     /// # Errors
     /// The entity types are missing, unknown or cannot be combined, or the names do not fit the action.
-    pub fn target(&self, words: &[OsString]) -> Result<Target<'_>, Failure> {
+    pub(crate) fn target(&self, words: &[OsString]) -> Result<Target<'_>, Failure> {
         let (mut types, mut names) = self.shorthands();
         let has_long_form = !self.entity_type.is_empty() || !self.entity_name.is_empty() || self.entity_default > 0;
         if has_long_form && !types.is_empty() {
@@ -197,7 +197,7 @@ impl Options {
     ///
     /// # Errors
     /// No change is given, or one is malformed.
-    pub fn changes(&self) -> Result<ConfigChanges, Failure> {
+    pub(crate) fn changes(&self) -> Result<ConfigChanges, Failure> {
         let set: BTreeMap<String, String> = match (&self.add_config, &self.add_config_file) {
             (Some(list), _) => parse_config_list(list)?,
             (None, Some(path)) => {

@@ -1,19 +1,19 @@
 //! `kafka-configs.sh` for users, clients and ips, whose configs are quotas and SCRAM credentials.
 
 use super::Session;
-use crate::client::admin::configs::ConfigChanges;
-use crate::client::admin::quotas::{self, Entity, Matching, limit_of, list_quotas, quotas_of};
-use crate::client::admin::users::{Credential, delete_credentials, list_credentials, set_credentials};
-use crate::client::connection::To;
-use crate::failure::Failure;
 use crate::scripts::admin::print;
 use crate::scripts::java_library::{double_to_string, sort_as_hash_map, sort_by_bucket, string_hash};
-use kq::config::security::{Mechanism, Secret};
-use kq::security::quota_config::{CLIENT_ID, IP, USER};
-use kq::security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::ConfigChanges;
+use kq_client::admin::quotas::{self, Entity, Matching, limit_of, list_quotas, quotas_of};
+use kq_client::admin::users::{Credential, delete_credentials, list_credentials, set_credentials};
+use kq_client::connection::To;
+use kq_config::security::{Mechanism, Secret};
+use kq_security::quota_config::{CLIENT_ID, IP, USER};
+use kq_security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN};
 
 /// An entity type of the quota APIs, and its name if one is given. The empty name is the default entity.
-pub type Component<'a> = (&'a str, Option<&'a str>);
+pub(crate) type Component<'a> = (&'a str, Option<&'a str>);
 
 impl Session<'_> {
     pub(super) fn describe_clients(&mut self, filter: &[Component<'_>]) -> Result<(), Failure> {

@@ -7,21 +7,21 @@ mod clients;
 use super::admin::{self, print};
 use super::java_library::{DEFAULT_CAPACITY, sort_as_hash_map};
 use super::options;
-use crate::client::admin::configs::{
+use crate::output::Ui;
+use arguments::{Options, Target};
+use kq_base::collections::{CollectSet, SharedSort};
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::{
     Bootstrap, ConfigChanges, Documented, Entity, ResourceKind, Setting, ValidateOnly, alter_configs_through,
     describe_configs_at, ineffective_settings, list_resources,
 };
-use crate::client::admin::groups::list_groups;
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
-use crate::output::Ui;
-use arguments::{Options, Target};
-use kq::collections::{CollectSet, SharedSort};
-use kq::meta::check_topic_name;
+use kq_client::admin::groups::list_groups;
+use kq_client::connection::Kafka;
+use kq_meta::check_topic_name;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     let options: Options = match options::parse(words) {
         Ok(options) => options,
         Err(code) => return code,

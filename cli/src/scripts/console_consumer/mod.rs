@@ -8,13 +8,13 @@ mod reader;
 
 use super::console_shared::{Signals, retry};
 use super::options::{FAILED, parse};
-use crate::client::connection::Kafka;
-use crate::client::records::consumer::fetcher::{Fetched, Next};
-use crate::client::records::consumer::limits::Limits;
-use crate::client::records::consumer::output::{Output, OutputRecord};
-use crate::failure::{Failure, TIMED_OUT};
 use crate::output::stdout::{OUT_BYTES, is_stdout_closed, write_out};
 use crate::output::{Settings as UiSettings, Ui, no_reader};
+use kq_cli_base::failure::{Failure, TIMED_OUT};
+use kq_client::connection::Kafka;
+use kq_client::records::consumer::fetcher::{Fetched, Next};
+use kq_client::records::consumer::limits::Limits;
+use kq_client::records::consumer::output::{Output, OutputRecord};
 use options::{Options, offset_reset};
 use reader::Reader;
 use std::ffi::OsString;
@@ -23,7 +23,7 @@ use std::time::Instant;
 /// Failure code for a record that the formatter rejects.
 const DESERIALIZATION: &str = "DESERIALIZATION";
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     let options: Options = match parse(words) {
         Ok(options) => options,
         Err(code) => return code,

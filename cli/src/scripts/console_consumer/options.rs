@@ -1,18 +1,18 @@
 //! The options of `kafka-console-consumer.sh`.
 
-use crate::client::connection::Settings;
-use crate::client::records::console::Properties;
-use crate::client::records::consumer::limits::OutOfRange;
-use crate::client::records::consumer::offset_commits::CommitFormat;
-use crate::client::records::consumer::output::{Output, Text};
-use crate::client::records::consumer::range::Point;
-use crate::failure::Failure;
 use crate::output::Ui;
 use crate::scripts::console_shared::{ClientOptions, refuse_setting};
 use crate::scripts::topic_filter::TopicFilter;
-use crate::time::{iso_age_ms, now_ms};
 use clap::Parser;
-use kq::config::java_regex::{Regex, compile_whole};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::{iso_age_ms, now_ms};
+use kq_client::connection::Settings;
+use kq_client::records::console::Properties;
+use kq_client::records::consumer::limits::OutOfRange;
+use kq_client::records::consumer::offset_commits::CommitFormat;
+use kq_client::records::consumer::output::{Output, Text};
+use kq_client::records::consumer::range::Point;
+use kq_config::java_regex::{Regex, compile_whole};
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -31,7 +31,7 @@ const GROUP_NUMBERS: u64 = 100_000;
 /// Print the records of a topic to standard output
 #[derive(Parser, Debug)]
 #[command(name = "kafka-console-consumer.sh")]
-pub struct Options {
+pub(crate) struct Options {
     #[command(flatten)]
     client: ClientOptions,
     /// The topic to read
@@ -104,7 +104,7 @@ pub struct Options {
 
 impl Options {
     /// The lines about deprecated options that Kafka prints to stdout.
-    pub fn deprecation_notices(&self) -> String {
+    pub(crate) fn deprecation_notices(&self) -> String {
         let options = [
             (!self.consumer_property.is_empty(), "consumer-property", "command-property"),
             (self.consumer_config.is_some(), "consumer.config", "command-config"),
@@ -120,7 +120,7 @@ impl Options {
     ///
     /// # Errors
     /// A setting is invalid, not supported or in conflict with an option.
-    pub fn settings(&self, ui: &Ui) -> Result<Settings, Failure> {
+    pub(crate) fn settings(&self, ui: &Ui) -> Result<Settings, Failure> {
         if self.offset.is_some() && self.partition.is_none() {
             return Err(Failure::usage("--offset requires --partition"));
         }
@@ -129,18 +129,28 @@ impl Options {
         let mut settings = self.client.settings(ui, self.consumer_config.as_deref(), &overrides)?;
         refuse_setting(
             &settings,
-            kq::declared!(Client, "partition.assignment.strategy"),
+            kq_config::declared!(Client, "partition.assignment.strategy"),
             "kq has only the range assignor",
             |classes| classes.split(',').any(|class| class.trim() == "org.apache.kafka.clients.consumer.RangeAssignor"),
         )?;
-        settings.set_default(kq::declared!(Client, "client.id"), "console-consumer");
+        settings.set_default(kq_config::declared!(Client, "client.id"), "console-consumer");
         if self.from_beginning {
-            set_from_option(&mut settings, "--from-beginning", kq::declared!(Client, "auto.offset.reset"), "earliest")?;
+            set_from_option(
+                &mut settings,
+                "--from-beginning",
+                kq_config::declared!(Client, "auto.offset.reset"),
+                "earliest",
+            )?;
         }
         if let Some(group) = &self.group {
-            set_from_option(&mut settings, &format!("--group {group}"), kq::declared!(Client, "group.id"), group)?;
+            set_from_option(
+                &mut settings,
+                &format!("--group {group}"),
+                kq_config::declared!(Client, "group.id"),
+                group,
+            )?;
         }
-        match settings.get(kq::declared!(Client, "group.id")) {
+        match settings.get(kq_config::declared!(Client, "group.id")) {
             Some("") => return Err(Failure::usage("the group id must not be empty")),
             Some(group) if self.partition.is_some() => {
                 return Err(Failure::usage(format!("--partition cannot be used with the consumer group {group}")));
@@ -148,8 +158,8 @@ impl Options {
             Some(_) => {}
             None => {
                 let number = RandomState::new().hash_one(std::process::id()) % GROUP_NUMBERS;
-                settings.set_default(kq::declared!(Client, "group.id"), &format!("console-consumer-{number}"));
-                settings.set_default(kq::declared!(Client, "enable.auto.commit"), "false");
+                settings.set_default(kq_config::declared!(Client, "group.id"), &format!("console-consumer-{number}"));
+                settings.set_default(kq_config::declared!(Client, "enable.auto.commit"), "false");
             }
         }
         Ok(settings)
@@ -159,7 +169,7 @@ impl Options {
     ///
     /// # Errors
     /// A class is not supported, or the file cannot be read.
-    pub fn output(&self) -> Result<Output, Failure> {
+    pub(crate) fn output(&self) -> Result<Output, Failure> {
         let mut flags: Vec<String> = Vec::new();
         for (part, class) in [("key", &self.key_deserializer), ("value", &self.value_deserializer)] {
             let class = class.as_deref().filter(|class| !class.is_empty());
@@ -183,18 +193,18 @@ impl Options {
     }
 
     /// Whether `--include` or `--blacklist` selects a topic.
-    pub fn selects(&self, topic: &str) -> bool {
+    pub(crate) fn selects(&self, topic: &str) -> bool {
         self.include.as_ref().is_some_and(|pattern| pattern.is_match(topic))
             || self.blacklist.as_ref().is_some_and(|filter| !filter.matches(topic))
     }
 
     /// The start position for `--partition`.
-    pub fn partition_start(&self) -> Point {
+    pub(crate) fn partition_start(&self) -> Point {
         self.offset.unwrap_or(if self.from_beginning { Point::Start } else { Point::End })
     }
 
     /// The number of records after which the consumer exits. -1 means no limit.
-    pub fn records_max(&self) -> u64 {
+    pub(crate) fn records_max(&self) -> u64 {
         match self.max_messages {
             None | Some(-1) => u64::MAX,
             Some(count) => u64::try_from(count).unwrap_or(0),
@@ -202,7 +212,7 @@ impl Options {
     }
 
     /// The value of `--timeout-ms`. A negative one means no timeout.
-    pub fn idle_timeout(&self) -> Option<Duration> {
+    pub(crate) fn idle_timeout(&self) -> Option<Duration> {
         self.timeout_ms.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis)
     }
 }
@@ -211,9 +221,9 @@ impl Options {
 ///
 /// # Errors
 /// The value is invalid.
-pub fn offset_reset(settings: &Settings) -> Result<OutOfRange, Failure> {
+pub(crate) fn offset_reset(settings: &Settings) -> Result<OutOfRange, Failure> {
     let reset_to_age = |age_ms: i64| OutOfRange::Reset(Point::Time(now_ms().saturating_sub(age_ms).max(0)));
-    match settings.get(kq::declared!(Client, "auto.offset.reset")).unwrap_or("latest") {
+    match settings.get(kq_config::declared!(Client, "auto.offset.reset")).unwrap_or("latest") {
         "earliest" => Ok(OutOfRange::Reset(Point::Start)),
         "latest" => Ok(OutOfRange::Reset(Point::End)),
         "none" => Ok(OutOfRange::Fail),

@@ -1,21 +1,21 @@
 //! Finds the topics of `kafka-console-consumer.sh`, and reads one partition or a group's assignment.
 
 use super::options::Options;
-use crate::client::connection::Kafka;
-use crate::client::records::consumer::fetcher::{Fetched, Fetcher, Next};
-use crate::client::records::consumer::group_consumer::GroupConsumer;
-use crate::client::records::consumer::limits::{Limits, OutOfRange};
-use crate::client::records::consumer::offset_resolver::OffsetResolver;
-use crate::client::records::consumer::range::{Point, Range};
-use crate::failure::Failure;
 use crate::output::Ui;
 use crate::scripts::console_shared::partition_counts;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::Kafka;
+use kq_client::records::consumer::fetcher::{Fetched, Fetcher, Next};
+use kq_client::records::consumer::group_consumer::GroupConsumer;
+use kq_client::records::consumer::limits::{Limits, OutOfRange};
+use kq_client::records::consumer::offset_resolver::OffsetResolver;
+use kq_client::records::consumer::range::{Point, Range};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 /// The source of records.
-pub enum Reader {
+pub(crate) enum Reader {
     /// The partition of `--partition`.
     Partition(Box<Fetcher>),
     /// A group member, and the last known partition count of each subscribed topic.
@@ -27,7 +27,7 @@ impl Reader {
     ///
     /// # Errors
     /// A transient failure if a broker, the topic or the partition is missing.
-    pub fn open(
+    pub(crate) fn open(
         kafka: &mut Kafka,
         options: &Options,
         limits: Limits,
@@ -52,13 +52,13 @@ impl Reader {
             OutOfRange::Nearest | OutOfRange::Fail => Point::End,
         };
         let settings = kafka.settings();
-        let group = settings.get(kq::declared!(Client, "group.id")).unwrap_or_default();
+        let group = settings.get(kq_config::declared!(Client, "group.id")).unwrap_or_default();
         let member = GroupConsumer::new(group, settings, limits, Range { from, to: None }, topics.clone(), stop)?;
         Ok(Reader::Group(Box::new(member), topics))
     }
 
     /// Whether the next poll can fetch records, rather than join the group.
-    pub fn is_fetching(&self) -> bool {
+    pub(crate) fn is_fetching(&self) -> bool {
         match self {
             Reader::Partition(_) => true,
             Reader::Group(member, _) => member.has_joined(),
@@ -69,7 +69,7 @@ impl Reader {
     ///
     /// # Errors
     /// A failure that retries cannot resolve.
-    pub fn poll(
+    pub(crate) fn poll(
         &mut self,
         kafka: &mut Kafka,
         ui: &Ui,
@@ -97,7 +97,7 @@ impl Reader {
     ///
     /// # Errors
     /// The final commit failed.
-    pub fn close(&mut self, kafka: &mut Kafka, written: bool) -> Result<(), Failure> {
+    pub(crate) fn close(&mut self, kafka: &mut Kafka, written: bool) -> Result<(), Failure> {
         match self {
             Reader::Partition(_) => Ok(()),
             Reader::Group(member, _) => member.close(kafka, written),

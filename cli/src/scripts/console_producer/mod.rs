@@ -6,15 +6,15 @@ mod options;
 
 use super::console_shared::{Signals, retry};
 use super::options::{FAILED, parse};
-use crate::client::connection::Kafka;
-use crate::client::records::producer::config::ProducerConfig;
-use crate::client::records::producer::message::{LineReader, Message};
-use crate::client::records::producer::sender::Sender;
 use crate::cmd::console_producer::args::ProducerArgs;
-use crate::failure::{BAD_INPUT, Failure};
 use crate::input::records::{Delimiter, Source};
 use crate::output::{Settings as UiSettings, Ui};
-use crate::time::now_ms;
+use kq_cli_base::failure::{BAD_INPUT, Failure};
+use kq_cli_base::time::now_ms;
+use kq_client::connection::Kafka;
+use kq_client::records::producer::config::ProducerConfig;
+use kq_client::records::producer::message::{LineReader, Message};
+use kq_client::records::producer::sender::Sender;
 use options::Options;
 use std::ffi::OsString;
 use std::io::IsTerminal;
@@ -27,7 +27,7 @@ const METADATA_AGE_DEFAULT: Duration = Duration::from_secs(300);
 /// Maximum wait for input between checks for a signal.
 const INPUT_WAIT_MAX: Duration = Duration::from_secs(1);
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     let options: Options = match parse(words) {
         Ok(options) => options,
         Err(code) => return code,
@@ -46,8 +46,8 @@ fn run(ui: &mut Ui, options: &Options) -> Result<u8, Failure> {
     let mut producer = Producer {
         options,
         config: ProducerArgs::default().producer_config(&settings)?,
-        max_block: settings.millis(kq::declared!(Client, "max.block.ms"), MAX_BLOCK_DEFAULT)?,
-        metadata_age: settings.millis(kq::declared!(Client, "metadata.max.age.ms"), METADATA_AGE_DEFAULT)?,
+        max_block: settings.millis(kq_config::declared!(Client, "max.block.ms"), MAX_BLOCK_DEFAULT)?,
+        metadata_age: settings.millis(kq_config::declared!(Client, "metadata.max.age.ms"), METADATA_AGE_DEFAULT)?,
         refreshed_at: Instant::now(),
         kafka: Kafka::new(settings),
         signals: Signals::install()?,

@@ -1,12 +1,12 @@
 //! The options of `kafka-console-producer.sh`.
 
-use crate::client::connection::Settings;
-use crate::client::records::console::Properties;
-use crate::client::records::producer::message::LineReader;
-use crate::failure::Failure;
 use crate::output::Ui;
 use crate::scripts::console_shared::{ClientOptions, refuse_setting};
 use clap::Parser;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::Settings;
+use kq_client::records::console::Properties;
+use kq_client::records::producer::message::LineReader;
 use std::path::PathBuf;
 
 /// The names that Kafka's default reader has had.
@@ -19,7 +19,7 @@ const LINE_READERS: [&str; 3] = [
 /// Write each line of standard input to a topic
 #[derive(Parser, Debug)]
 #[command(name = "kafka-console-producer.sh")]
-pub struct Options {
+pub(crate) struct Options {
     #[command(flatten)]
     client: ClientOptions,
     /// The topic to write to
@@ -87,7 +87,7 @@ pub struct Options {
 
 impl Options {
     /// The lines about deprecated options that Kafka prints to stdout.
-    pub fn deprecation_notices(&self) -> String {
+    pub(crate) fn deprecation_notices(&self) -> String {
         let future = "a future version";
         let options = [
             (!self.producer_property.is_empty(), "producer-property", future, "command-property"),
@@ -105,7 +105,7 @@ impl Options {
     ///
     /// # Errors
     /// The reader class is not supported, or its properties are invalid.
-    pub fn reader(&self) -> Result<LineReader, Failure> {
+    pub(crate) fn reader(&self) -> Result<LineReader, Failure> {
         if let Some(class) = self.line_reader.as_deref().filter(|class| !LINE_READERS.contains(class)) {
             return Err(Failure::usage(format!("--line-reader {class}: kq cannot load Java classes")));
         }
@@ -118,17 +118,20 @@ impl Options {
     ///
     /// # Errors
     /// A setting is invalid or not supported.
-    pub fn settings(&self, ui: &Ui) -> Result<Settings, Failure> {
+    pub(crate) fn settings(&self, ui: &Ui) -> Result<Settings, Failure> {
         let codec = self.compression_codec.as_deref().map(|codec| if codec.is_empty() { "gzip" } else { codec });
         let numbers = [
-            (kq::declared!(Client, "batch.size"), self.max_partition_memory_bytes.or(self.batch_size).map(u64::from)),
-            (kq::declared!(Client, "linger.ms"), self.timeout),
-            (kq::declared!(Client, "retries"), self.message_send_max_retries.map(u64::from)),
-            (kq::declared!(Client, "retry.backoff.ms"), self.retry_backoff_ms),
-            (kq::declared!(Client, "request.timeout.ms"), self.request_timeout_ms.map(u64::from)),
-            (kq::declared!(Client, "max.block.ms"), self.max_block_ms),
-            (kq::declared!(Client, "buffer.memory"), self.max_memory_bytes),
-            (kq::declared!(Client, "metadata.max.age.ms"), self.metadata_expiry_ms),
+            (
+                kq_config::declared!(Client, "batch.size"),
+                self.max_partition_memory_bytes.or(self.batch_size).map(u64::from),
+            ),
+            (kq_config::declared!(Client, "linger.ms"), self.timeout),
+            (kq_config::declared!(Client, "retries"), self.message_send_max_retries.map(u64::from)),
+            (kq_config::declared!(Client, "retry.backoff.ms"), self.retry_backoff_ms),
+            (kq_config::declared!(Client, "request.timeout.ms"), self.request_timeout_ms.map(u64::from)),
+            (kq_config::declared!(Client, "max.block.ms"), self.max_block_ms),
+            (kq_config::declared!(Client, "buffer.memory"), self.max_memory_bytes),
+            (kq_config::declared!(Client, "metadata.max.age.ms"), self.metadata_expiry_ms),
         ];
         let mut overrides = self.producer_property.clone();
         overrides.extend(codec.map(|codec| format!("compression.type={codec}")));
@@ -137,23 +140,23 @@ impl Options {
         let mut settings = self.client.settings(ui, self.producer_config.as_deref(), &overrides)?;
         refuse_setting(
             &settings,
-            kq::declared!(Client, "partitioner.class"),
+            kq_config::declared!(Client, "partitioner.class"),
             "kq cannot load Java classes",
             |class| class == "org.apache.kafka.clients.producer.internals.DefaultPartitioner",
         )?;
         refuse_setting(
             &settings,
-            kq::declared!(Client, "partitioner.ignore.keys"),
+            kq_config::declared!(Client, "partitioner.ignore.keys"),
             "kq always partitions by key",
             |value| value.eq_ignore_ascii_case("false"),
         )?;
         refuse_setting(
             &settings,
-            kq::declared!(Client, "transactional.id"),
+            kq_config::declared!(Client, "transactional.id"),
             "use `kq console-producer` for transactions",
             |_| false,
         )?;
-        settings.set_default(kq::declared!(Client, "client.id"), "console-producer");
+        settings.set_default(kq_config::declared!(Client, "client.id"), "console-producer");
         Ok(settings)
     }
 }

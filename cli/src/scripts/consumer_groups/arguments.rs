@@ -15,7 +15,7 @@ const TIMEOUT_MS_MAX: i64 = i32::MAX as i64;
 /// List, describe and delete consumer groups, and reset or delete their offsets
 #[derive(Parser, Debug)]
 #[command(name = "kafka-consumer-groups.sh", args_override_self = true)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
     pub cluster: ClusterOptions,
     /// Give up after this many milliseconds [default: 30000]
@@ -114,7 +114,7 @@ pub struct Arguments {
 
 impl Arguments {
     /// Rejects options that are missing or that exclude each other.
-    pub fn check(&self) -> Result<(), Abort> {
+    pub(crate) fn check(&self) -> Result<(), Abort> {
         let count = |flags: &[bool]| flags.iter().filter(|is_set| **is_set).count();
         let has_group = !self.groups.is_empty();
         let has_topic = !self.topics.is_empty();
@@ -161,7 +161,7 @@ impl Arguments {
     }
 
     /// Warns about a command line that is valid but may not do what was intended.
-    pub fn warn(&self) {
+    pub(crate) fn warn(&self) {
         for word in &self.ignored {
             eprintln!("WARN: ignoring `{}`, which belongs to no option", printable(word));
         }
@@ -170,24 +170,24 @@ impl Arguments {
         }
     }
 
-    pub fn timeout(&self) -> Result<Duration, Abort> {
+    pub(crate) fn timeout(&self) -> Result<Duration, Abort> {
         let ms = number("timeout", single("timeout", &self.timeout)?)?.unwrap_or(TIMEOUT_MS_DEFAULT);
         Ok(Duration::from_millis(ms.clamp(0, TIMEOUT_MS_MAX).unsigned_abs()))
     }
 
     /// The value of `--to-offset`.
-    pub fn target_offset(&self) -> Result<Option<i64>, Abort> {
+    pub(crate) fn target_offset(&self) -> Result<Option<i64>, Abort> {
         number("to-offset", self.to_offset.first().map(String::as_str))
     }
 
     /// The value of `--shift-by`.
-    pub fn shift(&self) -> Result<Option<i64>, Abort> {
+    pub(crate) fn shift(&self) -> Result<Option<i64>, Abort> {
         number("shift-by", single("shift-by", &self.shift_by)?)
     }
 }
 
 /// Returns the value of an option that may be given at most once.
-pub fn single<'a>(option: &str, values: &'a [String]) -> Result<Option<&'a str>, Abort> {
+pub(crate) fn single<'a>(option: &str, values: &'a [String]) -> Result<Option<&'a str>, Abort> {
     if values.len() > 1 {
         return Err(Abort::Failed(format!("Found multiple arguments for option {option}, but you asked for only one")));
     }

@@ -7,18 +7,18 @@ use super::list::selected_ids;
 use super::stdout::Width::{AtLeast, Fixed};
 use super::stdout::{cell, print, print_error, print_paragraph, table};
 use super::topics::{self, Selection};
-use crate::client::admin::groups::delete_groups;
-use crate::client::admin::groups::offsets::delete_offsets;
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::failure::Failure;
-use kq::collections::CollectMap;
-use kq::error::ErrorCode;
+use kq_base::collections::CollectMap;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::groups::delete_groups;
+use kq_client::admin::groups::offsets::delete_offsets;
+use kq_client::connection::{Kafka, TopicPartition};
 use std::collections::BTreeMap;
 
 /// The partition index in the row of a topic whose partitions are unknown.
 const NO_PARTITION: i32 = -1;
 
-pub fn groups(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
+pub(crate) fn groups(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
     let ids = selected_ids(kafka, arguments)?;
     let errors = errors_by_key(&ids, delete_groups(kafka, &ids), "deleteConsumerGroups(api=FIND_COORDINATOR)");
     let (failed, deleted): (Vec<String>, Vec<String>) = ids.into_iter().partition(|id| errors.contains_key(id));
@@ -37,7 +37,7 @@ pub fn groups(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
     Ok(())
 }
 
-pub fn offsets(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
+pub(crate) fn offsets(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
     let group = single("group", &arguments.groups)?.unwrap_or_default();
     let Selection { mut partitions, whole_topics } = Selection::parse(&arguments.topics)?;
     let mut statuses: BTreeMap<TopicPartition, Option<Exception>> = BTreeMap::new();

@@ -6,14 +6,14 @@ use super::hash_order::hash_order_with_capacity;
 use super::list::{is_consumer_protocol, selected_ids};
 use super::stdout::Width::{AtLeast, Fixed};
 use super::stdout::{MISSING, cell, print_error, print_paragraph, table};
-use crate::client::admin::groups::describe::describe_groups;
-use crate::client::admin::groups::positions::{PartitionLag, assigned_or_committed};
-use crate::client::admin::groups::{GroupDescription, GroupState, Member};
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
 use crate::output::printable;
-use kq::collections::{CollectMap, SharedSort};
-use kq::error::ErrorCode;
+use kq_base::collections::{CollectMap, SharedSort};
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::groups::describe::describe_groups;
+use kq_client::admin::groups::positions::{PartitionLag, assigned_or_committed};
+use kq_client::admin::groups::{GroupDescription, GroupState, Member};
+use kq_client::connection::Kafka;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ const CALL: &str = "describeConsumerGroups(api=FIND_COORDINATOR)";
 /// Group ids, each with its description or error.
 type Descriptions = Vec<(String, Result<GroupDescription, Exception>)>;
 
-pub fn run(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
+pub(crate) fn run(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
     let ids = selected_ids(kafka, arguments)?;
     let mut groups = Vec::new();
     for (_, description) in descriptions(kafka, &ids).map_err(Exception::abort)? {
@@ -46,7 +46,7 @@ pub fn run(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
 }
 
 /// Describes groups, in the order in which Kafka's tool processes them. Any but a consumer group is an error.
-pub fn descriptions(kafka: &mut Kafka, ids: &[String]) -> Result<Descriptions, Exception> {
+pub(crate) fn descriptions(kafka: &mut Kafka, ids: &[String]) -> Result<Descriptions, Exception> {
     let mut found = describe_groups(kafka, ids).map_err(|failure| Exception::of(&failure, CALL))?;
     let convert = |id: &str, result: Result<GroupDescription, Failure>| match result {
         Ok(group) if is_consumer_protocol(&group.protocol_type) => Ok(group),

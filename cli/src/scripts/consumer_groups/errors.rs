@@ -1,14 +1,14 @@
 //! Errors as Kafka's tool prints them. Its output contains the names and messages of Java exceptions.
 
-use crate::client::connection::{UNREACHABLE, is_no_response};
-use crate::failure::Failure;
 use crate::output::printable;
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::{UNREACHABLE, is_no_response};
 use std::fmt;
 
 /// The reason why the command ends early.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Abort {
+pub(crate) enum Abort {
     /// Printed to stderr, with exit code 1.
     Usage(String),
     /// Printed to stdout, with exit code 0.
@@ -17,7 +17,7 @@ pub enum Abort {
 
 /// The exception that Kafka's admin client would throw.
 #[derive(Clone, Debug)]
-pub struct Exception {
+pub(crate) struct Exception {
     pub code: ErrorCode,
     /// The fully qualified class name.
     pub class: String,
@@ -26,7 +26,7 @@ pub struct Exception {
 
 impl Exception {
     /// Converts a failed request. `call` is the admin client's name for the request, which a timeout mentions.
-    pub fn of(failure: &Failure, call: &str) -> Exception {
+    pub(crate) fn of(failure: &Failure, call: &str) -> Exception {
         if failure.code == UNREACHABLE || is_no_response(failure) {
             print_cause(failure);
             let message = format!("Timed out waiting for a node assignment. Call: {call}");
@@ -38,22 +38,22 @@ impl Exception {
         }
     }
 
-    pub fn with_message(self, message: String) -> Exception {
+    pub(crate) fn with_message(self, message: String) -> Exception {
         Exception { message, ..self }
     }
 
     /// Ends the command with the class and the message.
-    pub fn abort(self) -> Abort {
+    pub(crate) fn abort(self) -> Abort {
         Abort::Failed(self.to_string())
     }
 
     /// Ends the command where Kafka's tool reports the exception inside that of a failed future.
-    pub fn abort_wrapped(self) -> Abort {
+    pub(crate) fn abort_wrapped(self) -> Abort {
         Abort::Failed(format!("java.util.concurrent.ExecutionException: {self}"))
     }
 
     /// Ends the command with the message alone.
-    pub fn abort_plain(self) -> Abort {
+    pub(crate) fn abort_plain(self) -> Abort {
         Abort::Failed(self.message)
     }
 }
@@ -105,7 +105,7 @@ impl fmt::Display for Exception {
 }
 
 /// Prints kq's own account of a failure to stderr, where Kafka's tool prints a stack trace.
-pub fn print_cause(failure: &Failure) {
+pub(crate) fn print_cause(failure: &Failure) {
     eprintln!("ERROR {}", printable(&failure.message));
     failure.causes.iter().for_each(|cause| eprintln!("  caused by: {}", printable(cause)));
 }

@@ -1,11 +1,11 @@
 //! The iteration order of Java's `HashMap`, in which Kafka's tool prints groups and partitions.
 
-use crate::client::connection::TopicPartition;
 use crate::scripts::java_library::{DEFAULT_CAPACITY, sort_by_bucket, string_hash};
+use kq_client::connection::TopicPartition;
 use std::collections::BTreeSet;
 
 /// A key with Java's `hashCode`.
-pub trait JavaHash: Clone + Ord {
+pub(crate) trait JavaHash: Clone + Ord {
     fn java_hash(&self) -> u32;
 }
 
@@ -28,12 +28,12 @@ impl JavaHash for TopicPartition {
 }
 
 /// Returns the distinct keys in the order of a map that they were inserted into.
-pub fn hash_order<K: JavaHash>(keys: impl IntoIterator<Item = K>) -> Vec<K> {
+pub(crate) fn hash_order<K: JavaHash>(keys: impl IntoIterator<Item = K>) -> Vec<K> {
     hash_order_with_capacity(keys, DEFAULT_CAPACITY)
 }
 
 /// Like [`hash_order`], for a map that was created with an initial capacity.
-pub fn hash_order_with_capacity<K: JavaHash>(keys: impl IntoIterator<Item = K>, capacity: usize) -> Vec<K> {
+pub(crate) fn hash_order_with_capacity<K: JavaHash>(keys: impl IntoIterator<Item = K>, capacity: usize) -> Vec<K> {
     let mut seen = BTreeSet::new();
     let mut keys: Vec<K> = keys.into_iter().filter(|key| seen.insert(key.clone())).collect();
     sort_by_bucket(&mut keys, capacity, K::java_hash);

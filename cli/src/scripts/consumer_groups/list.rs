@@ -5,18 +5,18 @@ use super::errors::{Abort, Exception};
 use super::hash_order::hash_order;
 use super::stdout::Width::Fixed;
 use super::stdout::{length, print, table};
-use crate::client::admin::groups::{GroupListing, list_groups_unsorted};
-use crate::client::connection::Kafka;
-use kq::collections::CollectMap;
-use kq::error::ErrorCode;
-use kq::wire::consumer_protocol::PROTOCOL_TYPE;
+use kq_base::collections::CollectMap;
+use kq_base::types::ErrorCode;
+use kq_base::wire::consumer_protocol::PROTOCOL_TYPE;
+use kq_client::admin::groups::{GroupListing, list_groups_unsorted};
+use kq_client::connection::Kafka;
 use std::collections::BTreeMap;
 
 const STATES: [&str; 7] =
     ["Assigning", "CompletingRebalance", "Dead", "Empty", "PreparingRebalance", "Reconciling", "Stable"];
 const TYPES: [&str; 2] = ["Classic", "Consumer"];
 
-pub fn run(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
+pub(crate) fn run(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
     let shows_type = arguments.group_type.is_some();
     let shows_state = arguments.state.is_some();
     if !(shows_type || shows_state) {
@@ -38,12 +38,12 @@ pub fn run(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
 }
 
 /// Returns the groups that `--group` or `--all-groups` selects, in hash order.
-pub fn selected_ids(kafka: &mut Kafka, arguments: &Arguments) -> Result<Vec<String>, Abort> {
+pub(crate) fn selected_ids(kafka: &mut Kafka, arguments: &Arguments) -> Result<Vec<String>, Abort> {
     if arguments.all_groups { all_ids(kafka) } else { Ok(hash_order(arguments.groups.iter().cloned())) }
 }
 
 /// Whether a group with this protocol type is a consumer group. One that only commits offsets has no protocol type.
-pub fn is_consumer_protocol(protocol_type: &str) -> bool {
+pub(crate) fn is_consumer_protocol(protocol_type: &str) -> bool {
     protocol_type.is_empty() || protocol_type == PROTOCOL_TYPE
 }
 

@@ -16,14 +16,14 @@ mod timestamp;
 mod topics;
 
 use super::options::{self, ClusterOptions};
-use crate::client::connection::{Kafka, To, UNREACHABLE};
 use crate::output::printable;
 use arguments::Arguments;
 use errors::{Abort, print_cause};
+use kq_client::connection::{Kafka, To, UNREACHABLE};
 use std::ffi::OsString;
 use std::time::Duration;
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     let arguments: Arguments = match options::parse(words) {
         Ok(arguments) => arguments,
         Err(code) => return code,

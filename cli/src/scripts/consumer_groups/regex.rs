@@ -1,7 +1,7 @@
 //! `--validate-regex`: compiles a pattern as the broker does, and words errors as Kafka's RE2 library does.
 
 use super::stdout::print;
-use kq::group::consumer::compile_regex;
+use kq_group::consumer::compile_regex;
 
 const REPEAT_COUNT_MAX: u32 = 1000;
 const INVALID_ESCAPE: &str = "invalid escape sequence";
@@ -34,7 +34,7 @@ const ELEMENT: &str = concat!(
     r"|((?:[*+?]|\{\d+(?:,\d*)?\})\??)|."
 );
 
-pub fn run(pattern: &str) {
+pub(crate) fn run(pattern: &str) {
     let verdict = mistake(pattern).map_or_else(|| "valid".to_string(), |mistake| format!("invalid: {mistake}"));
     print(&[format!("The regular expression `{pattern}` is {verdict}.")]);
 }
@@ -56,7 +56,7 @@ fn mistake(pattern: &str) -> Option<String> {
 
 /// Finds the repetitions that RE2 rejects and the broker's engine accepts, such as `a++` and `a{1001}`.
 fn repetition_mistake(pattern: &str) -> Option<&'static str> {
-    let elements = crate::pattern::compile(ELEMENT).ok()?;
+    let elements = kq_cli_base::pattern::compile(ELEMENT).ok()?;
     let mut follows_repetition = false;
     for element in elements.captures_iter(pattern) {
         let repetition = element.get(1).map(|found| found.as_str());

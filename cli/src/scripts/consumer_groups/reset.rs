@@ -9,16 +9,16 @@ use super::stdout::Width::{AtLeast, Fixed};
 use super::stdout::{length, print_csv, print_error, print_paragraph, table};
 use super::timestamp;
 use super::topics::{self, Selection};
-use crate::client::admin::groups::offsets::fetch_committed;
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::procedures::groups::reset_plan::{Plan, Plans, Reset, read_csv_groups, resolve};
-use crate::client::procedures::groups::reset_target::Target;
-use crate::client::procedures::plan_file::read_plan;
-use crate::client::records::commits::{Committed, Offsets, commit_offsets};
 use crate::output::printable;
-use crate::time::now_ms;
-use kq::collections::{CollectMap, SharedSort};
-use kq::error::ErrorCode;
+use kq_base::collections::{CollectMap, SharedSort};
+use kq_base::types::ErrorCode;
+use kq_cli_base::time::now_ms;
+use kq_client::admin::groups::offsets::fetch_committed;
+use kq_client::connection::{Kafka, TopicPartition};
+use kq_client::procedures::groups::reset_plan::{Plan, Plans, Reset, read_csv_groups, resolve};
+use kq_client::procedures::groups::reset_target::Target;
+use kq_client::procedures::plan_file::read_plan;
+use kq_client::records::commits::{Committed, Offsets, commit_offsets};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -28,7 +28,7 @@ const UNQUOTED_CHARS_MAX: usize = 24;
 /// One group's new offsets, in the order in which they are printed.
 type NewOffsets = Vec<(TopicPartition, i64)>;
 
-pub fn run(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
+pub(crate) fn run(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
     // A malformed number is reported even if no group can be reset.
     arguments.target_offset()?;
     arguments.shift()?;

@@ -5,7 +5,7 @@ use crate::scripts::admin::line;
 use std::io::{IsTerminal, Write};
 
 /// The text of a cell without a value.
-pub const MISSING: &str = "-";
+pub(crate) const MISSING: &str = "-";
 
 fn write(text: &str) {
     // Java ignores a closed stdout, and the command runs to its end.
@@ -13,37 +13,37 @@ fn write(text: &str) {
 }
 
 /// Prints each text as one line.
-pub fn print(lines: &[impl AsRef<str>]) {
+pub(crate) fn print(lines: &[impl AsRef<str>]) {
     write(&lines.iter().map(|text| line(&[text])).collect::<String>());
 }
 
 /// Prints CSV. A file or a pipe gets the names as they are, so that `--from-file` can read them back.
-pub fn print_csv(text: &str) {
+pub(crate) fn print_csv(text: &str) {
     if std::io::stdout().is_terminal() { write(&printable_lines(text)) } else { write(text) }
 }
 
-pub fn print_error(message: &str) {
+pub(crate) fn print_error(message: &str) {
     print_paragraph(&[format!("Error: {message}")]);
 }
 
 /// Prints an empty line, and then these lines.
-pub fn print_paragraph(lines: &[String]) {
+pub(crate) fn print_paragraph(lines: &[String]) {
     write("\n");
     print(lines);
 }
 
 /// The length of a text as it is printed, in the units of a Java string, by which Kafka's tool pads cells.
-pub fn length(text: &str) -> usize {
+pub(crate) fn length(text: &str) -> usize {
     printable_field(text).encode_utf16().count()
 }
 
 /// Formats a value that may be missing.
-pub fn cell(value: Option<impl ToString>) -> String {
+pub(crate) fn cell(value: Option<impl ToString>) -> String {
     value.map_or_else(|| MISSING.to_string(), |value| value.to_string())
 }
 
 #[derive(Clone, Copy)]
-pub enum Width {
+pub(crate) enum Width {
     /// A longer cell shifts the rest of its row.
     Fixed(usize),
     /// The column grows to fit its longest cell.
@@ -51,10 +51,10 @@ pub enum Width {
 }
 
 /// A column's title and width, and whether the column is shown.
-pub type Column = (&'static str, Width, bool);
+pub(crate) type Column = (&'static str, Width, bool);
 
 /// Formats a header and rows as lines. Cells are left-aligned and padded, also in the last column.
-pub fn table<const N: usize>(columns: [Column; N], rows: &[[String; N]]) -> Vec<String> {
+pub(crate) fn table<const N: usize>(columns: [Column; N], rows: &[[String; N]]) -> Vec<String> {
     let widths: [usize; N] = std::array::from_fn(|index| match columns[index].1 {
         Width::Fixed(width) => width,
         Width::AtLeast(width) => rows.iter().map(|row| length(&row[index])).fold(width, usize::max),

@@ -3,13 +3,13 @@
 use super::errors::Abort;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
-use kq::config::duration::duration_ms;
+use kq_config::duration::duration_ms;
 
 /// Java's date parser takes numbers of any length and ignores trailing text, such as the minutes of `+0530`.
 const DATETIME: &str = r"^(\d+)-(\d+)-(\d+)T(\d+):(\d+):(\d+)\.(\d+)(?:Z|([+-])([01]\d|2[0-3])(?::([0-5]\d))?)";
 
 /// Parses `2026-11-23T01:02:03.000` with an optional UTC offset.
-pub fn of_datetime(text: &str) -> Result<i64, Abort> {
+pub(crate) fn of_datetime(text: &str) -> Result<i64, Abort> {
     let failed = |message: &str| Abort::Failed(format!("java.text.ParseException: {message}"));
     let Some((_, time)) = text.split_once('T').filter(|(_, time)| !time.is_empty()) else {
         return Err(failed("Error parsing timestamp. It does not contain a 'T' according to ISO8601 format"));
@@ -19,7 +19,7 @@ pub fn of_datetime(text: &str) -> Result<i64, Abort> {
 }
 
 fn parse_with_offset(text: &str) -> Option<i64> {
-    let captures = crate::pattern::compile(DATETIME).ok()?.captures(text)?;
+    let captures = kq_cli_base::pattern::compile(DATETIME).ok()?.captures(text)?;
     let field = |index: usize| captures.get(index).map_or("0", |found| found.as_str());
     let small = |index: usize| field(index).parse::<i8>().ok();
     // The digits after the point count milliseconds: `.5` is 5 ms.
@@ -32,7 +32,7 @@ fn parse_with_offset(text: &str) -> Option<i64> {
 }
 
 /// Returns the time that is the ISO 8601 duration `text` before `now_ms`.
-pub fn of_duration(text: &str, now_ms: i64) -> Result<i64, Abort> {
+pub(crate) fn of_duration(text: &str, now_ms: i64) -> Result<i64, Abort> {
     let ms = duration_ms(text).ok_or_else(|| Abort::Failed("Text cannot be parsed to a Duration".into()))?;
     Ok(now_ms.saturating_sub(ms))
 }

@@ -1,12 +1,12 @@
 //! The values of `--topic`, and the partitions that they select.
 
 use super::errors::{Abort, Exception};
-use crate::client::connection::{Kafka, TopicPartition};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_client::connection::{Kafka, TopicPartition};
 
 /// The values of `--topic`, split by form.
 #[derive(Default)]
-pub struct Selection {
+pub(crate) struct Selection {
     /// From `TOPIC:0,1`.
     pub partitions: Vec<TopicPartition>,
     /// From `TOPIC`.
@@ -15,7 +15,7 @@ pub struct Selection {
 
 impl Selection {
     /// Unlike `kq group`, Kafka's tool accepts trailing separators, negative partitions and an empty topic name.
-    pub fn parse(values: &[String]) -> Result<Selection, Abort> {
+    pub(crate) fn parse(values: &[String]) -> Result<Selection, Abort> {
         let mut selection = Selection::default();
         for value in values {
             if !value.contains(':') {
@@ -33,7 +33,7 @@ impl Selection {
 }
 
 /// Fetches the metadata of these topics.
-pub fn refresh(kafka: &mut Kafka, topics: &[String]) -> Result<(), Exception> {
+pub(crate) fn refresh(kafka: &mut Kafka, topics: &[String]) -> Result<(), Exception> {
     if topics.is_empty() {
         return Ok(());
     }
@@ -41,7 +41,7 @@ pub fn refresh(kafka: &mut Kafka, topics: &[String]) -> Result<(), Exception> {
 }
 
 /// Returns a topic's partitions from the metadata that [`refresh`] has fetched.
-pub fn partitions_of(kafka: &Kafka, name: &str) -> Result<Vec<TopicPartition>, Exception> {
+pub(crate) fn partitions_of(kafka: &Kafka, name: &str) -> Result<Vec<TopicPartition>, Exception> {
     let topic = kafka.cluster.topics.get(name).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     if !topic.error.is_none() {
         return Err(topic.error.into());

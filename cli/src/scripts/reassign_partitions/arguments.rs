@@ -16,7 +16,7 @@ fn except(allowed: &[&str]) -> Vec<&'static str> {
 #[command(name = "kafka-reassign-partitions.sh", group(ArgGroup::new("action").required(true).args(ACTIONS)))]
 #[command(mut_arg("bootstrap_server", options::without_broker_list))]
 #[command(mut_arg("bootstrap_controller", |arg| arg.conflicts_with_all(except(&["cancel", "list"]))))]
-pub struct Options {
+pub(crate) struct Options {
     #[command(flatten)]
     pub cluster: ClusterOptions,
     #[command(flatten)]

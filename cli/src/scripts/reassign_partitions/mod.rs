@@ -7,19 +7,19 @@ use super::admin::{self, print};
 use super::consumer_groups::hash_order::hash_order;
 use super::options;
 use super::partition_lists::{join, partition_name, reason, topics_of};
-use crate::client::admin::configs::Bootstrap;
-use crate::client::admin::log_dir_moves::{self, Replica, ReplicaDirs, brokers_of, locate};
-use crate::client::admin::moves::{Reassignments, ReplicationFactorPolicy, Results, alter_reassignments, list_moves};
-use crate::client::connection::Kafka;
-use crate::client::procedures::handover::{await_cancellations, warn_of_pending};
-use crate::client::procedures::placement::{Assignments, Storage};
-use crate::client::procedures::reassignment_file::{self, Plan};
-use crate::client::procedures::topics::reassign;
-use crate::client::procedures::{json_files, reassignment, throttle};
-use crate::failure::{ALREADY_REPORTED, Failure, Kind};
 use crate::output::Ui;
 use arguments::Options;
-use kq::collections::{CollectMap, CollectSet};
+use kq_base::collections::{CollectMap, CollectSet};
+use kq_cli_base::failure::{ALREADY_REPORTED, Failure, Kind};
+use kq_client::admin::configs::Bootstrap;
+use kq_client::admin::log_dir_moves::{self, Replica, ReplicaDirs, brokers_of, locate};
+use kq_client::admin::moves::{Reassignments, ReplicationFactorPolicy, Results, alter_reassignments, list_moves};
+use kq_client::connection::Kafka;
+use kq_client::procedures::handover::{await_cancellations, warn_of_pending};
+use kq_client::procedures::placement::{Assignments, Storage};
+use kq_client::procedures::reassignment_file::{self, Plan};
+use kq_client::procedures::topics::reassign;
+use kq_client::procedures::{json_files, reassignment, throttle};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::Path;
@@ -30,7 +30,7 @@ const IN_PROGRESS: &str = "Cannot execute because there is an existing partition
 const VERIFY_PERIODICALLY: &str =
     "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.";
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     let options = match options::parse::<Options>(words) {
         Ok(options) => options,
         Err(code) => return code,

@@ -1,18 +1,17 @@
 //! `kafka-topics.sh --describe`: one line per topic and one per partition, with tab-separated fields.
 
 use super::{Options, names, required_topics, values};
-use crate::client::admin::configs::{Bootstrap, Documented, Entity, Setting, Source, describe_configs_at};
-use crate::client::admin::eligible::{Eligible, fetch_eligible};
-use crate::client::admin::moves::{Reassignment, is_under_replicated, moves_if_supported};
-use crate::client::connection::{Kafka, To};
-use crate::failure::{Failure, unless_denied};
 use crate::output::Ui;
 use crate::scripts::admin::{self, print_fields};
 use crate::scripts::configs::name_and_value;
 use crate::scripts::java_library::{DEFAULT_CAPACITY, sort_as_hash_map};
 use kq::client::{Partition, Topic};
-use kq::error::ErrorCode;
-use kq::types::{NodeId, TopicId};
+use kq_base::types::{ErrorCode, NodeId, TopicId};
+use kq_cli_base::failure::{Failure, unless_denied};
+use kq_client::admin::configs::{Bootstrap, Documented, Entity, Setting, Source, describe_configs_at};
+use kq_client::admin::eligible::{Eligible, fetch_eligible};
+use kq_client::admin::moves::{Reassignment, is_under_replicated, moves_if_supported};
+use kq_client::connection::{Kafka, To};
 use std::collections::BTreeMap;
 
 pub(super) fn run(ui: &mut Ui, kafka: &mut Kafka, options: &Options) -> Result<(), Failure> {
@@ -75,7 +74,7 @@ fn topic_with_id(ui: &Ui, kafka: &mut Kafka, options: &Options, id: TopicId) -> 
 }
 
 fn min_isr(entries: &[Setting]) -> usize {
-    let entry = entries.iter().find(|entry| entry.name == kq::declared!(Topic, "min.insync.replicas"));
+    let entry = entries.iter().find(|entry| entry.name == kq_config::declared!(Topic, "min.insync.replicas"));
     entry.and_then(|entry| entry.value.as_deref()?.parse().ok()).unwrap_or(1)
 }
 

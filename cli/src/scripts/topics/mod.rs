@@ -6,23 +6,21 @@ mod values;
 use super::admin::{self, print};
 use super::options::{self, ClusterOptions};
 use super::topic_filter::TopicFilter;
-use crate::client::admin::configs::{
-    Bootstrap, ConfigChanges, Entity, ValidateOnly, alter_configs, ineffective_settings,
-};
-use crate::client::admin::propagation::await_partition_counts;
-use crate::client::admin::share::wait_settings::ordering_warnings;
-use crate::client::admin::topics::alter::create_partitions;
-use crate::client::admin::topics::create::create_topic_and_warn;
-use crate::client::admin::topics::delete::delete_topics;
-use crate::client::connection::Kafka;
-use crate::failure::{Failure, explain};
 use crate::output::Ui;
 use clap::{ArgGroup, Parser};
 use kq::api::create_partitions::{CreatePartitionsAssignment, CreatePartitionsTopic};
 use kq::api::create_topics::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig};
 use kq::client::Topic;
-use kq::error::ErrorCode;
-use kq::meta::Refusal;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::{Failure, explain};
+use kq_client::admin::configs::{Bootstrap, ConfigChanges, Entity, ValidateOnly, alter_configs, ineffective_settings};
+use kq_client::admin::propagation::await_partition_counts;
+use kq_client::admin::share::wait_settings::ordering_warnings;
+use kq_client::admin::topics::alter::create_partitions;
+use kq_client::admin::topics::create::create_topic_and_warn;
+use kq_client::admin::topics::delete::delete_topics;
+use kq_client::connection::Kafka;
+use kq_meta::Refusal;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
@@ -132,7 +130,7 @@ impl Options {
     }
 }
 
-pub fn main(words: &[OsString]) -> u8 {
+pub(crate) fn main(words: &[OsString]) -> u8 {
     let options: Options = match options::parse(words) {
         Ok(options) => options,
         Err(code) => return code,

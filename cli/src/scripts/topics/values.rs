@@ -1,23 +1,23 @@
 //! Parses the option values of `kafka-topics.sh`. The errors go to stdout, so their text is Kafka's.
 
-use crate::failure::Failure;
 use crate::scripts::java_library::split;
-use kq::collections::CollectSet;
-use kq::config::topic;
-use kq::types::{NodeId, TopicId};
+use kq_base::collections::CollectSet;
+use kq_base::types::{NodeId, TopicId};
+use kq_cli_base::failure::Failure;
+use kq_config::topic;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The length of a topic id in base64 with padding.
 const TOPIC_ID_CHARS_MAX: usize = 24;
 
 /// Parses the value of a numeric option, if it was given.
-pub fn integer(option: &str, text: Option<&str>) -> Result<Option<i32>, Failure> {
+pub(crate) fn integer(option: &str, text: Option<&str>) -> Result<Option<i32>, Failure> {
     let Some(text) = text else { return Ok(None) };
     text.parse().map(Some).map_err(|_| Failure::usage(format!("Cannot parse argument '{text}' of option {option}")))
 }
 
 /// Parses `1:2,2:3` into the replicas of each partition. The empty text has no partitions.
-pub fn replica_assignment(text: &str) -> Result<Vec<Vec<NodeId>>, Failure> {
+pub(crate) fn replica_assignment(text: &str) -> Result<Vec<Vec<NodeId>>, Failure> {
     let mut partitions: Vec<Vec<NodeId>> = Vec::new();
     if text.is_empty() {
         return Ok(partitions);
@@ -47,7 +47,7 @@ fn broker_id(text: &str) -> Result<NodeId, Failure> {
 }
 
 /// Parses and validates `name=value` pairs. The last value of a name applies.
-pub fn topic_configs(pairs: &[String]) -> Result<BTreeMap<String, String>, Failure> {
+pub(crate) fn topic_configs(pairs: &[String]) -> Result<BTreeMap<String, String>, Failure> {
     let mut configs = BTreeMap::new();
     for pair in pairs {
         let [name, value] = split(pair.trim_end(), '=')[..] else {
@@ -66,7 +66,7 @@ pub fn topic_configs(pairs: &[String]) -> Result<BTreeMap<String, String>, Failu
     Ok(configs)
 }
 
-pub fn topic_id(text: &str) -> Result<TopicId, Failure> {
+pub(crate) fn topic_id(text: &str) -> Result<TopicId, Failure> {
     TopicId::from_text(text).ok_or_else(|| {
         let digits = text.trim_end_matches('=');
         let message = if text.chars().count() > TOPIC_ID_CHARS_MAX {

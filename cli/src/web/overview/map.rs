@@ -1,12 +1,12 @@
 //! The partition map: one page of partitions, as small grids with a row per broker and a column per partition.
 
 use super::monitor::Snapshot;
-use crate::failure::Failure;
 use crate::web::paging::{Pager, paginate_by};
 use crate::web::request::Request;
 use kq::client::{Partition, Topic};
-use kq::collections::CollectSet;
-use kq::types::NodeId;
+use kq_base::collections::CollectSet;
+use kq_base::types::NodeId;
+use kq_cli_base::failure::Failure;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ const PAGE_BLOCKS: usize = 36;
 const ALWAYS_SHOWN_BROKERS_MAX: usize = 6;
 
 #[derive(Serialize)]
-pub struct Block<'a> {
+pub(crate) struct Block<'a> {
     topic: &'a str,
     partitions: Vec<i32>,
     /// Each broker, with the CSS class of its cell for each partition.
@@ -37,7 +37,7 @@ enum Condition {
 ///
 /// # Errors
 /// If the page number is invalid.
-pub fn page<'a>(request: &Request, snapshot: &'a Snapshot) -> Result<(Vec<Block<'a>>, Pager), Failure> {
+pub(crate) fn page<'a>(request: &Request, snapshot: &'a Snapshot) -> Result<(Vec<Block<'a>>, Pager), Failure> {
     let search = request.get("q").unwrap_or_default().trim().to_lowercase();
     let topics = snapshot.cluster.topics.values().filter(|topic| topic.name.to_lowercase().contains(&search));
     let mut chunks = split(topics, request.get("problems").is_some());
@@ -80,7 +80,7 @@ fn condition(partition: &Partition) -> Condition {
 }
 
 /// The state of a broker's replica, which is also the CSS class of its cell.
-pub fn replica_state(partition: &Partition, broker: NodeId) -> &'static str {
+pub(crate) fn replica_state(partition: &Partition, broker: NodeId) -> &'static str {
     match partition.leader {
         _ if !partition.replicas.contains(&broker) => "absent",
         None => "leaderless",
@@ -93,8 +93,7 @@ pub fn replica_state(partition: &Partition, broker: NodeId) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::error::ErrorCode;
-    use kq::types::Uuid;
+    use kq_base::types::{ErrorCode, Uuid};
 
     fn partition(index: i32, leader: Option<NodeId>, replicas: &[NodeId], isr: &[NodeId]) -> Partition {
         let replicas = replicas.to_vec();

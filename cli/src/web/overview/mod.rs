@@ -3,24 +3,24 @@
 mod map;
 mod monitor;
 
-pub use map::replica_state;
-pub use monitor::Monitor;
+pub(crate) use map::replica_state;
+pub(crate) use monitor::Monitor;
 
 use super::chart::{self, Chart};
 use super::pages::topic_counts;
 use super::paging::sort;
 use super::request::Request;
 use super::route::{Reply, Route};
-use crate::client::admin::problems::NO_RESPONSE;
-use crate::client::connection::{Kafka, host_port};
-use crate::client::procedures::health::Health;
-use crate::client::procedures::throughput::Rate;
-use crate::failure::Failure;
-use kq::collections::SharedSort;
+use kq_base::collections::SharedSort;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::problems::NO_RESPONSE;
+use kq_client::connection::{Kafka, host_port};
+use kq_client::procedures::health::Health;
+use kq_client::procedures::throughput::Rate;
 use minijinja::{Value, context};
 use monitor::Snapshot;
 
-pub const ROUTES: &[Route] = &[Route::get("", overview), Route::get("brokers", list_brokers)];
+pub(crate) const ROUTES: &[Route] = &[Route::get("", overview), Route::get("brokers", list_brokers)];
 
 /// Rows in the table of the busiest topics.
 const BUSIEST_TOPICS_MAX: usize = 5;

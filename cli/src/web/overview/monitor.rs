@@ -1,15 +1,15 @@
 //! Samples the cluster in the background, so that the overview renders at once and its charts have a history.
 
-use crate::client::admin::brokers::{self, Row};
-use crate::client::connection::Kafka;
-use crate::client::procedures::health::{Health, fetch_health_and_brokers};
-use crate::client::procedures::throughput::{Meter, Rate, Rates, Reading};
-use crate::failure::Failure;
-use crate::wait;
 use crate::web::clients::{Clients, is_broker_lost};
 use crate::web::lock;
 use kq::client::Cluster;
-use kq::types::NodeId;
+use kq_base::types::NodeId;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::wait;
+use kq_client::admin::brokers::{self, Row};
+use kq_client::connection::Kafka;
+use kq_client::procedures::health::{Health, fetch_health_and_brokers};
+use kq_client::procedures::throughput::{Meter, Rate, Rates, Reading};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -25,7 +25,7 @@ const HISTORY_MAX: Duration = Duration::from_secs(300);
 const INTERVAL_MAX: Duration = Duration::from_secs(60);
 
 /// The state of the cluster at one time.
-pub struct Snapshot {
+pub(crate) struct Snapshot {
     at: Instant,
     /// Fails for a user who may not describe the cluster. The rest of the page needs only the metadata.
     pub health: Result<Health, Failure>,
@@ -41,7 +41,7 @@ pub struct Snapshot {
 }
 
 #[derive(Default)]
-pub struct Monitor {
+pub(crate) struct Monitor {
     /// Locked for the duration of a sample.
     sampler: Mutex<Sampler>,
     /// Empty after a failure, so that the next page samples for itself and shows the error.
@@ -60,7 +60,7 @@ impl Monitor {
     ///
     /// # Errors
     /// If there is none and the cluster is unreachable.
-    pub fn snapshot(&self, kafka: &mut Kafka) -> Result<Arc<Snapshot>, Failure> {
+    pub(crate) fn snapshot(&self, kafka: &mut Kafka) -> Result<Arc<Snapshot>, Failure> {
         *lock(&self.viewed_at) = Some(Instant::now());
         match self.younger_than(SNAPSHOT_AGE_MAX) {
             Some(snapshot) => Ok(snapshot),
@@ -69,7 +69,7 @@ impl Monitor {
     }
 
     /// Samples until the process exits.
-    pub fn run(&self, clients: &Clients) {
+    pub(crate) fn run(&self, clients: &Clients) {
         let started = Instant::now();
         loop {
             let begin = Instant::now();

@@ -1,18 +1,18 @@
 //! Lists, adds and removes ACLs.
 
 use super::matches_search;
-use crate::client::admin::acls::grant::{Grant, Operations, parse_host, parse_operation, parse_principal};
-use crate::client::admin::acls::{check_principal, create_acls, delete_acls, exactly, list_acls};
-use crate::client::admin::configs::Bootstrap;
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
 use crate::web::paging::table;
 use crate::web::request::{Request, encode};
 use crate::web::route::Reply;
-use kq::collections::SharedSort;
-use kq::config::excerpt;
-use kq::error::ErrorCode;
-use kq::security::acl::{Acl, AclFilter, CLUSTER_NAME, Operation, PatternType, Permission, ResourceKind};
+use kq_base::collections::SharedSort;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::acls::grant::{Grant, Operations, parse_host, parse_operation, parse_principal};
+use kq_client::admin::acls::{check_principal, create_acls, delete_acls, exactly, list_acls};
+use kq_client::admin::configs::Bootstrap;
+use kq_client::connection::{Kafka, To};
+use kq_config::excerpt;
+use kq_security::acl::{Acl, AclFilter, CLUSTER_NAME, Operation, PatternType, Permission, ResourceKind};
 use minijinja::{Value, context};
 
 /// Parses a parameter that names a variant of one of the ACL enums.
@@ -51,7 +51,7 @@ fn row(acl: &Acl) -> Value {
     row.into_iter().collect()
 }
 
-pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let mut acls = match list_acls(kafka, To::Any, &AclFilter::default()) {
         Err(failure) if failure.is(ErrorCode::SecurityDisabled) => {
             return Ok(Reply::page("acls.html", context! { is_disabled => true }));
@@ -70,11 +70,11 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::page("acls.html", page))
 }
 
-pub fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::page("acl.html", context! { acl => row(&find(request, kafka)?) }))
 }
 
-pub fn add(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn add(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let invalid = |name: &str, why: String| Failure::usage(format!("{name}: {why}"));
     let principal = parse_principal(request.require("principal")?).map_err(|why| invalid("principal", why))?;
     let host = request.get("host").map(parse_host).transpose().map_err(|why| invalid("host", why))?;
@@ -103,7 +103,7 @@ pub fn add(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::redirect("acls", &[("q", principal.as_str())], &notice))
 }
 
-pub fn remove(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn remove(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     request.confirm(request.require("principal")?)?;
     let acl = find(request, kafka)?;
     delete_acls(kafka, Bootstrap::Brokers, &[exactly(&acl)])?;

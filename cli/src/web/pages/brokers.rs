@@ -1,16 +1,16 @@
 //! A broker's disks, replicas and settings.
 
 use super::{DETAILS_TIMEOUT, matches_search, settings};
-use crate::client::admin::brokers::{self, LogDir, ReplicaLog};
-use crate::client::admin::configs::{Documented, Entity, describe_configs};
-use crate::client::connection::{Kafka, host_port};
-use crate::failure::Failure;
 use crate::web::overview::replica_state;
 use crate::web::paging::{sort, table};
 use crate::web::request::Request;
 use crate::web::route::Reply;
 use kq::client::Partition;
-use kq::types::NodeId;
+use kq_base::types::NodeId;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::brokers::{self, LogDir, ReplicaLog};
+use kq_client::admin::configs::{Documented, Entity, describe_configs};
+use kq_client::connection::{Kafka, host_port};
 use minijinja::{Value, context};
 use std::collections::BTreeMap;
 
@@ -36,7 +36,7 @@ fn disk_row(dir: &LogDir) -> Value {
     }
 }
 
-pub fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let id = requested_id(request)?;
     let found = brokers::rows(kafka)?.into_iter().find(|row| row.broker.id == id).ok_or_else(|| not_found(id))?;
     let described = (!found.fenced).then(|| kafka.with_timeout(DETAILS_TIMEOUT, |kafka| brokers::log_dirs(kafka, id)));
@@ -86,7 +86,7 @@ pub fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::page("broker.html", page))
 }
 
-pub fn list_settings(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn list_settings(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let id = requested_id(request)?;
     let broker = kafka.cluster.brokers.get(&id).ok_or_else(|| not_found(id))?.clone();
     let described = describe_configs(kafka, &[Entity::Broker(id)], Documented::Yes)?.pop();

@@ -1,14 +1,12 @@
 //! The connected applications and the refused clients, of the cluster or of one topic.
 
 use super::matches_search;
-use crate::client::admin::applications::{
-    Application, Clients, Identity, NOT_SUPPORTED, Refused, Selection, list_clients,
-};
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
 use crate::web::paging::table;
 use crate::web::request::Request;
 use crate::web::route::Reply;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::applications::{Application, Clients, Identity, NOT_SUPPORTED, Refused, Selection, list_clients};
+use kq_client::connection::Kafka;
 use minijinja::{Value, context};
 use std::collections::BTreeSet;
 
@@ -16,12 +14,12 @@ use std::collections::BTreeSet;
 const TOPICS_MAX: usize = 10;
 const REFUSED_MAX: usize = 50;
 
-pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     kafka.refresh::<&str>(&[])?;
     page(request, kafka, None)
 }
 
-pub fn of_topic(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn of_topic(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     kafka.refresh(&[name])?;
     kafka.topic(name)?;

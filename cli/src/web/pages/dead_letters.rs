@@ -2,18 +2,18 @@
 
 use super::groups::{describe, heading};
 use super::payload::{Field, Payload, Style};
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::procedures::redrive::{DEAD_LETTER, NO_DEAD_LETTER_TOPIC, Redrive, TopicSummary};
-use crate::client::records::commits::Offsets;
-use crate::client::records::consumer::fetcher::Fetched;
-use crate::client::records::consumer::range::Point;
-use crate::client::records::consumer::scan::{Cursor, HiddenReason, Scan};
-use crate::failure::Failure;
 use crate::output::printable;
 use crate::web::paging::sort;
 use crate::web::request::{Request, encode};
 use crate::web::route::Reply;
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::{Kafka, TopicPartition};
+use kq_client::procedures::redrive::{DEAD_LETTER, NO_DEAD_LETTER_TOPIC, Redrive, TopicSummary};
+use kq_client::records::commits::Offsets;
+use kq_client::records::consumer::fetcher::Fetched;
+use kq_client::records::consumer::range::Point;
+use kq_client::records::consumer::scan::{Cursor, HiddenReason, Scan};
 use minijinja::{Value, context};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, TryLockError};
@@ -65,7 +65,7 @@ fn summary_row((topic, summary): (&String, &TopicSummary)) -> Value {
 }
 
 /// With the parameter `preview`, the page also shows what a redrive would send.
-pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     let group = heading(&describe(kafka, name)?);
     let redrive = match Redrive::new(kafka, name) {
@@ -108,7 +108,7 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
 }
 
 /// Sends the dead letters that the preview has covered.
-pub fn redrive(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn redrive(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     request.confirm(name)?;
     let ends: Result<Vec<i64>, _> = request.require("ends")?.split(',').map(str::parse).collect();

@@ -1,20 +1,20 @@
 //! Resets a group's offsets. The preview's form carries the new offsets, so exactly those are committed.
 
 use super::groups::{describe, heading};
-use crate::client::admin::groups::offsets::group_offsets;
-use crate::client::admin::groups::select::TopicSelection;
-use crate::client::connection::Kafka;
-use crate::client::connection::coordinator::explain;
-use crate::client::procedures::groups::overwrite::{commit_all, offsets_of_inactive_group};
-use crate::client::procedures::groups::reset_plan::{plan, read_csv_rows, to_csv};
-use crate::client::procedures::groups::reset_target::Target;
-use crate::client::records::commits::{Committed, Offsets};
-use crate::failure::Failure;
 use crate::web::paging::table;
 use crate::web::request::Request;
 use crate::web::route::Reply;
-use kq::collections::CollectMap;
-use kq::error::ErrorCode;
+use kq_base::collections::CollectMap;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::groups::offsets::group_offsets;
+use kq_client::admin::groups::select::TopicSelection;
+use kq_client::connection::Kafka;
+use kq_client::connection::coordinator::explain;
+use kq_client::procedures::groups::overwrite::{commit_all, offsets_of_inactive_group};
+use kq_client::procedures::groups::reset_plan::{plan, read_csv_rows, to_csv};
+use kq_client::procedures::groups::reset_target::Target;
+use kq_client::records::commits::{Committed, Offsets};
 use minijinja::context;
 
 /// `Target::parse` is not used, because it also accepts a path, and a request must not read local files.
@@ -29,7 +29,7 @@ fn parse_target(request: &Request, to: &str) -> Result<Target, Failure> {
     }
 }
 
-pub fn preview(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn preview(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     let described = describe(kafka, name)?;
     let group = heading(&described);
@@ -56,7 +56,7 @@ pub fn preview(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::page("group_reset.html", page))
 }
 
-pub fn commit(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn commit(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     request.confirm(name)?;
     let planned = read_csv_rows(request.require("plan")?, name, Some(name)).map_err(Failure::usage)?;

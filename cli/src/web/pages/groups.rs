@@ -1,22 +1,22 @@
 //! The list of groups, and a group's lag, members and tasks.
 
 use super::{DETAILS_TIMEOUT, SORTING_TIMEOUT, matches_search};
-use crate::client::admin::groups::describe::find_group;
-use crate::client::admin::groups::lag::{LagSummary, sum, uncommitted_notice};
-use crate::client::admin::groups::lag_time::{add_times, retention_warnings};
-use crate::client::admin::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, offsets_of};
-use crate::client::admin::groups::streams::{missing_topics_notice, task_rows};
-use crate::client::admin::groups::{GroupDescription, GroupListing, Member, delete_groups, list_groups};
-use crate::client::admin::share::waits::{PartitionWaits, Waits};
-use crate::client::connection::Kafka;
-use crate::client::connection::coordinator::explain;
-use crate::failure::Failure;
 use crate::web::lag_history::total_lag;
 use crate::web::paging::{is_sorted_by, paginate, sort, table};
 use crate::web::request::Request;
 use crate::web::route::Reply;
-use kq::collections::SharedSort;
-use kq::error::ErrorCode;
+use kq_base::collections::SharedSort;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::groups::describe::find_group;
+use kq_client::admin::groups::lag::{LagSummary, sum, uncommitted_notice};
+use kq_client::admin::groups::lag_time::{add_times, retention_warnings};
+use kq_client::admin::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, offsets_of};
+use kq_client::admin::groups::streams::{missing_topics_notice, task_rows};
+use kq_client::admin::groups::{GroupDescription, GroupListing, Member, delete_groups, list_groups};
+use kq_client::admin::share::waits::{PartitionWaits, Waits};
+use kq_client::connection::Kafka;
+use kq_client::connection::coordinator::explain;
 use minijinja::{Value, context};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -31,12 +31,12 @@ const RETENTION_WARNINGS_MAX: usize = 5;
 
 /// # Errors
 /// If the group does not exist or its coordinator is unreachable.
-pub fn describe(kafka: &mut Kafka, name: &str) -> Result<GroupDescription, Failure> {
+pub(crate) fn describe(kafka: &mut Kafka, name: &str) -> Result<GroupDescription, Failure> {
     find_group(kafka, name)?.ok_or_else(|| explain(ErrorCode::GroupIdNotFound, format!("group {name}"), None))
 }
 
 /// The argument of the `group_heading` macro.
-pub fn heading(group: &GroupDescription) -> Value {
+pub(crate) fn heading(group: &GroupDescription) -> Value {
     context! {
         name => group.group,
         state => group.state,
@@ -103,7 +103,7 @@ impl Details {
     }
 }
 
-pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let mut groups = list_groups(kafka, &[], &[])?;
     groups.retain(|group| matches_search(request, &group.group));
     let group_count = groups.len();
@@ -120,7 +120,7 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::page("groups.html", context! { rows, pager, group_count, lag_max, retention_warnings, warning }))
 }
 
-pub fn lag(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn lag(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     let mut offsets = fetch_offsets(kafka, name)?;
     add_times(kafka, std::slice::from_mut(&mut offsets), DETAILS_TIMEOUT);
@@ -178,7 +178,7 @@ fn waiting_row(row: &PartitionWaits) -> Value {
     }
 }
 
-pub fn members(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn members(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let described = describe(kafka, request.require("name")?)?;
     let group = heading(&described);
     let (rows, pager) = table(request, described.members, member_row)?;
@@ -206,7 +206,7 @@ fn member_row(member: &Member) -> Value {
     }
 }
 
-pub fn tasks(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn tasks(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let offsets = fetch_offsets(kafka, request.require("name")?)?;
     let tasks: Vec<_> = task_rows(&offsets).into_iter().enumerate().collect();
     let lag_max = tasks.iter().filter_map(|(_, row)| row.lag).max();
@@ -225,7 +225,7 @@ pub fn tasks(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::page("group_tasks.html", context! { rows, pager, lag_max, group => heading(&offsets.described) }))
 }
 
-pub fn delete(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn delete(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     request.confirm(name)?;
     delete_groups(kafka, &[name.to_owned()])?.remove(name).transpose()?;

@@ -1,15 +1,15 @@
 //! Lists mirrors, shows their progress, and pauses and resumes them.
 
 use super::matches_search;
-use crate::client::admin::configs::ValidateOnly;
-use crate::client::admin::mirror::state::{Finding, Mirror, MirrorTopic};
-use crate::client::admin::mirror::{Change, NO_MIRRORS, alter_mirror, find_mirror, list_mirrors};
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
 use crate::web::paging::table;
 use crate::web::request::Request;
 use crate::web::route::Reply;
 use kq::api::alter_mirror::MirrorAction;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::ValidateOnly;
+use kq_client::admin::mirror::state::{Finding, Mirror, MirrorTopic};
+use kq_client::admin::mirror::{Change, NO_MIRRORS, alter_mirror, find_mirror, list_mirrors};
+use kq_client::connection::Kafka;
 use minijinja::{Value, context};
 
 /// The most findings that a page shows.
@@ -39,7 +39,7 @@ fn summary(mirror: &Mirror) -> Value {
     }
 }
 
-pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let mirrors = match list_mirrors(kafka) {
         Err(failure) if failure.code == NO_MIRRORS => {
             return Ok(Reply::page("mirrors.html", context! { unsupported => true }));
@@ -50,7 +50,7 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::page("mirrors.html", context! { rows, pager }))
 }
 
-pub fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let mirror = find_mirror(kafka, request.require("name")?)?;
     let topics: Vec<&MirrorTopic> = mirror.topics.iter().filter(|t| matches_search(request, &t.name)).collect();
     let row = |topic: &&MirrorTopic| {
@@ -74,11 +74,11 @@ pub fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::page("mirror.html", page))
 }
 
-pub fn pause(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn pause(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     alter(request, kafka, MirrorAction::Pause, "Paused the mirror.")
 }
 
-pub fn resume(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn resume(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     alter(request, kafka, MirrorAction::Resume, "Resumed the mirror.")
 }
 

@@ -25,7 +25,7 @@ mod topics;
 mod transactions;
 mod users;
 
-pub use topics::topic_counts;
+pub(crate) use topics::topic_counts;
 
 use super::request::Request;
 use super::route::Route;
@@ -37,7 +37,7 @@ const DETAILS_TIMEOUT: Duration = Duration::from_secs(2);
 /// The same for a list that is sorted by such numbers, which needs those of all its pages.
 const SORTING_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub const ROUTES: &[Route] = &[
+pub(crate) const ROUTES: &[Route] = &[
     Route::get("broker", brokers::show),
     Route::get("broker-settings", brokers::list_settings),
     Route::get("quorum", quorum::show),
@@ -100,7 +100,7 @@ macro_rules! templates {
     ($($name:literal),* $(,)?) => { &[$(($name, include_str!(concat!("templates/", $name)))),*] };
 }
 
-pub const TEMPLATES: &[(&str, &str)] = templates![
+pub(crate) const TEMPLATES: &[(&str, &str)] = templates![
     "acl.html",
     "acls.html",
     "broker.html",

@@ -1,7 +1,7 @@
 //! Presents a key, a value or a header as JSON, as text or as a hex dump.
 
-use crate::client::records::consumer::output::hex_line;
 use crate::output::{printable, printable_lines};
+use kq_client::records::consumer::output::hex_line;
 use serde::Serialize;
 use serde::de::IgnoredAny;
 use std::borrow::Cow;
@@ -18,7 +18,7 @@ const LAYOUT_FACTOR_MAX: usize = 5;
 const COLOUR_BYTES: usize = r#"<span class="json-string"></span>"#.len();
 
 /// The beginning of a key, a value or a part of a header.
-pub struct Field {
+pub(crate) struct Field {
     bytes: Vec<u8>,
     /// The complete size in bytes.
     size: usize,
@@ -26,7 +26,7 @@ pub struct Field {
 
 impl Field {
     /// Copies as many bytes as `budget` allows, and subtracts them from it.
-    pub fn copy(bytes: &[u8], budget: &mut usize) -> Field {
+    pub(crate) fn copy(bytes: &[u8], budget: &mut usize) -> Field {
         let kept = bytes.len().min(*budget);
         *budget -= kept;
         Field { bytes: bytes[..kept].to_vec(), size: bytes.len() }
@@ -35,7 +35,7 @@ impl Field {
 
 /// How bytes are presented.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Style {
+pub(crate) enum Style {
     /// As JSON, text or a hex dump, whichever fits.
     #[default]
     Detect,
@@ -48,7 +48,7 @@ pub enum Style {
 
 /// The argument of the `payload` macro.
 #[derive(Serialize)]
-pub struct Payload {
+pub(crate) struct Payload {
     /// `JSON`, `text` or `binary`.
     format: &'static str,
     size: usize,
@@ -64,7 +64,7 @@ pub struct Payload {
 type Token = (String, &'static str, String);
 
 impl Payload {
-    pub fn new(field: &Field, style: Style) -> Payload {
+    pub(crate) fn new(field: &Field, style: Style) -> Payload {
         let size = field.size;
         let shown = field.bytes.len();
         let text = match style {

@@ -3,19 +3,19 @@
 use super::record_decoding::Decoding;
 use super::records::Selection;
 use super::schemas::required_registry;
-use crate::client::connection::Kafka;
-use crate::client::records::producer::message::{Message, Text};
-use crate::client::records::producer::single::produce_one;
-use crate::client::records::registry::{Encoder, Part, Registry};
-use crate::failure::{Failure, UNSUPPORTED_RULE};
 use crate::web::clients::registry;
 use crate::web::request::Request;
 use crate::web::route::Reply;
-use kq::config::excerpt;
+use kq_cli_base::failure::{Failure, UNSUPPORTED_RULE};
+use kq_client::connection::Kafka;
+use kq_client::records::producer::message::{Message, Text};
+use kq_client::records::producer::single::produce_one;
+use kq_client::records::registry::{Encoder, Part, Registry};
+use kq_config::excerpt;
 use minijinja::{Value, context};
 use std::borrow::Cow;
 
-pub fn produce(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn produce(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     let mut message = parse_message(request)?;
     let mut schemas = String::new();
@@ -36,7 +36,7 @@ pub fn produce(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
 }
 
 /// Appends a record's key, value and headers to its partition again. The bytes never pass through the browser.
-pub fn resend(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn resend(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let mut selection = Selection::new(request, kafka)?;
     selection.decoding = Decoding::new(None, [None; 2])?;
     let message = selection.read_one(request, kafka, |found| {
@@ -58,7 +58,7 @@ pub fn resend(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::redirect("records", &[("name", selection.name)], &notice))
 }
 
-pub fn sample_form(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn sample_form(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     let registry = required_registry(kafka)?;
     let samples = vec![sample(request, &registry, name, Part::Key)?, sample(request, &registry, name, Part::Value)?];

@@ -1,11 +1,11 @@
 //! The metadata quorum and its members.
 
-use crate::client::admin::quorum::{Member, NO_CONTROLLER, describe_with_short_timeout};
-use crate::client::connection::{Kafka, host_port};
-use crate::failure::{Failure, PROTOCOL_ERROR};
 use crate::web::paging::table;
 use crate::web::request::Request;
 use crate::web::route::Reply;
+use kq_cli_base::failure::{Failure, PROTOCOL_ERROR};
+use kq_client::admin::quorum::{Member, NO_CONTROLLER, describe_with_short_timeout};
+use kq_client::connection::{Kafka, host_port};
 use minijinja::{Value, context};
 
 fn row(member: &Member) -> Value {
@@ -20,7 +20,7 @@ fn row(member: &Member) -> Value {
     }
 }
 
-pub fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let (summaries, members) = match describe_with_short_timeout(kafka) {
         Err(failure) if failure.code == NO_CONTROLLER => {
             return Ok(Reply::page("quorum.html", context! { problem => failure }));

@@ -1,17 +1,17 @@
 //! Lists, sets and removes client quotas.
 
 use super::matches_search;
-use crate::client::admin::configs::Bootstrap;
-use crate::client::admin::quotas::{Entity, Matching, alter_quotas, list_quotas};
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
-use crate::units::setting_value;
 use crate::web::format::readable_setting;
 use crate::web::paging::table;
 use crate::web::request::{Request, encode};
 use crate::web::route::Reply;
-use kq::config::excerpt;
-use kq::security::quota_config::{CLIENT_ID, IP, QuotaKind, USER};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::units::setting_value;
+use kq_client::admin::configs::Bootstrap;
+use kq_client::admin::quotas::{Entity, Matching, alter_quotas, list_quotas};
+use kq_client::connection::{Kafka, To};
+use kq_config::excerpt;
+use kq_security::quota_config::{CLIENT_ID, IP, QuotaKind, USER};
 use minijinja::{Value, context};
 
 const ENTITY_TYPES: [&str; 3] = [USER, CLIENT_ID, IP];
@@ -34,7 +34,7 @@ fn row((entity, quota, limit): &(Entity, String, f64)) -> Value {
     }
 }
 
-pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let mut quotas = Vec::new();
     for (entity, limits) in list_quotas(kafka, To::Any, &[], Matching::Contains)? {
         quotas.extend(limits.into_iter().map(|(quota, limit)| (entity.clone(), quota, limit)));
@@ -69,7 +69,7 @@ fn listed_entity(request: &Request) -> Result<Entity, Failure> {
     entity(|kind| request.params.iter().find(|(key, _)| key == kind).map(|(_, name)| name.as_str()))
 }
 
-pub fn set(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn set(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let entity = entered_entity(request)?;
     let kind = entity.quota_kind(request.require("quota")?)?;
     let text = setting_value(kind.name(), request.require("limit")?.trim())?;
@@ -79,7 +79,7 @@ pub fn set(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::redirect("quotas", &[], &format!("Set {} of {entity}.", kind.name())))
 }
 
-pub fn remove(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn remove(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let entity = listed_entity(request)?;
     let quota = request.require("quota")?;
     alter_quotas(kafka, Bootstrap::Brokers, &entity, &[(quota, None)], false)?;

@@ -1,14 +1,14 @@
 //! The partition reassignments in progress.
 
 use super::{DETAILS_TIMEOUT, matches_search};
-use crate::client::admin::topics::describe;
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::procedures::topics::reassign::{Ongoing, ongoing};
-use crate::failure::Failure;
 use crate::web::paging::table;
 use crate::web::request::Request;
 use crate::web::route::Reply;
-use kq::types::NodeId;
+use kq_base::types::NodeId;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::topics::describe;
+use kq_client::connection::{Kafka, TopicPartition};
+use kq_client::procedures::topics::reassign::{Ongoing, ongoing};
 use minijinja::context;
 use std::collections::BTreeMap;
 
@@ -54,7 +54,7 @@ fn replica_sizes(kafka: &mut Kafka, moves: &[Ongoing]) -> Result<BTreeMap<TopicP
     Ok(sizes)
 }
 
-pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let mut moves = ongoing(kafka, &[])?;
     moves.retain(|moving| matches_search(request, &moving.topic));
     let (sizes, warning) = match replica_sizes(kafka, &moves) {

@@ -1,11 +1,11 @@
 //! Decodes the keys and values of a page's records: with the schema registry, or as the type that the user chose.
 
 use super::payload::Style;
-use crate::client::records::console::decoder::Decoder as Deserializer;
-use crate::client::records::registry::{Decoder, Part, Registry};
-use crate::failure::Failure;
-use kq::config::excerpt;
-use kq::record::Record;
+use kq_base::record::Record;
+use kq_cli_base::failure::Failure;
+use kq_client::records::console::decoder::Decoder as Deserializer;
+use kq_client::records::registry::{Decoder, Part, Registry};
+use kq_config::excerpt;
 use kq_registry::frame::SchemaId;
 use kq_registry::{Guid, SchemaType};
 use std::collections::BTreeSet;
@@ -37,13 +37,13 @@ const DECODERS: [(&str, &str, Choice); 9] = [
 ];
 
 /// The options of the `select` macro.
-pub fn decoder_options() -> Vec<[&'static str; 2]> {
+pub(crate) fn decoder_options() -> Vec<[&'static str; 2]> {
     DECODERS.iter().map(|&(name, label, _)| [name, label]).collect()
 }
 
 /// The result for one key or value.
 #[derive(Default)]
-pub struct Reading {
+pub(crate) struct Reading {
     /// The text that replaces the bytes.
     pub text: Option<Vec<u8>>,
     /// Whether that text is JSON.
@@ -66,13 +66,13 @@ impl Reading {
         }
     }
 
-    pub fn without_text(&self) -> Reading {
+    pub(crate) fn without_text(&self) -> Reading {
         Reading { text: None, message: None, problem: self.problem.clone(), ..*self }
     }
 }
 
 /// The decoders of one page. They outlast a registry that fails, so that the page still shows the bytes.
-pub struct Decoding {
+pub(crate) struct Decoding {
     decoder: Option<Decoder>,
     /// The label and the choice for keys and for values.
     choices: [(&'static str, Choice); 2],
@@ -83,7 +83,7 @@ pub struct Decoding {
 
 impl Decoding {
     /// `names` are those of the decoders for keys and for values.
-    pub fn new(registry: Option<Registry>, names: [Option<&str>; 2]) -> Result<Decoding, Failure> {
+    pub(crate) fn new(registry: Option<Registry>, names: [Option<&str>; 2]) -> Result<Decoding, Failure> {
         let [key, value] = names.map(|name| {
             let name = name.unwrap_or(DECODERS[0].0);
             let found = DECODERS.iter().find(|known| known.0 == name).map(|&(_, label, choice)| (label, choice));
@@ -96,12 +96,12 @@ impl Decoding {
         Ok(Decoding { decoder, choices: [key?, value?], unusable_ids: Default::default(), failure: None })
     }
 
-    pub fn has_registry(&self) -> bool {
+    pub(crate) fn has_registry(&self) -> bool {
         self.decoder.is_some()
     }
 
     /// Decodes the key and the value.
-    pub fn read(&mut self, topic: &str, record: &Record<'_>) -> [Reading; 2] {
+    pub(crate) fn read(&mut self, topic: &str, record: &Record<'_>) -> [Reading; 2] {
         [(0, Part::Key, record.key), (1, Part::Value, record.value)].map(|(index, part, bytes)| {
             match (self.choices[index], bytes) {
                 (_, None) => Reading::default(),
@@ -163,7 +163,7 @@ fn read_as(label: &'static str, deserializer: Deserializer, bytes: &[u8]) -> Rea
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::record::{Builder, Codec, decode};
+    use kq_base::record::{Builder, Codec, decode};
 
     /// The decoded value or the problem, and whether it is JSON.
     fn read(decoder: &str, bytes: &[u8]) -> (String, bool) {

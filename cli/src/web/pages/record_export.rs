@@ -1,14 +1,14 @@
 //! Exports the selected records as JSON lines or CSV.
 
 use super::records::{Match, Selection, unread_offsets};
-use crate::client::connection::Kafka;
-use crate::client::records::consumer::output::{Output, OutputRecord};
-use crate::client::records::registry::Decoded;
-use crate::failure::Failure;
-use crate::time::format_time;
 use crate::web::request::Request;
 use crate::web::route::Reply;
 use crate::web::templates::internal_failure;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::format_time;
+use kq_client::connection::Kafka;
+use kq_client::records::consumer::output::{Output, OutputRecord};
+use kq_client::records::registry::Decoded;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -16,7 +16,7 @@ const EXPORT_RECORDS_MAX: usize = 10_000;
 /// Excel needs the byte order mark to read UTF-8.
 const CSV_HEADING: &str = "\u{feff}partition,offset,timestamp,key,value,headers,transaction\n";
 
-pub fn export(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn export(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let format = request.require("format")?;
     let content_type = match format {
         "jsonl" => "application/x-ndjson",

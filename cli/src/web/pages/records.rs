@@ -2,21 +2,21 @@
 
 use super::payload::{Field, Payload, Style};
 use super::record_decoding::{Decoding, Reading, decoder_options};
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::records::consumer::fetcher::Fetched;
-use crate::client::records::consumer::field_test::FieldTest;
-use crate::client::records::consumer::filter::Condition;
-use crate::client::records::consumer::range::Point;
-use crate::client::records::consumer::scan::{Cursor, HiddenReason, Scan, Scanned};
-use crate::client::records::offsets::select_partitions;
-use crate::failure::Failure;
 use crate::output::printable;
 use crate::web::clients::registry;
 use crate::web::request::{Request, encode};
 use crate::web::route::Reply;
-use kq::config::excerpt;
-use kq::error::ErrorCode;
-use kq::record::Record;
+use kq_base::record::Record;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::{Kafka, TopicPartition};
+use kq_client::records::consumer::fetcher::Fetched;
+use kq_client::records::consumer::field_test::FieldTest;
+use kq_client::records::consumer::filter::Condition;
+use kq_client::records::consumer::range::Point;
+use kq_client::records::consumer::scan::{Cursor, HiddenReason, Scan, Scanned};
+use kq_client::records::offsets::select_partitions;
+use kq_config::excerpt;
 use minijinja::{Value, context};
 
 const PAGE_RECORDS: usize = 50;
@@ -122,7 +122,7 @@ fn readable_partitions(
 }
 
 /// A record that has passed the filter.
-pub struct Match<'a> {
+pub(crate) struct Match<'a> {
     pub fetched: &'a Fetched<'a>,
     /// The record with its decoded key and value.
     pub record: &'a Record<'a>,
@@ -132,7 +132,7 @@ pub struct Match<'a> {
 }
 
 /// The records that a request selects.
-pub struct Selection<'a> {
+pub(crate) struct Selection<'a> {
     pub name: &'a str,
     /// The value of the parameter `from`.
     mode: &'a str,
@@ -148,7 +148,7 @@ pub struct Selection<'a> {
 }
 
 impl<'a> Selection<'a> {
-    pub fn new(request: &'a Request, kafka: &mut Kafka) -> Result<Selection<'a>, Failure> {
+    pub(crate) fn new(request: &'a Request, kafka: &mut Kafka) -> Result<Selection<'a>, Failure> {
         let name = request.require("name")?;
         let mode = request.get("from").unwrap_or("newest");
         let start = start_point(request, mode)?;
@@ -161,7 +161,7 @@ impl<'a> Selection<'a> {
     }
 
     /// Reads the record at the request's partition and offset.
-    pub fn read_one<T>(
+    pub(crate) fn read_one<T>(
         &mut self,
         request: &Request,
         kafka: &mut Kafka,
@@ -182,7 +182,7 @@ impl<'a> Selection<'a> {
     }
 
     /// Reads up to `records_max` records. `keep` returns what is needed of each, and its size in bytes.
-    pub fn read<T>(
+    pub(crate) fn read<T>(
         &mut self,
         kafka: &mut Kafka,
         records_max: usize,
@@ -213,7 +213,7 @@ impl<'a> Selection<'a> {
 }
 
 /// The number of offsets that later pages cover.
-pub fn unread_offsets<T>(scanned: &Scanned<T>) -> i64 {
+pub(crate) fn unread_offsets<T>(scanned: &Scanned<T>) -> i64 {
     let unread = scanned.unread.values().map(|range| range.end.saturating_sub(range.start).max(0));
     unread.fold(0, i64::saturating_add)
 }
@@ -285,7 +285,7 @@ impl Row {
     }
 }
 
-pub fn browse(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn browse(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let mut selection = Selection::new(request, kafka)?;
     let scanned = selection.read(kafka, PAGE_RECORDS, |found| Row::copy(found, LISTED_BYTES_MAX))?;
     let is_tail = selection.mode == "tail";
@@ -318,7 +318,7 @@ pub fn browse(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::page("records.html", page))
 }
 
-pub fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let mut selection = Selection::new(request, kafka)?;
     let name = selection.name;
     let row = selection.read_one(request, kafka, |found| Row::copy(found, SINGLE_BYTES_MAX))?;

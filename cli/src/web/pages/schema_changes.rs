@@ -1,18 +1,18 @@
 //! Registers schemas, and sets the compatibility level of a subject.
 
 use super::schemas::required_registry;
-use crate::client::connection::Kafka;
-use crate::client::records::registry::SchemaChoice;
-use crate::failure::Failure;
 use crate::web::request::Request;
 use crate::web::route::Reply;
-use kq::config::excerpt;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::Kafka;
+use kq_client::records::registry::SchemaChoice;
+use kq_config::excerpt;
 use kq_registry::api::Level;
 use kq_registry::{Reference, Schema, SchemaType};
 use minijinja::context;
 
 /// With a subject, the form starts from one of its versions.
-pub fn form(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn form(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let registry = required_registry(kafka)?;
     let Some(subject) = request.get("subject") else { return Ok(Reply::page("schema_new.html", context! {})) };
     let schema = registry.version(subject, request.number("version")?, true)?.schema;
@@ -27,7 +27,7 @@ pub fn form(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::page("schema_new.html", page))
 }
 
-pub fn register(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn register(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let subject = request.require("subject")?.trim();
     let schema_type = SchemaType::from_name(request.require("format")?)
         .ok_or_else(|| Failure::usage("format: expected AVRO, JSON or PROTOBUF"))?;
@@ -47,7 +47,7 @@ pub fn register(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> 
     Ok(Reply::redirect("schema", &[("subject", subject), ("version", version.as_str())], &notice))
 }
 
-pub fn set_compatibility(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn set_compatibility(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let subject = request.require("subject")?;
     let level = Level::from_name(request.require("level")?)
         .map(Level::name)

@@ -2,15 +2,15 @@
 
 use super::matches_search;
 use super::payload::{Field, Payload, Style};
-use crate::client::connection::Kafka;
-use crate::client::records::registry::{Registry, difference};
-use crate::failure::Failure;
 use crate::output::printable;
 use crate::web::clients::registry;
 use crate::web::paging::table;
 use crate::web::request::Request;
 use crate::web::route::Reply;
-use kq::config::excerpt;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::Kafka;
+use kq_client::records::registry::{Registry, difference};
+use kq_config::excerpt;
 use kq_registry::api::Level;
 use kq_registry::frame::SchemaId;
 use kq_registry::{Guid, SCHEMA_BYTES_MAX, Schema};
@@ -20,7 +20,7 @@ use minijinja::{Value, context};
 const USES_SHOWN_MAX: usize = 100;
 const DIFF_LINES_MAX: usize = 10_000;
 
-pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let Some(registry) = registry(kafka)? else { return Ok(Reply::page("schemas.html", context! {})) };
     let mut latest = registry.latest_versions("", request.get("deleted").is_some())?;
     latest.retain(|found| matches_search(request, &found.subject));
@@ -38,7 +38,7 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
 }
 
 /// Shows a version of a subject, or the schema with the ID that a record names.
-pub fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let registry = required_registry(kafka)?;
     if let Some(id) = request.get("id") {
         return show_id(&registry, id);
@@ -73,7 +73,7 @@ fn show_id(registry: &Registry, text: &str) -> Result<Reply, Failure> {
     Ok(Reply::page("schema.html", page))
 }
 
-pub fn compare(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn compare(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let registry = required_registry(kafka)?;
     let subject = Subject::load(&registry, request)?;
     let newer = request.number("to")?.unwrap_or(subject.latest);
@@ -88,7 +88,7 @@ pub fn compare(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::page("schema_diff.html", context! { older, newer, lines, omitted, subject => subject.describe() }))
 }
 
-pub fn required_registry(kafka: &Kafka) -> Result<Registry, Failure> {
+pub(crate) fn required_registry(kafka: &Kafka) -> Result<Registry, Failure> {
     registry(kafka)?.ok_or_else(|| {
         Failure::new("REGISTRY_NOT_FOUND", "no schema registry is known").hint("start kq ui with --registry URL")
     })

@@ -1,18 +1,18 @@
 //! The table of a topic's or a broker's settings.
 
 use super::matches_search;
-use crate::client::admin::configs::{Setting, Source};
-use crate::failure::Failure;
 use crate::web::format::readable_setting;
 use crate::web::paging::{Pager, table};
 use crate::web::request::Request;
-use kq::collections::SharedSort;
+use kq_base::collections::SharedSort;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::{Setting, Source};
 use minijinja::{Value, context};
 use regex::Regex;
 use std::sync::LazyLock;
 
-const CLEANUP_POLICY: &str = kq::declared!(Topic, "cleanup.policy");
-const UNCLEAN_LEADER_ELECTION_ENABLE: &str = kq::declared!(Topic, "unclean.leader.election.enable");
+const CLEANUP_POLICY: &str = kq_config::declared!(Topic, "cleanup.policy");
+const UNCLEAN_LEADER_ELECTION_ENABLE: &str = kq_config::declared!(Topic, "unclean.leader.election.enable");
 
 /// The HTML in Kafka's descriptions. Other text in angle brackets is a placeholder, and stays.
 static INLINE_TAG: LazyLock<Regex> = LazyLock::new(|| tags("a|b|i|em|strong|code"));
@@ -26,18 +26,18 @@ fn tags(names: &str) -> Regex {
 ///
 /// # Errors
 /// If the page number is invalid.
-pub fn page(request: &Request, mut settings: Vec<Setting>) -> Result<(Vec<Value>, Pager), Failure> {
+pub(crate) fn page(request: &Request, mut settings: Vec<Setting>) -> Result<(Vec<Value>, Pager), Failure> {
     settings.retain(|setting| matches_search(request, &setting.name));
     settings.shared_sort_by_key(|setting| setting.source.0);
     table(request, settings, row)
 }
 
 /// Whether a change of this topic setting can delete records, and therefore needs a confirmation.
-pub fn is_destructive(setting: &str) -> bool {
+pub(crate) fn is_destructive(setting: &str) -> bool {
     setting.contains("retention.") || matches!(setting, CLEANUP_POLICY | UNCLEAN_LEADER_ELECTION_ENABLE)
 }
 
-pub fn row(setting: &Setting) -> Value {
+pub(crate) fn row(setting: &Setting) -> Value {
     let about = plain_text(setting.about.as_deref().unwrap_or_default());
     let (summary, details) = split_first_sentence(&about);
     context! {

@@ -1,15 +1,15 @@
 //! The groups that read a topic.
 
-use crate::client::admin::groups::Member;
-use crate::client::admin::groups::lag::sum;
-use crate::client::admin::groups::lag_time::add_times;
-use crate::client::admin::groups::positions::{GroupOffsets, fetch_group_offsets, named_or_all};
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
 use crate::web::lag_history::total_lag;
 use crate::web::paging::table;
 use crate::web::request::Request;
 use crate::web::route::Reply;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::groups::Member;
+use kq_client::admin::groups::lag::sum;
+use kq_client::admin::groups::lag_time::add_times;
+use kq_client::admin::groups::positions::{GroupOffsets, fetch_group_offsets, named_or_all};
+use kq_client::connection::Kafka;
 use minijinja::context;
 
 /// Leaves out the partitions of other topics, and the members that do not read this one.
@@ -19,7 +19,7 @@ fn restrict(group: &mut GroupOffsets, topic: &str) {
     group.described.members.retain(reads);
 }
 
-pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     kafka.refresh(&[name])?;
     kafka.topic(name)?;

@@ -1,21 +1,21 @@
 //! Shows and changes a topic's settings.
 
 use super::settings::{self, is_destructive};
-use crate::client::admin::configs::{Change, Documented, Entity, ValidateOnly, alter_configs, describe_configs};
-use crate::client::admin::guard_rails::values;
-use crate::client::admin::share::wait_settings::loss_of_waits;
-use crate::client::connection::Kafka;
-use crate::client::procedures::retention::loss_of_change;
-use crate::client::procedures::usage::usage_before_deletion;
-use crate::failure::Failure;
-use crate::loss::Loss;
-use crate::time::format_age;
 use crate::web::request::Request;
 use crate::web::route::Reply;
-use kq::config::guard_rails::{PROTECTION, is_protected};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::Loss;
+use kq_cli_base::time::format_age;
+use kq_client::admin::configs::{Change, Documented, Entity, ValidateOnly, alter_configs, describe_configs};
+use kq_client::admin::guard_rails::values;
+use kq_client::admin::share::wait_settings::loss_of_waits;
+use kq_client::connection::Kafka;
+use kq_client::procedures::retention::loss_of_change;
+use kq_client::procedures::usage::usage_before_deletion;
+use kq_config::guard_rails::{PROTECTION, is_protected};
 use minijinja::{Value, context};
 
-pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     let described = describe_configs(kafka, &[Entity::Topic(name.to_owned())], Documented::Yes)?.pop();
     let all = described.transpose()?.unwrap_or_default();
@@ -40,7 +40,7 @@ fn usage_context(kafka: &mut Kafka, name: &str) -> Result<Option<Value>, Failure
     }))
 }
 
-pub fn change(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn change(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     let setting = request.require("setting")?;
     if is_destructive(setting) {
@@ -50,7 +50,7 @@ pub fn change(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
         Some(_) => (Change::Unset, None, format!("Removed the topic's own value of {setting}.")),
         None => {
             let value = request.get("value").unwrap_or_default().trim();
-            (Change::Set, Some(crate::units::setting_value(setting, value)?), format!("Changed {setting}."))
+            (Change::Set, Some(kq_cli_base::units::setting_value(setting, value)?), format!("Changed {setting}."))
         }
     };
     let topic = Entity::Topic(name.to_owned());

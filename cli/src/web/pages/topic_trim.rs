@@ -1,18 +1,18 @@
 //! Deletes the oldest records of a topic, as `kq topic trim` does.
 
-use crate::client::admin::topics::trim::{bound, delete_records, target_offsets};
-use crate::client::admin::topics::trim_age::check_ages;
-use crate::client::connection::Kafka;
-use crate::client::records::consumer::range::Point;
-use crate::client::records::offsets::{LATEST, select_partitions};
-use crate::failure::Failure;
-use crate::report::Silent;
-use crate::safety::Override;
-use crate::time::now_ms;
 use crate::web::request::Request;
 use crate::web::route::Reply;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Silent;
+use kq_cli_base::safety::Override;
+use kq_cli_base::time::now_ms;
+use kq_client::admin::topics::trim::{bound, delete_records, target_offsets};
+use kq_client::admin::topics::trim_age::check_ages;
+use kq_client::connection::Kafka;
+use kq_client::records::consumer::range::Point;
+use kq_client::records::offsets::{LATEST, select_partitions};
 
-pub fn trim(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn trim(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     let partition = request.number::<i32>("partition")?;
     let (time, offset) = parse_bound(request)?;

@@ -2,21 +2,21 @@
 
 use super::topic_settings::{accepts_loss, ask_about};
 use super::{DETAILS_TIMEOUT, SORTING_TIMEOUT, matches_search};
-use crate::client::admin::guard_rails::broker_values;
-use crate::client::admin::moves::{moves_if_under_replicated, under_replicated};
-use crate::client::admin::propagation::await_partition_counts;
-use crate::client::admin::remote_logs::{RemoteLog, describe_remote_logs};
-use crate::client::admin::topics::create::{self, NewTopics};
-use crate::client::admin::topics::{alter, delete, describe};
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::procedures::topics::split_keys::loss_of_more_partitions;
-use crate::failure::Failure;
 use crate::web::paging::{is_sorted_by, paginate, sort};
 use crate::web::request::Request;
 use crate::web::route::Reply;
 use kq::client::Topic;
-use kq::config::excerpt;
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::guard_rails::broker_values;
+use kq_client::admin::moves::{moves_if_under_replicated, under_replicated};
+use kq_client::admin::propagation::await_partition_counts;
+use kq_client::admin::remote_logs::{RemoteLog, describe_remote_logs};
+use kq_client::admin::topics::create::{self, NewTopics};
+use kq_client::admin::topics::{alter, delete, describe};
+use kq_client::connection::{Kafka, TopicPartition};
+use kq_client::procedures::topics::split_keys::loss_of_more_partitions;
+use kq_config::excerpt;
 use minijinja::{Value, context};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -94,7 +94,7 @@ fn offline_count(topic: &Topic) -> usize {
 }
 
 /// Counts topics and partitions. Every page keeps the internal ones apart, so that the counts agree.
-pub fn topic_counts<'a>(topics: impl Iterator<Item = &'a Topic>) -> Value {
+pub(crate) fn topic_counts<'a>(topics: impl Iterator<Item = &'a Topic>) -> Value {
     let (internal, others): (Vec<&Topic>, Vec<&Topic>) = topics.partition(|topic| topic.internal);
     let partitions = |topics: &[&Topic]| topics.iter().map(|topic| topic.partitions.len()).sum::<usize>();
     context! {
@@ -105,7 +105,7 @@ pub fn topic_counts<'a>(topics: impl Iterator<Item = &'a Topic>) -> Value {
     }
 }
 
-pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     kafka.refresh_all()?;
     let matching = kafka.cluster.topics.values().filter(|topic| matches_search(request, &topic.name));
     let counts = topic_counts(matching.clone());
@@ -171,7 +171,7 @@ fn partition_row(row: &describe::PartitionRow, found: &Measurements) -> Value {
     }
 }
 
-pub fn partitions(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn partitions(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     let described = describe::describe(kafka, &[name.to_owned()], None, false)?;
     let topic = kafka.topic(name)?.clone();
@@ -211,23 +211,23 @@ pub fn partitions(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure
     Ok(Reply::page("topic.html", page))
 }
 
-pub fn creation_form(_: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn creation_form(_: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let values = broker_values(kafka);
-    let set = kq::config::guard_rails::LIMITS
+    let set = kq_config::guard_rails::LIMITS
         .into_iter()
         .filter_map(|name| Some((name, values.get(name).filter(|value| *value != "0")?)));
     let limits: Vec<String> = set.map(|(name, value)| format!("{name}={value}")).collect();
     Ok(Reply::page("topic_new.html", context! { limits, broker_count => kafka.cluster.brokers.len() }))
 }
 
-pub fn create(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn create(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?.trim();
     let mut configs = Vec::new();
     for line in request.get("settings").unwrap_or_default().lines().filter(|line| !line.trim().is_empty()) {
         let Some((setting, value)) = line.split_once('=') else {
             return Err(Failure::usage(format!("settings: `{}` is not in the form NAME=VALUE", excerpt(line))));
         };
-        configs.push((setting.trim(), crate::units::setting_value(setting.trim(), value.trim())?));
+        configs.push((setting.trim(), kq_cli_base::units::setting_value(setting.trim(), value.trim())?));
     }
     let configs: Vec<(&str, &str)> = configs.iter().map(|(setting, value)| (*setting, value.as_str())).collect();
     let new = NewTopics {
@@ -258,7 +258,7 @@ pub fn create(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     })
 }
 
-pub fn add_partitions(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn add_partitions(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     let count = request.number::<i32>("partitions")?.ok_or_else(|| Failure::usage("partitions is required"))?;
     request.confirm(name)?;
@@ -273,7 +273,7 @@ pub fn add_partitions(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fai
     Ok(Reply::redirect("topic", &[("name", name)], &format!("The topic now has {count} partitions.")))
 }
 
-pub fn delete(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn delete(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?.to_owned();
     request.confirm(&name)?;
     let names = std::slice::from_ref(&name);

@@ -1,16 +1,16 @@
 //! Lists and describes transactional ids, and aborts an ongoing transaction.
 
 use super::matches_search;
-use crate::client::admin::transactions::abort::{Method, Target};
-use crate::client::admin::transactions::{Filter, Listing, describe_transaction, list_transactions};
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
 use crate::web::paging::table;
 use crate::web::request::Request;
 use crate::web::route::Reply;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::transactions::abort::{Method, Target};
+use kq_client::admin::transactions::{Filter, Listing, describe_transaction, list_transactions};
+use kq_client::connection::Kafka;
 use minijinja::context;
 
-pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let states = request.get("ongoing").map(|_| "Ongoing".to_owned()).into_iter().collect();
     let mut listed = list_transactions(kafka, &Filter { states, ..Filter::default() })?;
     listed.retain(|listing| matches_search(request, &listing.id));
@@ -27,7 +27,7 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::page("transactions.html", context! { rows, pager, count }))
 }
 
-pub fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let found = describe_transaction(kafka, request.require("name")?)?;
     let partitions: Vec<_> = found.partitions.iter().collect();
     let (rows, pager) = table(request, partitions, |key| context! { topic => key.0, partition => key.1 })?;
@@ -45,7 +45,7 @@ pub fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::page("transaction.html", page))
 }
 
-pub fn abort(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn abort(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     request.confirm(name)?;
     let shown = request.number::<i64>("start_time")?;

@@ -1,19 +1,19 @@
 //! Lists, creates and deletes SCRAM users, and changes their passwords.
 
 use super::matches_search;
-use crate::client::admin::configs::Bootstrap;
-use crate::client::admin::users::{Credential, delete_credentials, list_credentials, set_credentials, unknown_user};
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
-use crate::password;
-use crate::report::Silent;
-use crate::target;
 use crate::web::paging::table;
 use crate::web::request::Request;
 use crate::web::route::Reply;
-use kq::config::security::Mechanism;
-use kq::meta::SCRAM_MECHANISMS;
-use kq::security::sasl::scram::ITERATIONS_MIN;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::password;
+use kq_cli_base::report::Silent;
+use kq_client::admin::configs::Bootstrap;
+use kq_client::admin::users::{Credential, delete_credentials, list_credentials, set_credentials, unknown_user};
+use kq_client::connection::{Kafka, To};
+use kq_config::security::Mechanism;
+use kq_fleet::target;
+use kq_meta::SCRAM_MECHANISMS;
+use kq_security::sasl::scram::ITERATIONS_MIN;
 use minijinja::context;
 use std::collections::BTreeMap;
 
@@ -40,7 +40,7 @@ fn store(request: &Request, kafka: &mut Kafka, credentials: &[Credential]) -> Re
     Ok(())
 }
 
-pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let mut users: BTreeMap<String, Vec<Summary>> = BTreeMap::new();
     for credential in list_credentials(kafka, To::Any, None)? {
         users.entry(credential.user.clone()).or_default().push(summary(&credential));
@@ -51,13 +51,13 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::page("users.html", context! { rows, pager }))
 }
 
-pub fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     let credentials: Vec<Summary> = existing_credentials(kafka, name)?.iter().map(summary).collect();
     Ok(Reply::page("user.html", context! { name, credentials }))
 }
 
-pub fn create(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn create(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     if let Some(bare) = name.strip_prefix("User:") {
         return Err(Failure::usage(format!("give the name without the principal type: {bare}")));
@@ -75,7 +75,7 @@ pub fn create(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     Ok(Reply::redirect("user", &[("name", name)], "Created the user."))
 }
 
-pub fn change_password(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn change_password(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     request.confirm(name)?;
     let credentials = existing_credentials(kafka, name)?;
@@ -83,7 +83,7 @@ pub fn change_password(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fa
     Ok(Reply::redirect("user", &[("name", name)], "Changed the password."))
 }
 
-pub fn delete(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
+pub(crate) fn delete(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     request.confirm(name)?;
     let mechanisms: Vec<Mechanism> = existing_credentials(kafka, name)?.iter().map(|found| found.mechanism).collect();

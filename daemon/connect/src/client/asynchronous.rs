@@ -4,7 +4,7 @@ use super::connector::unconfigured;
 use super::frame::{IncomingFrame, describe};
 use super::{Connector, Stream, connect};
 use crate::tasks::blocking;
-use kq::config::security::{ClientSecurity, EndpointOptions};
+use kq_config::security::{ClientSecurity, EndpointOptions};
 use std::io::{self, Write};
 use std::net::{Shutdown, TcpStream};
 use std::time::Duration;

@@ -5,8 +5,8 @@ use super::frame::describe;
 use super::{Stream, log_in, negotiate, new_login, tls_session};
 use crate::{kerberos, oauth, tls};
 use kq::client::Connection;
-use kq::config::BrokerSettings;
-use kq::config::security::{ClientSecurity, Credentials, EndpointOptions, OAuthClient, Secret};
+use kq_config::BrokerSettings;
+use kq_config::security::{ClientSecurity, Credentials, EndpointOptions, OAuthClient, Secret};
 use rustls::ClientConfig;
 use std::io::{self, Write};
 use std::net::TcpStream;
@@ -41,7 +41,7 @@ impl Connector {
             Some(Credentials::Password { password, .. } | Credentials::DelegationToken { hmac: password, .. }) => {
                 Some(password.clone())
             }
-            Some(Credentials::OAuth(client)) => Some(oauth::fetch_token_with(client, options)?),
+            Some(Credentials::OAuth(client)) => Some(oauth::fetch_token(client, options)?),
             Some(Credentials::Kerberos(_)) | None => None,
         };
         Ok(Connector { tls, sasl: security.sasl.clone(), secret })

@@ -22,7 +22,7 @@ pub(super) struct IncomingFrame {
 
 impl IncomingFrame {
     /// Reads once, and returns the frame without its prefix if that completes it. It can continue after `WouldBlock`.
-    pub fn read_from(&mut self, stream: &mut impl Read) -> io::Result<Option<Vec<u8>>> {
+    pub(crate) fn read_from(&mut self, stream: &mut impl Read) -> io::Result<Option<Vec<u8>>> {
         let unfilled = match self.length {
             None => &mut self.prefix[self.filled..],
             Some(length) => {

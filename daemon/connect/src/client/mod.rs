@@ -19,7 +19,7 @@ mod tests;
 pub use asynchronous::AsyncStream;
 pub use blocking::{CallError, Client};
 pub use connector::{Connector, NODE_CLIENT_ID};
-pub use names::{HttpResolver, http_resolver, prefetch, prefetch_servers, resolve};
+pub use names::{http_resolver, prefetch, prefetch_servers, resolve};
 pub use race::{ConnectError, Race, connect};
 pub use setup::{log_in, negotiate, new_login};
 pub use socket::{allow_full_window, detect_dead_host, is_timeout};

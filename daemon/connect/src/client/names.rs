@@ -87,7 +87,7 @@ pub fn prefetch(host: &str) {
 
 /// Calls [`prefetch`] for each `host:port`.
 pub fn prefetch_servers(servers: &[String]) {
-    for (host, _) in servers.iter().filter_map(|server| kq::config::listener::split_host_port(server)) {
+    for (host, _) in servers.iter().filter_map(|server| kq_config::listener::split_host_port(server)) {
         prefetch(&host);
     }
 }
@@ -108,7 +108,7 @@ impl Resolve for HttpResolver {
 
 impl Lookup {
     /// Starts a lookup, or joins the one that is running. An IP address needs none.
-    pub fn start(host: &str) -> Lookup {
+    pub(crate) fn start(host: &str) -> Lookup {
         if let Ok(ip) = host.parse::<IpAddr>() {
             let name = Arc::new(Name::default());
             name.finish_lookup(Ok(vec![SocketAddr::new(ip, 0)]), Instant::now());
@@ -119,7 +119,10 @@ impl Lookup {
         Lookup::start_with(host, move || query.to_socket_addrs().map(Iterator::collect))
     }
 
-    pub fn start_with(host: &str, look_up: impl FnOnce() -> io::Result<Vec<SocketAddr>> + Send + 'static) -> Lookup {
+    pub(crate) fn start_with(
+        host: &str,
+        look_up: impl FnOnce() -> io::Result<Vec<SocketAddr>> + Send + 'static,
+    ) -> Lookup {
         let name = shared_name(host);
         let mut state = lock(&name.state);
         let is_running = state.running_since.is_some();
@@ -138,7 +141,7 @@ impl Lookup {
     }
 
     /// The best addresses so far, or `None` if the caller has to wait for the lookup.
-    pub fn addresses(&self) -> io::Result<Option<Addresses>> {
+    pub(crate) fn addresses(&self) -> io::Result<Option<Addresses>> {
         let state = lock(&self.name.state);
         let has_ended = state.ended_lookups > self.number;
         if !has_ended && (state.addresses.is_empty() || self.started.elapsed() < SLOW_LOOKUP) {
@@ -153,7 +156,7 @@ impl Lookup {
 
     /// Blocks until [`Lookup::addresses`] has a result. Returns the time that took if the name had no addresses, and
     /// otherwise zero.
-    pub fn wait(&self) -> Duration {
+    pub(crate) fn wait(&self) -> Duration {
         let began = Instant::now();
         let is_running = |state: &mut State| state.ended_lookups == self.number;
         let state = lock(&self.name.state);
@@ -167,13 +170,13 @@ impl Lookup {
         Duration::ZERO
     }
 
-    pub fn age(&self) -> Duration {
+    pub(crate) fn age(&self) -> Duration {
         self.started.elapsed()
     }
 
     /// Makes later connections begin with the family of this address. Preferring the address itself would defeat
     /// round-robin DNS.
-    pub fn record_success(&self, address: SocketAddr) {
+    pub(crate) fn record_success(&self, address: SocketAddr) {
         lock(&self.name.state).prefers_ipv6 = Some(address.is_ipv6());
     }
 }

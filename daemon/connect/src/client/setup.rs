@@ -4,9 +4,9 @@
 
 use crate::random::Random;
 use kq::client::{ClientError, Connection, Handshake, Login, LoginError, LoginStep};
-use kq::config::security::{Credentials, Secret};
-use kq::security::sasl::scram::token_extensions;
-use kq::types::Millis;
+use kq_base::types::Millis;
+use kq_config::security::{Credentials, Secret};
+use kq_security::sasl::scram::token_extensions;
 
 /// Negotiates the API versions of the `connection` in `link`, with an older ApiVersions if needed (KIP-511).
 ///

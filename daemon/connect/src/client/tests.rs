@@ -6,7 +6,7 @@ use super::blocking::exchange;
 use super::{AsyncStream, Connector, connect};
 use crate::tasks::runtime;
 use crate::tls::tests::trusting_node;
-use kq::config::security::{ClientSecurity, EndpointOptions};
+use kq_config::security::{ClientSecurity, EndpointOptions};
 use rustls::{ServerConnection, StreamOwned};
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener};

@@ -14,17 +14,17 @@ const ENCRYPTION: u8 = 0xaa;
 const INTEGRITY: u8 = 0x55;
 
 /// A base key of 16 or 32 bytes, for one key usage.
-pub struct AesSha2<'a> {
+pub(crate) struct AesSha2<'a> {
     pub key: &'a [u8],
     pub usage: i32,
 }
 
 impl AesSha2<'_> {
-    pub fn checksum(&self, data: &[u8]) -> Vec<u8> {
+    pub(crate) fn checksum(&self, data: &[u8]) -> Vec<u8> {
         self.mac(CHECKSUM, data)
     }
 
-    pub fn encrypt(&self, confounder: [u8; BLOCK_BYTES], plain: &[u8]) -> Option<Vec<u8>> {
+    pub(crate) fn encrypt(&self, confounder: [u8; BLOCK_BYTES], plain: &[u8]) -> Option<Vec<u8>> {
         let mut data = [&confounder, plain].concat();
         let length = BLOCK_BYTES + plain.len();
         data.resize(length.next_multiple_of(BLOCK_BYTES), 0);
@@ -39,7 +39,7 @@ impl AesSha2<'_> {
     }
 
     /// `None` if the data was altered or encrypted with another key.
-    pub fn decrypt(&self, data: &[u8]) -> Option<Vec<u8>> {
+    pub(crate) fn decrypt(&self, data: &[u8]) -> Option<Vec<u8>> {
         let length = data.len().checked_sub(self.mac_bytes()).filter(|length| *length >= BLOCK_BYTES)?;
         let (data, mac) = data.split_at(length);
         verify_slices_are_equal(&self.mac(INTEGRITY, &[&IV, data].concat()), mac).ok()?;

@@ -4,8 +4,8 @@ use super::key::{Key, nonce};
 use super::messages::{VERSION, decode, encode, flags, integer, millis, number, some, split_value, time};
 use super::principal::Principal;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
-use kq::security::sasl::GssContext;
-use kq::types::Millis;
+use kq_base::types::Millis;
+use kq_security::sasl::GssContext;
 use picky_asn1::wrapper::{OctetStringAsn1, Optional};
 use picky_asn1_der::Length;
 use picky_asn1_der::application_tag::ApplicationTag;
@@ -39,7 +39,7 @@ const ACCEPTOR_SUBKEY: u8 = 4;
 
 /// A ticket with its session key.
 #[derive(Clone)]
-pub struct Credential {
+pub(crate) struct Credential {
     pub client: Principal,
     pub server: Principal,
     pub key: Key,
@@ -50,11 +50,11 @@ pub struct Credential {
 
 impl Credential {
     /// Whether this share of the ticket's lifetime has passed.
-    pub fn is_due(&self, now: Millis, percent: u8) -> bool {
+    pub(crate) fn is_due(&self, now: Millis, percent: u8) -> bool {
         now >= self.starts_at + (self.ends_at - self.starts_at) * Millis::from(percent) / 100
     }
 
-    pub fn authenticator(&self, checksum: Checksum, now_us: i64) -> Result<AuthenticatorInner, String> {
+    pub(crate) fn authenticator(&self, checksum: Checksum, now_us: i64) -> Result<AuthenticatorInner, String> {
         let (name, realm) = self.client.to_fields()?;
         Ok(AuthenticatorInner {
             authenticator_vno: integer(VERSION).into(),
@@ -70,7 +70,12 @@ impl Credential {
     }
 
     /// The message that presents the ticket.
-    pub fn request(&self, usage: i32, options: &[usize], authenticator: AuthenticatorInner) -> Result<ApReq, String> {
+    pub(crate) fn request(
+        &self,
+        usage: i32,
+        options: &[usize],
+        authenticator: AuthenticatorInner,
+    ) -> Result<ApReq, String> {
         Ok(ApplicationTag(ApReqInner {
             pvno: integer(VERSION).into(),
             msg_type: integer(AP_REQ_MSG_TYPE.into()).into(),
@@ -84,7 +89,7 @@ impl Credential {
 /// SASL wraps one message in each direction, so the sequence number never advances. The other side's is not checked,
 /// because Go clients always send 0.
 #[derive(Debug)]
-pub struct Context {
+pub(crate) struct Context {
     key: Key,
     /// The flags of this side's wrap token.
     flags: u8,
@@ -102,7 +107,7 @@ struct Pending {
 
 impl Context {
     /// The client's context and first token. `has_failed` is set if the context is dropped without a valid reply.
-    pub fn initiate(
+    pub(crate) fn initiate(
         credential: &Credential,
         now_us: i64,
         has_failed: Arc<AtomicBool>,
@@ -118,7 +123,10 @@ impl Context {
     }
 
     /// The server's context for a verified authenticator, and its reply if the client asks for one.
-    pub fn accept(session_key: &Key, authenticator: &AuthenticatorInner) -> Result<(Context, Option<Vec<u8>>), String> {
+    pub(crate) fn accept(
+        session_key: &Key,
+        authenticator: &AuthenticatorInner,
+    ) -> Result<(Context, Option<Vec<u8>>), String> {
         let checksum = authenticator.cksum.0.as_ref().filter(|checksum| number(&checksum.cksumtype) == GSS_CHECKSUM);
         let requested = checksum.and_then(|checksum| checksum.checksum.get(GSS_FLAGS_AT).copied());
         let requested = requested.ok_or("the authenticator is not one of GSSAPI")?;
@@ -210,14 +218,14 @@ impl Drop for Context {
 }
 
 /// The length of the channel bindings, which are all zero, and the flags. Both numbers are little-endian.
-pub fn gss_checksum(flags: u8) -> Checksum {
+pub(crate) fn gss_checksum(flags: u8) -> Checksum {
     let mut bytes = vec![0; GSS_FLAGS_AT + 4];
     bytes[0] = 16;
     bytes[GSS_FLAGS_AT] = flags;
     Checksum { cksumtype: integer(GSS_CHECKSUM).into(), checksum: OctetStringAsn1(bytes).into() }
 }
 
-pub fn frame(id: [u8; 2], message: &impl Serialize) -> Vec<u8> {
+pub(crate) fn frame(id: [u8; 2], message: &impl Serialize) -> Vec<u8> {
     let content = [MECHANISM.as_slice(), id.as_slice(), encode(message).as_slice()].concat();
     let mut token = vec![TOKEN_TAG];
     Length::serialize(content.len(), &mut token).expect("a vector takes every write");
@@ -225,7 +233,7 @@ pub fn frame(id: [u8; 2], message: &impl Serialize) -> Vec<u8> {
     token
 }
 
-pub fn unframe<T: DeserializeOwned>(id: [u8; 2], token: &[u8]) -> Option<T> {
+pub(crate) fn unframe<T: DeserializeOwned>(id: [u8; 2], token: &[u8]) -> Option<T> {
     let (TOKEN_TAG, content, _) = split_value(token)? else { return None };
     decode(content.strip_prefix(&MECHANISM)?.strip_prefix(&id)?)
 }

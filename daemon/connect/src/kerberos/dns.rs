@@ -3,7 +3,7 @@
 use super::kdc::{TIMEOUT, over_tcp, over_udp};
 use super::key::nonce;
 use super::read_file;
-use kq::config::security::KerberosFile;
+use kq_config::security::KerberosFile;
 use simple_dns::rdata::RData;
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE, header_buffer};
 use std::cmp::Reverse;
@@ -16,7 +16,7 @@ const NAME_SERVERS_MAX: usize = 3;
 const KDCS_MAX: usize = 16;
 
 /// At least one `host:port`, in order of preference.
-pub fn kdcs(realm: &str) -> Result<Vec<String>, String> {
+pub(crate) fn kdcs(realm: &str) -> Result<Vec<String>, String> {
     let (description, bytes) = read_file("resolver configuration", &KerberosFile::Default, "/etc/resolv.conf")?;
     let text = String::from_utf8_lossy(&bytes);
     let servers =

@@ -5,7 +5,7 @@ use super::keytab::Keytab;
 use super::krb5_conf::Krb5Conf;
 use super::tests::{NOW, acceptor, cache, inline, keytab, token, valid};
 use super::{kcm, key, ticket_cache, variable};
-use kq::security::sasl::{GssAcceptor, GssContext};
+use kq_security::sasl::{GssAcceptor, GssContext};
 use std::hash::{DefaultHasher, Hasher};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;

@@ -11,7 +11,7 @@ use crate::tasks;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kq::client::Login;
-use kq::config::security::KerberosLogin;
+use kq_config::security::KerberosLogin;
 use rustix::net::SocketAddrAny;
 use std::collections::{BTreeMap, VecDeque};
 use std::ffi::CStr;
@@ -90,7 +90,7 @@ pub fn inline_options(login: &KerberosLogin) -> Result<Vec<(String, String)>, St
 }
 
 /// A context with the service on `host`, and its first token.
-pub fn wait_for_context(login: &KerberosLogin, host: &str) -> Result<(Context, Vec<u8>), String> {
+pub(crate) fn wait_for_context(login: &KerberosLogin, host: &str) -> Result<(Context, Vec<u8>), String> {
     let identity = Identity::of(login);
     let since = Instant::now();
     while since.elapsed() < WAIT_MAX {

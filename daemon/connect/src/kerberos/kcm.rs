@@ -3,7 +3,7 @@
 use super::FILE_BYTES_MAX;
 use super::kdc::TIMEOUT;
 use super::krb5_conf::Krb5Conf;
-use kq::config::excerpt;
+use kq_config::excerpt;
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
 
@@ -17,7 +17,7 @@ const GET_CRED_BY_UUID: u8 = 10;
 const GET_DEFAULT_CACHE: u8 = 20;
 
 /// The owner and the entries, encoded as in a file. An empty name selects the user's default cache.
-pub fn read(name: &str, conf: &Krb5Conf) -> Result<Vec<u8>, String> {
+pub(crate) fn read(name: &str, conf: &Krb5Conf) -> Result<Vec<u8>, String> {
     let socket = conf.file_name("kcm_socket").unwrap_or_else(|| SOCKET.to_owned());
     read_from(&socket, name).map_err(|error| format!("{}: {error}", excerpt(&socket)))
 }

@@ -9,8 +9,8 @@ use super::principal::Principal;
 use super::{clock_skew, lock, wall_clock};
 use crate::client::Race;
 use crate::clock::wall_us;
-use kq::config::excerpt;
-use kq::config::listener::split_host_port;
+use kq_config::excerpt;
+use kq_config::listener::split_host_port;
 use picky_asn1::wrapper::{Asn1SequenceOf, OctetStringAsn1, Optional};
 use picky_krb::constants::key_usages::{
     AS_REP_ENC, AS_REQ_TIMESTAMP, TGS_REP_ENC_SESSION_KEY, TGS_REQ_PA_DATA_AP_REQ_AUTHENTICATOR,
@@ -29,7 +29,7 @@ use std::time::Duration;
 
 const PORT: u16 = 88;
 /// The time for connecting to one KDC, and for its response.
-pub const TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of realms on the way to a service.
 const REALMS_MAX: usize = 8;
@@ -67,7 +67,7 @@ static FAILED_KDCS: Mutex<VecDeque<String>> = Mutex::new(VecDeque::new());
 type Response = Result<KdcRep, Box<KrbErrorInner>>;
 
 /// Gets a ticket-granting ticket with the keys of `client`, which the keytab must have.
-pub fn log_in(conf: &Krb5Conf, keytab: &Keytab, client: &Principal) -> Result<Credential, String> {
+pub(crate) fn log_in(conf: &Krb5Conf, keytab: &Keytab, client: &Principal) -> Result<Credential, String> {
     let keys = keytab.keys(client);
     let newest = keys[0].0;
     let mut types: Vec<u32> =
@@ -108,7 +108,7 @@ pub fn log_in(conf: &Krb5Conf, keytab: &Keytab, client: &Principal) -> Result<Cr
 }
 
 /// Gets a ticket for a service, through other realms if necessary. `None` if the KDC does not know the service.
-pub fn service_ticket(
+pub(crate) fn service_ticket(
     conf: &Krb5Conf,
     granting: &Credential,
     service: &Principal,
@@ -294,7 +294,7 @@ fn ask_addresses(mut race: Race, request: &[u8]) -> io::Result<Vec<u8>> {
 }
 
 /// Each message follows its length, which takes `WIDTH` bytes.
-pub fn over_tcp<const WIDTH: usize>(mut stream: TcpStream, request: &[u8]) -> io::Result<Vec<u8>> {
+pub(crate) fn over_tcp<const WIDTH: usize>(mut stream: TcpStream, request: &[u8]) -> io::Result<Vec<u8>> {
     stream.set_read_timeout(Some(TIMEOUT))?;
     stream.set_write_timeout(Some(TIMEOUT))?;
     stream.write_all(&[&(request.len() as u32).to_be_bytes()[4 - WIDTH..], request].concat())?;
@@ -309,7 +309,7 @@ pub fn over_tcp<const WIDTH: usize>(mut stream: TcpStream, request: &[u8]) -> io
     Ok(response)
 }
 
-pub fn over_udp(address: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
+pub(crate) fn over_udp(address: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
     let socket = UdpSocket::bind(if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" })?;
     socket.connect(address)?;
     socket.set_read_timeout(Some(TIMEOUT))?;

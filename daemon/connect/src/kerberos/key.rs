@@ -15,13 +15,13 @@ const AES256: u32 = 18;
 const AES128_SHA2: u32 = 19;
 const AES256_SHA2: u32 = 20;
 /// The supported encryption types, in order of preference. Brokers of release 0.3.0 need an AES-SHA1 session key.
-pub const ENCRYPTION_TYPES: [u32; 4] = [AES256, AES128, AES256_SHA2, AES128_SHA2];
+pub(crate) const ENCRYPTION_TYPES: [u32; 4] = [AES256, AES128, AES256_SHA2, AES128_SHA2];
 /// The types that KDCs from before RFC 8009 know.
-pub const SHA1_ENCRYPTION_TYPES: [u32; 2] = [AES256, AES128];
-pub const ENCRYPTION_HINT: &str = "hint: use aes256-cts-hmac-sha1-96 or aes256-cts-hmac-sha384-192";
+pub(crate) const SHA1_ENCRYPTION_TYPES: [u32; 2] = [AES256, AES128];
+pub(crate) const ENCRYPTION_HINT: &str = "hint: use aes256-cts-hmac-sha1-96 or aes256-cts-hmac-sha384-192";
 
 #[derive(Clone, PartialEq, Eq)]
-pub struct Key {
+pub(crate) struct Key {
     encryption_type: u32,
     bytes: Vec<u8>,
 }
@@ -33,32 +33,32 @@ impl fmt::Debug for Key {
 }
 
 impl Key {
-    pub fn new(encryption_type: u32, bytes: &[u8]) -> Result<Key, String> {
+    pub(crate) fn new(encryption_type: u32, bytes: &[u8]) -> Result<Key, String> {
         if bytes.len() != key_bytes(encryption_type)? {
             return Err("a Kerberos key has the wrong length".to_owned());
         }
         Ok(Key { encryption_type, bytes: bytes.to_vec() })
     }
 
-    pub fn from_field(key: &EncryptionKey) -> Result<Key, String> {
+    pub(crate) fn from_field(key: &EncryptionKey) -> Result<Key, String> {
         Key::new(number(&key.key_type), &key.key_value)
     }
 
-    pub fn to_field(&self) -> EncryptionKey {
+    pub(crate) fn to_field(&self) -> EncryptionKey {
         let key_value = OctetStringAsn1(self.bytes.clone()).into();
         EncryptionKey { key_type: integer(self.encryption_type()).into(), key_value }
     }
 
     /// A random key of the same type.
-    pub fn subkey(&self) -> Result<Key, String> {
+    pub(crate) fn subkey(&self) -> Result<Key, String> {
         Key::new(self.encryption_type(), &random::<32>()?[..self.bytes.len()])
     }
 
-    pub fn encryption_type(&self) -> u32 {
+    pub(crate) fn encryption_type(&self) -> u32 {
         self.encryption_type
     }
 
-    pub fn encrypt(&self, usage: i32, message: &impl Serialize) -> Result<EncryptedData, String> {
+    pub(crate) fn encrypt(&self, usage: i32, message: &impl Serialize) -> Result<EncryptedData, String> {
         let cipher = match self.sha1_suite() {
             Some(suite) => suite.cipher().encrypt(&self.bytes, usage, &encode(message)).ok(),
             None => self.sha2(usage).encrypt(random()?, &encode(message)),
@@ -69,7 +69,7 @@ impl Key {
 
     /// `None` if the data was altered or encrypted with another key. Unlike the library's `decrypt`, it compares the
     /// checksums in constant time.
-    pub fn decrypt_bytes(&self, usage: i32, data: &[u8]) -> Option<Vec<u8>> {
+    pub(crate) fn decrypt_bytes(&self, usage: i32, data: &[u8]) -> Option<Vec<u8>> {
         let Some(suite) = self.sha1_suite() else { return self.sha2(usage).decrypt(data) };
         let cipher = suite.cipher();
         let parts = cipher.decrypt_no_checksum(&self.bytes, usage, data).ok()?;
@@ -79,11 +79,11 @@ impl Key {
         Some(parts.plaintext)
     }
 
-    pub fn decrypt<T: DeserializeOwned>(&self, usage: i32, data: &EncryptedData) -> Option<T> {
+    pub(crate) fn decrypt<T: DeserializeOwned>(&self, usage: i32, data: &EncryptedData) -> Option<T> {
         decode(&self.decrypt_bytes(usage, &data.cipher)?)
     }
 
-    pub fn checksum(&self, usage: i32, data: &[u8]) -> Result<Checksum, String> {
+    pub(crate) fn checksum(&self, usage: i32, data: &[u8]) -> Result<Checksum, String> {
         let Some(suite) = self.sha1_suite() else {
             // These checksum types have the numbers of their encryption types.
             let checksum = OctetStringAsn1(self.sha2(usage).checksum(data)).into();
@@ -109,7 +109,7 @@ impl Key {
 }
 
 /// The key size of an encryption type, if it is supported.
-pub fn key_bytes(encryption_type: u32) -> Result<usize, String> {
+pub(crate) fn key_bytes(encryption_type: u32) -> Result<usize, String> {
     let name = match encryption_type {
         AES128 | AES128_SHA2 => return Ok(16),
         AES256 | AES256_SHA2 => return Ok(32),
@@ -121,7 +121,7 @@ pub fn key_bytes(encryption_type: u32) -> Result<usize, String> {
 }
 
 /// A nonce or a first sequence number. It has 30 bits, because some implementations read it as signed.
-pub fn nonce() -> Result<u32, String> {
+pub(crate) fn nonce() -> Result<u32, String> {
     Ok(u32::from_be_bytes(random()?) >> 2)
 }
 

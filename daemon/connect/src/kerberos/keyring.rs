@@ -8,7 +8,7 @@ const PRIMARY: &str = "krb_ccache:primary";
 const OWNER: &str = "__krb5_princ__";
 
 /// The owner and the ticket-granting tickets, encoded as in a file. `name` is `[ANCHOR:]COLLECTION[:CACHE]`.
-pub fn read(name: &str) -> Result<Vec<u8>, String> {
+pub(crate) fn read(name: &str) -> Result<Vec<u8>, String> {
     read_cache(name).map_err(|error| match error {
         KeyError::KeyDoesNotExist => "it does not exist".to_owned(),
         error => format!("the kernel reports {error}"),

@@ -4,15 +4,15 @@ use super::key::{ENCRYPTION_HINT, Key};
 use super::krb5_conf::Krb5Conf;
 use super::principal::Principal;
 use super::{read_file, variable};
-use kq::config::security::KerberosFile;
-use kq::wire::{Reader, WireError};
+use kq_base::wire::{Reader, WireError};
+use kq_config::security::KerberosFile;
 use std::cmp::Reverse;
 
 const MAGIC: [u8; 2] = [5, 2];
 
 /// Never empty. It holds keys, and therefore does not implement `Debug`.
 #[derive(PartialEq)]
-pub struct Keytab {
+pub(crate) struct Keytab {
     /// For messages: `the keytab /etc/krb5.keytab`.
     pub description: String,
     entries: Vec<Entry>,
@@ -29,7 +29,7 @@ struct Entry {
 }
 
 impl Keytab {
-    pub fn load(file: &KerberosFile, conf: &Krb5Conf) -> Result<Keytab, String> {
+    pub(crate) fn load(file: &KerberosFile, conf: &Krb5Conf) -> Result<Keytab, String> {
         let default = variable("KRB5_KTNAME").or_else(|| conf.file_name("default_keytab_name"));
         let (description, bytes) = read_file("keytab", file, default.as_deref().unwrap_or("/etc/krb5.keytab"))?;
         let why = match bytes.strip_prefix(&MAGIC).map(parse) {
@@ -42,7 +42,7 @@ impl Keytab {
     }
 
     /// The principal with this name, or the first one. It must have a usable key.
-    pub fn principal(&self, name: Option<&str>, conf: &Krb5Conf) -> Result<Principal, String> {
+    pub(crate) fn principal(&self, name: Option<&str>, conf: &Krb5Conf) -> Result<Principal, String> {
         let description = &self.description;
         let first = &self.entries[0].principal;
         let realm = conf.default_realm().unwrap_or(&first.realm);
@@ -62,7 +62,7 @@ impl Keytab {
     }
 
     /// The usable keys of a principal with their versions, the newest and strongest first.
-    pub fn keys(&self, principal: &Principal) -> Vec<(u32, &Key)> {
+    pub(crate) fn keys(&self, principal: &Principal) -> Vec<(u32, &Key)> {
         let entries = self.entries.iter().filter(|entry| entry.principal == *principal);
         let mut keys: Vec<(u32, &Key)> =
             entries.filter_map(|entry| Some((entry.version, entry.key.as_ref()?))).collect();
@@ -71,7 +71,7 @@ impl Keytab {
     }
 
     /// A keytab with only the usable keys of this principal.
-    pub fn extract(&self, principal: &Principal) -> Vec<u8> {
+    pub(crate) fn extract(&self, principal: &Principal) -> Vec<u8> {
         let mut bytes = MAGIC.to_vec();
         for entry in self.entries.iter().filter(|entry| entry.principal == *principal && entry.key.is_some()) {
             bytes.extend((entry.encoded.len() as u32).to_be_bytes());

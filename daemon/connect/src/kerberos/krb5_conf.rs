@@ -1,10 +1,10 @@
 //! Reads `krb5.conf`: the defaults, KDCs, trust paths, and the realms of hosts. Of repeated values the first wins.
 
 use super::{read_file, variable};
-use kq::config::excerpt;
-use kq::config::security::KerberosFile;
-use kq::config::text::{Legacy, decode};
-use kq::types::Millis;
+use kq_base::types::Millis;
+use kq_config::excerpt;
+use kq_config::security::KerberosFile;
+use kq_config::text::{Legacy, decode};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -13,7 +13,7 @@ const INCLUDE_DEPTH_MAX: usize = 8;
 const CLOCK_SKEW_MS_DEFAULT: Millis = 300_000;
 
 #[derive(Debug, Default, PartialEq)]
-pub struct Krb5Conf {
+pub(crate) struct Krb5Conf {
     defaults: BTreeMap<String, String>,
     kdcs: BTreeMap<String, Vec<String>>,
     domains: BTreeMap<String, String>,
@@ -23,7 +23,7 @@ pub struct Krb5Conf {
 
 impl Krb5Conf {
     /// The default files need not exist, because a listener can do without them.
-    pub fn load(file: &KerberosFile) -> Result<Krb5Conf, String> {
+    pub(crate) fn load(file: &KerberosFile) -> Result<Krb5Conf, String> {
         let mut conf = Krb5Conf::default();
         match file {
             KerberosFile::Default => {
@@ -39,48 +39,48 @@ impl Krb5Conf {
         Ok(conf)
     }
 
-    pub fn default_realm(&self) -> Option<&str> {
+    pub(crate) fn default_realm(&self) -> Option<&str> {
         self.defaults.get("default_realm").map(String::as_str)
     }
 
-    pub fn clock_skew_ms(&self) -> Millis {
+    pub(crate) fn clock_skew_ms(&self) -> Millis {
         self.defaults.get("clockskew").and_then(|text| duration_ms(text)).unwrap_or(CLOCK_SKEW_MS_DEFAULT)
     }
 
     /// A default that names a file, with its parameters expanded.
-    pub fn file_name(&self, name: &str) -> Option<String> {
+    pub(crate) fn file_name(&self, name: &str) -> Option<String> {
         let uid = rustix::process::getuid().as_raw().to_string();
         let name = self.defaults.get(name)?.replace("%{uid}", &uid).replace("%{euid}", &uid);
         let name = name.replace("%{username}", &variable("USER").unwrap_or_default());
         Some(name.replace("%{TEMP}", &std::env::temp_dir().to_string_lossy()))
     }
 
-    pub fn kdcs(&self, realm: &str) -> &[String] {
+    pub(crate) fn kdcs(&self, realm: &str) -> &[String] {
         self.kdcs.get(realm).map(Vec::as_slice).unwrap_or_default()
     }
 
-    pub fn looks_up_kdcs(&self) -> bool {
+    pub(crate) fn looks_up_kdcs(&self) -> bool {
         let value = self.defaults.get("dns_lookup_kdc").or(self.defaults.get("dns_fallback"));
         value
             .is_none_or(|value| !["false", "no", "n", "off", "nil", "0"].contains(&value.to_ascii_lowercase().as_str()))
     }
 
     /// The realm after `current` on the way from a client's realm to that of a service.
-    pub fn next_realm<'a>(&'a self, client: &str, current: &str, service: &'a str) -> &'a str {
+    pub(crate) fn next_realm<'a>(&'a self, client: &str, current: &str, service: &'a str) -> &'a str {
         let path = self.paths.get(&(client.to_owned(), service.to_owned())).map(Vec::as_slice).unwrap_or_default();
         let previous = std::iter::once(client).chain(path.iter().map(String::as_str));
         previous.zip(path).find(|(realm, next)| *realm == current && *next != ".").map_or(service, |(_, next)| next)
     }
 
     /// The realm of the longest matching domain, or the default realm. `host` is in lower case.
-    pub fn realm_of(&self, host: &str) -> Option<&str> {
+    pub(crate) fn realm_of(&self, host: &str) -> Option<&str> {
         let parents = host.match_indices('.').flat_map(|(at, _)| [&host[at..], &host[at + 1..]]);
         let realm = std::iter::once(host).chain(parents).find_map(|domain| self.domains.get(domain));
         realm.map(String::as_str).or(self.default_realm())
     }
 
     /// The same configuration as one file.
-    pub fn to_text(&self) -> String {
+    pub(crate) fn to_text(&self) -> String {
         let line = |(name, value): (&String, &String)| format!("{name} = {value}");
         let mut lines = vec!["[libdefaults]".to_owned()];
         lines.extend(self.defaults.iter().map(line));

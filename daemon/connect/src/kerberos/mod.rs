@@ -23,16 +23,14 @@ mod ticket_cache;
 mod zookeeper;
 
 pub use acceptor::Acceptor;
-pub use initiator::poll_login;
-pub use initiator::{client_principal, inline_options, start_login};
-pub use zookeeper::has_zookeeper_login;
-pub use zookeeper::{set_zookeeper_login, zookeeper_failure};
+pub use initiator::{client_principal, inline_options, poll_login, start_login};
+pub use zookeeper::{has_zookeeper_login, set_zookeeper_login, zookeeper_failure};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kq::config::excerpt;
-use kq::config::security::KerberosFile;
-use kq::types::Millis;
+use kq_base::types::Millis;
+use kq_config::excerpt;
+use kq_config::security::KerberosFile;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -1,19 +1,18 @@
 //! Tests of the acceptor and the file formats, with tickets that no KDC would issue. The client tests use a real KDC.
 
-use super::Acceptor;
 use super::context::{Context, Credential, frame, gss_checksum};
 use super::key::Key;
 use super::keytab::Keytab;
 use super::krb5_conf::Krb5Conf;
 use super::messages::{VERSION, decode, encode, flags, integer, some, time};
 use super::principal::Principal;
-use super::ticket_cache;
+use super::{Acceptor, ticket_cache};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kq::config::security::{KerberosFile, Secret};
-use kq::config::{BrokerSettings, parse_properties};
-use kq::security::sasl::{GssAcceptor, GssContext};
-use kq::types::Millis;
+use kq_base::types::Millis;
+use kq_config::security::{KerberosFile, Secret};
+use kq_config::{BrokerSettings, parse_properties};
+use kq_security::sasl::{GssAcceptor, GssContext};
 use picky_asn1::wrapper::{OctetStringAsn1, Optional};
 use picky_krb::constants::gss_api::AP_REQ_TOKEN_ID;
 use picky_krb::constants::key_usages::{ACCEPTOR_SEAL, AP_REQ_AUTHENTICATOR, TICKET_REP};
@@ -22,11 +21,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tempfile::NamedTempFile;
 
-pub const NOW: Millis = 1_800_000_000_000;
+pub(crate) const NOW: Millis = 1_800_000_000_000;
 const HOUR: Millis = 3_600_000;
 const BROKER: &str = "kafka/h1";
 
-pub fn inline(bytes: &[u8]) -> KerberosFile {
+pub(crate) fn inline(bytes: &[u8]) -> KerberosFile {
     KerberosFile::Inline(Secret::new(STANDARD.encode(bytes)))
 }
 
@@ -52,7 +51,7 @@ fn encode_principal(width: usize, principal: &Principal) -> Vec<u8> {
 }
 
 /// A keytab that starts with the hole of a removed entry.
-pub fn keytab(entries: &[(&str, u32)]) -> Vec<u8> {
+pub(crate) fn keytab(entries: &[(&str, u32)]) -> Vec<u8> {
     let mut bytes = vec![5, 2, 0xff, 0xff, 0xff, 0xfe, 0, 0];
     for &(name, version) in entries {
         let entry = [
@@ -67,7 +66,7 @@ pub fn keytab(entries: &[(&str, u32)]) -> Vec<u8> {
 }
 
 /// Two listeners with one keytab.
-pub fn acceptor() -> (Acceptor, NamedTempFile) {
+pub(crate) fn acceptor() -> (Acceptor, NamedTempFile) {
     let file = NamedTempFile::new().unwrap();
     std::fs::write(&file, keytab(&[("http/h1", 5), (BROKER, 2), (BROKER, 300)])).unwrap();
     let text = format!(
@@ -115,11 +114,11 @@ fn issue(client: &str, server: &str, version: u32, starts_at: Millis, ticket_fla
     Credential { client, server, key: key(99), starts_at, ends_at, ticket }
 }
 
-pub fn valid() -> Credential {
+pub(crate) fn valid() -> Credential {
     issue("ann", BROKER, 2, NOW, &[])
 }
 
-pub fn token(credential: &Credential, now: Millis) -> Vec<u8> {
+pub(crate) fn token(credential: &Credential, now: Millis) -> Vec<u8> {
     Context::initiate(credential, now * 1000, Arc::default()).unwrap().1
 }
 
@@ -245,7 +244,7 @@ fn a_ticket_for_an_alias_with_the_brokers_key_is_accepted() {
 }
 
 /// A ticket cache, and its ticket-granting ticket.
-pub fn cache() -> (Vec<u8>, Credential) {
+pub(crate) fn cache() -> (Vec<u8>, Credential) {
     let name = |principal: &Principal| [vec![0, 0, 0, 1], encode_principal(4, principal)].concat();
     let granting = issue("ann", "krbtgt/HOME", 1, NOW, &[]);
     let mut bytes = [vec![5, 4, 0, 0], name(&granting.client)].concat();

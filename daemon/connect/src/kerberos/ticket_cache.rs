@@ -6,10 +6,10 @@ use super::krb5_conf::Krb5Conf;
 use super::messages::decode;
 use super::principal::Principal;
 use super::{kcm, keyring, read_file, variable};
-use kq::config::excerpt;
-use kq::config::security::KerberosFile;
-use kq::types::Millis;
-use kq::wire::{Reader, WireError};
+use kq_base::types::Millis;
+use kq_base::wire::{Reader, WireError};
+use kq_config::excerpt;
+use kq_config::security::KerberosFile;
 
 struct Entry<'a> {
     client: Principal,
@@ -21,7 +21,12 @@ struct Entry<'a> {
 }
 
 /// The valid ticket-granting ticket of the cache's owner, who must be `name` if that is set.
-pub fn load(file: &KerberosFile, name: Option<&str>, conf: &Krb5Conf, now: Millis) -> Result<Credential, String> {
+pub(crate) fn load(
+    file: &KerberosFile,
+    name: Option<&str>,
+    conf: &Krb5Conf,
+    now: Millis,
+) -> Result<Credential, String> {
     let default = variable("KRB5CCNAME").or_else(|| conf.file_name("default_ccache_name"));
     let default = default.unwrap_or_else(|| format!("/tmp/krb5cc_{}", rustix::process::getuid().as_raw()));
     let (description, bytes) = read(file, &default, conf)

@@ -3,8 +3,8 @@
 use super::context::Context;
 use super::initiator::wait_for_context;
 use super::lock;
-use kq::config::security::KerberosLogin;
-use kq::security::sasl::GssContext;
+use kq_config::security::KerberosLogin;
+use kq_security::sasl::GssContext;
 use libgssapi::Initiator;
 use std::sync::{Arc, Mutex};
 use tokio::runtime::{Handle, RuntimeFlavor};

@@ -3,10 +3,10 @@
 use super::endpoint::{Endpoint, ReadError, backoff, parse_json};
 use crate::clock::wall_us;
 use crate::tasks;
-use kq::config::BrokerSettings;
-use kq::config::security::{EndpointOptions, OAuthClient, Secret};
-use kq::config::text::{decode_secret, suspicious_value};
-use kq::types::Millis;
+use kq_base::types::Millis;
+use kq_config::BrokerSettings;
+use kq_config::security::{EndpointOptions, OAuthClient, Secret};
+use kq_config::text::{decode_secret, suspicious_value};
 use reqwest::Url;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use serde_json::Value;
@@ -21,20 +21,12 @@ const REFRESH_MS_MIN: Millis = 1000;
 /// The longest interval. It also limits the outage after the identity provider withdraws a signing key.
 const REFRESH_MS_MAX: Millis = 300_000;
 
-/// Calls [`fetch_token_with`] with the default options.
-///
-/// # Errors
-/// Returns a one-line message that contains no secret.
-pub fn fetch_token(client: &OAuthClient) -> Result<Secret, String> {
-    fetch_token_with(client, &EndpointOptions::default())
-}
-
 /// Requests an access token, or reads it from a `file:` URL. As in Kafka, a temporary failure is retried until the
 /// maximum backoff has passed. It blocks, and must not be called from an asynchronous task.
 ///
 /// # Errors
 /// Returns a one-line message that contains no secret.
-pub fn fetch_token_with(client: &OAuthClient, options: &EndpointOptions) -> Result<Secret, String> {
+pub fn fetch_token(client: &OAuthClient, options: &EndpointOptions) -> Result<Secret, String> {
     let start = Instant::now();
     let mut failures = 0;
     loop {

@@ -2,9 +2,9 @@
 
 use crate::input::{read_bytes, too_large};
 use crate::tasks;
-use kq::config::security::EndpointOptions;
-use kq::config::text::{Legacy, decode};
-use kq::pacing::Backoff;
+use kq_base::limits::Backoff;
+use kq_config::security::EndpointOptions;
+use kq_config::text::{Legacy, decode};
 use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, RequestBuilder, Response, StatusCode, Url};
 use serde_json::Value;
@@ -15,7 +15,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 /// Maximum size of a key set, a token response or a token file.
-pub const BODY_BYTES_MAX: u64 = 1 << 20;
+pub(crate) const BODY_BYTES_MAX: u64 = 1 << 20;
 /// The default read timeout. With the connect timeout, it limits a whole request from the hostname lookup on.
 const READ_TIMEOUT_MS: u64 = 10_000;
 /// The shortest delay before a retry, whatever the settings.
@@ -23,28 +23,28 @@ const BACKOFF_MIN: Duration = Duration::from_millis(10);
 
 /// The location of a key set or of tokens. It is displayed without credentials and query.
 #[derive(Clone)]
-pub enum Endpoint {
+pub(crate) enum Endpoint {
     File(PathBuf),
     Http(Url),
 }
 
 /// Why an endpoint gave no usable answer. The message contains no secret.
 #[derive(Debug)]
-pub struct ReadError {
+pub(crate) struct ReadError {
     pub message: String,
     /// Whether the same request may succeed soon.
     pub is_temporary: bool,
 }
 
 impl ReadError {
-    pub fn permanent(message: impl Into<String>) -> ReadError {
+    pub(crate) fn permanent(message: impl Into<String>) -> ReadError {
         ReadError { message: message.into(), is_temporary: false }
     }
 }
 
 impl Endpoint {
     /// Parses the value of `setting`. The error does not quote the URL, which may hold a password.
-    pub fn parse(setting: &str, url: &str) -> Result<Endpoint, String> {
+    pub(crate) fn parse(setting: &str, url: &str) -> Result<Endpoint, String> {
         let url = Url::parse(url).map_err(|error| format!("{setting} is not a valid URL: {error}"))?;
         match url.scheme() {
             "http" | "https" => Ok(Endpoint::Http(url)),
@@ -58,7 +58,7 @@ impl Endpoint {
 
     /// Returns the content of the file, or the body of the response to `request`. It makes one attempt, and reads the
     /// stores each time, so that a renewed CA needs no restart. It blocks while the runtime performs the request.
-    pub fn read(
+    pub(crate) fn read(
         &self,
         options: &EndpointOptions,
         request: impl FnOnce(&Client, Url) -> RequestBuilder,
@@ -87,14 +87,14 @@ impl fmt::Display for Endpoint {
 }
 
 /// The delay before the next attempt, after `failures` in a row.
-pub fn backoff(options: &EndpointOptions, failures: u32) -> Duration {
+pub(crate) fn backoff(options: &EndpointOptions, failures: u32) -> Duration {
     let initial_ms = i64::try_from(options.retry_backoff_ms.max(1)).unwrap_or(i64::MAX);
     let max_ms = i64::try_from(options.retry_backoff_max_ms).unwrap_or(i64::MAX);
     Backoff::new(initial_ms, max_ms).delay(failures.saturating_sub(1)).max(BACKOFF_MIN)
 }
 
 /// Parses a response or a file, which may have a byte order mark.
-pub fn parse_json(bytes: &[u8]) -> Result<Value, String> {
+pub(crate) fn parse_json(bytes: &[u8]) -> Result<Value, String> {
     let text = decode(bytes, Legacy::Refuse).map_err(|error| error.to_string())?;
     if text.trim().is_empty() {
         return Err("it is empty".to_owned());

@@ -5,7 +5,7 @@ use base64::Engine;
 use base64::alphabet::URL_SAFE;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use jsonwebtoken::{Algorithm, DecodingKey, Header};
-use kq::config::excerpt;
+use kq_config::excerpt;
 use serde_json::Value;
 use x509_parser::public_key::PublicKey;
 
@@ -21,7 +21,7 @@ const LENIENT_BASE64: GeneralPurpose = GeneralPurpose::new(
 );
 
 #[derive(Debug)]
-pub struct SigningKey {
+pub(crate) struct SigningKey {
     id: Option<String>,
     /// `x5t` and `x5t#S256`, by which some providers' tokens name the key.
     thumbprints: Vec<String>,
@@ -34,7 +34,7 @@ pub struct SigningKey {
 ///
 /// # Errors
 /// Fails if there is none.
-pub fn parse(json: &[u8]) -> Result<Vec<SigningKey>, String> {
+pub(crate) fn parse(json: &[u8]) -> Result<Vec<SigningKey>, String> {
     let set = parse_json(json)?;
     let all = set["keys"].as_array().ok_or(match set["jwks_uri"].is_string() {
         true => "it is the provider's discovery document, whose jwks_uri is the URL of the key set",
@@ -50,7 +50,7 @@ pub fn parse(json: &[u8]) -> Result<Vec<SigningKey>, String> {
 }
 
 /// The keys that may have signed a token with this header: those that it names, or else those that it cannot name.
-pub fn candidates(keys: &[SigningKey], header: &Header) -> Vec<DecodingKey> {
+pub(crate) fn candidates(keys: &[SigningKey], header: &Header) -> Vec<DecodingKey> {
     let select = |is_wanted: &dyn Fn(&SigningKey) -> bool| -> Vec<DecodingKey> {
         keys.iter()
             .filter(|key| {

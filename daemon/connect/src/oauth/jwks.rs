@@ -4,8 +4,8 @@ use super::endpoint::{Endpoint, backoff};
 use super::jwk::{self, SigningKey};
 use crate::tasks;
 use jsonwebtoken::{DecodingKey, Header};
-use kq::config::security::EndpointOptions;
-use kq::types::Millis;
+use kq_base::types::Millis;
+use kq_config::security::EndpointOptions;
 use reqwest::header::ACCEPT;
 use std::collections::VecDeque;
 use std::hash::{BuildHasher, RandomState};
@@ -23,7 +23,7 @@ const REFRESH_MS_MIN: u64 = 1000;
 
 /// The keys of one JWKS URL.
 #[derive(Debug)]
-pub struct KeySet {
+pub(crate) struct KeySet {
     keys: Arc<Mutex<Vec<SigningKey>>>,
     /// Wakes the task, which ends when this sender is dropped.
     refresh: Sender<()>,
@@ -34,7 +34,7 @@ pub struct KeySet {
 
 impl KeySet {
     /// Loads the keys, and starts the task that refreshes them. As in Kafka, the first load is not retried.
-    pub fn start(url: &str, refresh_ms: Millis, options: EndpointOptions) -> Result<KeySet, String> {
+    pub(crate) fn start(url: &str, refresh_ms: Millis, options: EndpointOptions) -> Result<KeySet, String> {
         let endpoint = Endpoint::parse("sasl.oauthbearer.jwks.endpoint.url", url)?;
         let keys = Arc::new(Mutex::new(load(&endpoint, &options)?));
         let (refresh, requests) = channel(1);
@@ -45,12 +45,12 @@ impl KeySet {
     }
 
     /// The keys that may have signed a token with this header.
-    pub fn candidates(&self, header: &Header) -> Vec<DecodingKey> {
+    pub(crate) fn candidates(&self, header: &Header) -> Vec<DecodingKey> {
         jwk::candidates(&self.keys.lock().unwrap_or_else(PoisonError::into_inner), header)
     }
 
     /// Requests a refresh in the background, unless the same `cause` did within the last minute. True if it did.
-    pub fn force_refresh(&self, cause: &str, wall_clock: Millis) -> bool {
+    pub(crate) fn force_refresh(&self, cause: &str, wall_clock: Millis) -> bool {
         let hash = self.hasher.hash_one(cause);
         let mut causes = self.causes.lock().unwrap_or_else(PoisonError::into_inner);
         if causes.iter().any(|(known, at)| *known == hash && at.abs_diff(wall_clock) < SAME_CAUSE_MS) {

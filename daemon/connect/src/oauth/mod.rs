@@ -9,7 +9,7 @@ mod signature;
 mod tests;
 mod validator;
 
-pub use client::{fetch_token, fetch_token_with};
+pub use client::fetch_token;
 
 pub use client::Tokens;
 pub use endpoint::{async_http_client, with_causes};

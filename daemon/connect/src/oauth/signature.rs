@@ -18,13 +18,13 @@ static PROVIDER: CryptoProvider = CryptoProvider {
 };
 
 /// Whether tokens may be signed with this algorithm.
-pub fn is_supported(algorithm: Algorithm) -> bool {
+pub(crate) fn is_supported(algorithm: Algorithm) -> bool {
     matches!(algorithm.family(), AlgorithmFamily::Rsa | AlgorithmFamily::Ec | AlgorithmFamily::Ed)
 }
 
 /// Returns the claims of a token that `key` has signed. The claims themselves are not checked, because the library
 /// would use its own clock.
-pub fn verified_claims(token: &str, algorithm: Algorithm, key: &DecodingKey) -> Option<Value> {
+pub(crate) fn verified_claims(token: &str, algorithm: Algorithm, key: &DecodingKey) -> Option<Value> {
     // Fails harmlessly if the provider is already installed.
     let _ = PROVIDER.install_default();
     let mut validation = Validation::new(algorithm);
@@ -87,6 +87,6 @@ fn rsa_parameters(algorithm: Algorithm) -> Option<&'static RsaParameters> {
 }
 
 /// Some providers publish a modulus with the sign byte of Java's `BigInteger`, which AWS-LC rejects.
-pub fn without_leading_zeros(number: &[u8]) -> &[u8] {
+pub(crate) fn without_leading_zeros(number: &[u8]) -> &[u8] {
     &number[number.iter().take_while(|byte| **byte == 0).count()..]
 }

@@ -13,12 +13,12 @@ use aws_lc_rs::signature::{
 };
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE, URL_SAFE_NO_PAD};
-use kq::config::security::{
+use kq_base::types::Millis;
+use kq_config::security::{
     Credentials, EndpointOptions, ListenerSecurity, Mechanism, OAuthClient, OAuthSettings, SaslSettings, Secret,
 };
-use kq::config::{BrokerSettings, parse_properties};
-use kq::security::sasl::TokenValidator;
-use kq::types::Millis;
+use kq_config::{BrokerSettings, parse_properties};
+use kq_security::sasl::TokenValidator;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
@@ -361,8 +361,8 @@ fn a_token_is_requested_with_the_client_credentials_grant() {
         ("200 OK", r#"{"access_token":"a.b.c"}"#.to_owned()),
         ("401 Unauthorized", r#"{"error":"invalid_client","error_description":"not hunter2"}"#.to_owned()),
     ]);
-    assert_eq!(fetch_token(&oauth_client(&url)).unwrap().expose(), "a.b.c");
-    let why = fetch_token(&oauth_client(&url)).unwrap_err();
+    assert_eq!(fetch_token(&oauth_client(&url), &EndpointOptions::default()).unwrap().expose(), "a.b.c");
+    let why = fetch_token(&oauth_client(&url), &EndpointOptions::default()).unwrap_err();
     assert!(why.contains("401 Unauthorized: invalid_client") && !why.contains("hunter2"), "{why}");
     let request = server.join().unwrap().remove(0);
     assert!(request.starts_with("POST /oauth?key=hidden ") && request.contains("Basic YXBwOmh1bnRlcjI="), "{request}");
@@ -380,9 +380,9 @@ fn a_token_request_is_retried_only_after_a_temporary_failure() {
         failure("500 Internal Server Error"),
     ]);
     let client = oauth_client(&url);
-    assert_eq!(fetch_token_with(&client, &options(|o| o.retry_backoff_ms = 1)).unwrap().expose(), "a.b.c");
-    assert!(fetch_token(&client).unwrap_err().contains("status 404"));
-    assert!(fetch_token_with(&client, &options(|o| o.retry_backoff_max_ms = 0)).unwrap_err().contains("status 500"));
+    assert_eq!(fetch_token(&client, &options(|o| o.retry_backoff_ms = 1)).unwrap().expose(), "a.b.c");
+    assert!(fetch_token(&client, &EndpointOptions::default()).unwrap_err().contains("status 404"));
+    assert!(fetch_token(&client, &options(|o| o.retry_backoff_max_ms = 0)).unwrap_err().contains("status 500"));
     assert_eq!(server.join().unwrap().len(), 5);
 }
 
@@ -397,7 +397,7 @@ fn a_silent_endpoint_is_tried_again_after_the_read_timeout() {
         }
     });
     // With the default timeout, the first attempt would use up all the time for retries.
-    assert_eq!(fetch_token_with(&client, &options(|o| o.read_timeout_ms = Some(300))).unwrap().expose(), "a.b.c");
+    assert_eq!(fetch_token(&client, &options(|o| o.read_timeout_ms = Some(300))).unwrap().expose(), "a.b.c");
 }
 
 /// Answers every request over TLS with `body`. Returns the port and the CA's certificate.

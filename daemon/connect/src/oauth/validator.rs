@@ -2,10 +2,10 @@
 
 use super::jwks::KeySet;
 use super::signature::{is_supported, verified_claims};
-use kq::config::BrokerSettings;
-use kq::config::security::OAuthSettings;
-use kq::security::sasl::{TokenValidator, ValidToken};
-use kq::types::Millis;
+use kq_base::types::Millis;
+use kq_config::BrokerSettings;
+use kq_config::security::OAuthSettings;
+use kq_security::sasl::{TokenValidator, ValidToken};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -10,7 +10,7 @@ use std::ptr::{self, NonNull};
 pub(super) struct X509(NonNull<sys::X509>);
 
 impl X509 {
-    pub fn parse(der: &[u8]) -> Option<X509> {
+    pub(crate) fn parse(der: &[u8]) -> Option<X509> {
         let mut next = der.as_ptr();
         let length = c_long::try_from(der.len()).ok()?;
         // SAFETY: the function reads at most `length` bytes, and the result does not borrow them.
@@ -19,19 +19,19 @@ impl X509 {
     }
 
     /// A hash of the subject. Names that differ only in case, spacing or string type have the same hash.
-    pub fn subject_hash(&self) -> u32 {
+    pub(crate) fn subject_hash(&self) -> u32 {
         // SAFETY: the certificate is valid.
         unsafe { sys::X509_subject_name_hash(self.0.as_ptr()) }
     }
 
     /// The issuer's [`X509::subject_hash`].
-    pub fn issuer_hash(&self) -> u32 {
+    pub(crate) fn issuer_hash(&self) -> u32 {
         // SAFETY: the certificate is valid.
         unsafe { sys::X509_issuer_name_hash(self.0.as_ptr()) }
     }
 
     /// Whether this certificate names the subject of `issuer` as its issuer.
-    pub fn names_issuer(&self, issuer: &X509) -> bool {
+    pub(crate) fn names_issuer(&self, issuer: &X509) -> bool {
         // SAFETY: both certificates are valid, and a parsed certificate has both names.
         unsafe {
             let name = sys::X509_get_issuer_name(self.0.as_ptr());
@@ -39,20 +39,20 @@ impl X509 {
         }
     }
 
-    pub fn is_signed_by(&self, issuer: &X509) -> bool {
+    pub(crate) fn is_signed_by(&self, issuer: &X509) -> bool {
         // SAFETY: the certificate is valid, and the key lives as long as `issuer`.
         issuer.key().is_some_and(|key| unsafe { sys::X509_verify(self.0.as_ptr(), key.as_ptr()) } == 1)
     }
 
     /// The `EVP_PKEY_*` type and the size in bits of the public key, or `None` if AWS-LC does not support it.
-    pub fn key_type(&self) -> Option<(c_int, c_int)> {
+    pub(crate) fn key_type(&self) -> Option<(c_int, c_int)> {
         let key = self.key()?.as_ptr();
         // SAFETY: the key lives as long as the certificate.
         Some(unsafe { (sys::EVP_PKEY_id(key), sys::EVP_PKEY_bits(key)) })
     }
 
     /// The `NID_*` of the signature's digest. It is `NID_undef` for Ed25519, RSASSA-PSS and unknown algorithms.
-    pub fn signature_digest(&self) -> c_int {
+    pub(crate) fn signature_digest(&self) -> c_int {
         let mut digest = sys::NID_undef;
         // SAFETY: the certificate is valid, and the function skips outputs that are null.
         unsafe {
@@ -69,7 +69,7 @@ impl X509 {
 
     /// Hides an extension from [`verify`]. The signature is still checked against the bytes that were parsed.
     /// Call this first after parsing, because other functions cache the extensions.
-    pub fn remove_extension(&mut self, nid: c_int) {
+    pub(crate) fn remove_extension(&mut self, nid: c_int) {
         // SAFETY: the certificate is valid. For an absent extension, the result is null, which may be freed.
         unsafe {
             let index = sys::X509_get_ext_by_NID(self.0.as_ptr(), nid, -1);
@@ -78,7 +78,7 @@ impl X509 {
     }
 
     /// Adds an encoded extension, on the terms of [`X509::remove_extension`].
-    pub fn add_extension(&mut self, der: &[u8]) {
+    pub(crate) fn add_extension(&mut self, der: &[u8]) {
         let mut next = der.as_ptr();
         // SAFETY: the parser reads at most the bytes of `der`, and the certificate stores a copy of the extension.
         unsafe {

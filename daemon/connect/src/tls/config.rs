@@ -5,7 +5,7 @@
 use super::store::{StoreFiles, Stores};
 use super::verifier::{ClientVerifier, ServerVerifier};
 use super::{TlsError, explain};
-use kq::config::security::{ClientAuth, TlsSettings};
+use kq_config::security::{ClientAuth, TlsSettings};
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::ServerName;

@@ -3,9 +3,9 @@
 use super::store::{StoreFiles, Stores};
 use super::{TlsError, certificate, config};
 use crate::tasks;
-use kq::config::BrokerSettings;
-use kq::config::security::TlsSettings;
-use kq::health::CertificateExpiry;
+use kq_base::monitoring::health::CertificateExpiry;
+use kq_config::BrokerSettings;
+use kq_config::security::TlsSettings;
 use rustls::{ClientConfig, ServerConfig};
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};

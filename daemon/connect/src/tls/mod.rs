@@ -28,5 +28,4 @@ pub use verifier::verify_server_certificate;
 pub use config::webpki_client_config;
 pub use contexts::{Contexts, Target};
 pub use session::{Received, Session, failed_handshakes};
-pub use store::webpki_roots;
-pub use store::{check_cert_file_size, load_identity, load_trusted};
+pub use store::{check_cert_file_size, load_identity, load_trusted, webpki_roots};

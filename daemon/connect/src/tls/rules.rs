@@ -47,7 +47,7 @@ pub(super) struct Parsed<'a> {
 }
 
 impl<'a> Parsed<'a> {
-    pub fn new(der: &'a [u8]) -> Option<Parsed<'a>> {
+    pub(crate) fn new(der: &'a [u8]) -> Option<Parsed<'a>> {
         Some(Parsed { der, fields: certificate::parse(der)?, x509: X509::parse(der)? })
     }
 }

@@ -4,7 +4,7 @@
 
 use super::{Contexts, Target, explain, subject};
 use crate::logging::LogLimit;
-use kq::event::Level;
+use kq_base::event::Level;
 use rustix::fd::OwnedFd;
 use rustix::io::{Errno, retry_on_intr};
 use rustix::net::{SendAncillaryBuffer, SendFlags, Shutdown, sendmsg, shutdown};

@@ -5,7 +5,7 @@ use super::{TlsError, certificate, jks, pem, pkcs7, pkcs12, rules};
 use crate::input::{CONFIG_BYTES_MAX, read_bytes};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use kq::config::security::{KeyStore, Secret, TlsSettings, TrustStore};
+use kq_config::security::{KeyStore, Secret, TlsSettings, TrustStore};
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -47,7 +47,7 @@ struct Identity {
 }
 
 impl StoreFiles {
-    pub fn read(settings: &TlsSettings) -> Result<StoreFiles, TlsError> {
+    pub(crate) fn read(settings: &TlsSettings) -> Result<StoreFiles, TlsError> {
         let mut paths = match &settings.keystore {
             Some(KeyStore::File { path, .. }) => vec![("key store", path)],
             Some(KeyStore::PemFiles { key_path, chain_path, .. }) => {
@@ -72,7 +72,7 @@ impl StoreFiles {
         Ok(StoreFiles(files))
     }
 
-    pub fn paths(&self) -> Vec<&str> {
+    pub(crate) fn paths(&self) -> Vec<&str> {
         self.0.keys().map(String::as_str).collect()
     }
 
@@ -82,7 +82,7 @@ impl StoreFiles {
 }
 
 impl Stores {
-    pub fn decode(settings: &TlsSettings, files: &StoreFiles) -> Result<Stores, TlsError> {
+    pub(crate) fn decode(settings: &TlsSettings, files: &StoreFiles) -> Result<Stores, TlsError> {
         let identity = settings.keystore.as_ref().map(|store| decode_keystore(store, files)).transpose()?;
         Ok(Stores {
             key: identity.map(|identity| Arc::new(identity.certified)),
@@ -91,7 +91,7 @@ impl Stores {
     }
 
     /// The certificate that this side presents.
-    pub fn certificate(&self) -> Option<&CertificateDer<'static>> {
+    pub(crate) fn certificate(&self) -> Option<&CertificateDer<'static>> {
         self.key.as_ref()?.cert.first()
     }
 }

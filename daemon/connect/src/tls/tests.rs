@@ -6,8 +6,8 @@ mod shapes;
 use super::store::{StoreFiles, Stores};
 use super::{Contexts, client_config, config, load_identity, load_trusted, subject};
 use files::{Certificate, Dir, assert_has, inline, issue, new_ca, node, params};
-use kq::config::BrokerSettings;
-use kq::config::security::{ClientAuth, TlsSettings};
+use kq_config::BrokerSettings;
+use kq_config::security::{ClientAuth, TlsSettings};
 use rustls::ServerConfig;
 use rustls::pki_types::ServerName;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ fn connect(client: &TlsSettings, server: &TlsSettings, host: &'static str) -> St
 }
 
 /// A node that has a certificate for `host` and trusts its issuer: its settings, and the configuration of its listener.
-pub fn trusting_node(host: &str) -> (BrokerSettings, Arc<ServerConfig>) {
+pub(crate) fn trusting_node(host: &str) -> (BrokerSettings, Arc<ServerConfig>) {
     let ca = new_ca("ca");
     let tls = inline(Some(&issue(params("node", &[host]), Some(&ca))), &ca);
     let settings = node(tls.clone(), Some(tls));

@@ -39,16 +39,16 @@ struct Search<'a> {
 }
 
 impl Trust {
-    pub fn new(certificates: Vec<CertificateDer<'static>>) -> Trust {
+    pub(crate) fn new(certificates: Vec<CertificateDer<'static>>) -> Trust {
         Trust(certificates.into_iter().filter_map(|der| Some((X509::parse(&der)?.subject_hash(), der))).collect())
     }
 
-    pub fn certificates(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
+    pub(crate) fn certificates(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
         self.0.iter().map(|(_, der)| der)
     }
 
     /// A certificate that is itself in the trust store only has to be valid at `now`.
-    pub fn verify(
+    pub(crate) fn verify(
         &self,
         end_entity: &[u8],
         intermediates: &[CertificateDer<'_>],

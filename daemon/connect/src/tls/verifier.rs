@@ -58,7 +58,11 @@ pub fn verify_server_certificate(
 }
 
 impl ServerVerifier {
-    pub fn new(stores: &Stores, provider: &CryptoProvider, verify_hostname: bool) -> Result<ServerVerifier, TlsError> {
+    pub(crate) fn new(
+        stores: &Stores,
+        provider: &CryptoProvider,
+        verify_hostname: bool,
+    ) -> Result<ServerVerifier, TlsError> {
         Ok(ServerVerifier {
             trust: trust(stores)?,
             algorithms: provider.signature_verification_algorithms,
@@ -69,7 +73,7 @@ impl ServerVerifier {
     }
 
     /// Also refuses the certificates that webpki refuses.
-    pub fn with_webpki(self) -> ServerVerifier {
+    pub(crate) fn with_webpki(self) -> ServerVerifier {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(self.trust.certificates().cloned());
         ServerVerifier { webpki_roots: Some(roots), ..self }
@@ -123,7 +127,7 @@ impl ServerCertVerifier for ServerVerifier {
 }
 
 impl ClientVerifier {
-    pub fn new(stores: &Stores, provider: &CryptoProvider, required: bool) -> Result<ClientVerifier, TlsError> {
+    pub(crate) fn new(stores: &Stores, provider: &CryptoProvider, required: bool) -> Result<ClientVerifier, TlsError> {
         let trust = trust(stores)?;
         let parsed = trust.certificates().filter_map(|der| certificate::parse(der));
         let issuers = parsed.map(|parsed| DistinguishedName::from(parsed.subject().as_raw().to_vec())).collect();

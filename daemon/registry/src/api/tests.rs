@@ -13,7 +13,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    pub fn append(&mut self, record: Record) -> Result<(), String> {
+    pub(crate) fn append(&mut self, record: Record) -> Result<(), String> {
         let result = self.registry.replay(self.log.len() as i64, &record.key, record.value.as_deref());
         self.log.push(record);
         result
@@ -35,22 +35,22 @@ impl Server {
         serde_json::from_str(&outcome.body).unwrap_or(Value::String(outcome.body))
     }
 
-    pub fn call(&mut self, line: &str, body: Value) -> Value {
+    pub(crate) fn call(&mut self, line: &str, body: Value) -> Value {
         self.send(line, &body, Request::default(), &Unrestricted)
     }
 
-    pub fn ask(&mut self, line: &str) -> Value {
+    pub(crate) fn ask(&mut self, line: &str) -> Value {
         self.call(line, Value::Null)
     }
 
     /// Registers a schema and returns its ID, or else the error code.
-    pub fn register(&mut self, subject: &str, body: Value) -> Value {
+    pub(crate) fn register(&mut self, subject: &str, body: Value) -> Value {
         let response = self.call(&format!("POST /subjects/{subject}/versions"), body);
         response.get("id").unwrap_or(&response["error_code"]).clone()
     }
 
     #[track_caller]
-    pub fn refuses(&mut self, line: &str, body: Value, code: u32) {
+    pub(crate) fn refuses(&mut self, line: &str, body: Value, code: u32) {
         let response = self.call(line, body);
         assert_eq!(response["error_code"], code, "{line}: {response}");
     }

@@ -135,7 +135,7 @@ impl Parsed {
     }
 
     /// A Protobuf schema as a FileDescriptorProto in base64.
-    pub fn serialized(&self) -> Option<String> {
+    pub(crate) fn serialized(&self) -> Option<String> {
         if let Format::Protobuf(protobuf) = &self.0 { Some(protobuf.serialized()) } else { None }
     }
 

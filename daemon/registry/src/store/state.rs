@@ -69,7 +69,7 @@ impl Entry {
     }
 
     /// The schema for a reader in the context of `subject`. Its references name their context if that is another.
-    pub fn schema_for(&self, subject: &str) -> Arc<Schema> {
+    pub(crate) fn schema_for(&self, subject: &str) -> Arc<Schema> {
         let mut schema = Arc::clone(&self.stored.schema);
         let context = context_of(&self.subject);
         if context != context_of(subject) && !schema.references.is_empty() {
@@ -197,12 +197,12 @@ impl State {
         (self.subjects("").count(), self.versions.len())
     }
 
-    pub fn highest_id(&self) -> i32 {
+    pub(crate) fn highest_id(&self) -> i32 {
         self.highest_id
     }
 
     /// The subject that `subject` stands for in a reference or request of `from`, whose context it inherits.
-    pub fn qualify(subject: &str, from: &str) -> String {
+    pub(crate) fn qualify(subject: &str, from: &str) -> String {
         match (subject.strip_prefix(":.:"), context_of(from)) {
             (Some(plain), _) => plain.to_owned(),
             (None, context) if context == DEFAULT_CONTEXT || subject.starts_with(":.") => subject.to_owned(),
@@ -211,12 +211,12 @@ impl State {
     }
 
     /// All versions, by subject and version.
-    pub fn all(&self) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Entry> {
         self.versions.values()
     }
 
     /// The subjects with this prefix, in order, including soft-deleted ones.
-    pub fn subjects<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Arc<str>> {
+    pub(crate) fn subjects<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Arc<str>> {
         let after = |position: Position| self.versions.range((Bound::Excluded(position), Bound::Unbounded)).next();
         let first = after((prefix.into(), i32::MIN));
         let firsts = std::iter::successors(first, move |((subject, _), _)| after((Arc::clone(subject), i32::MAX)));
@@ -224,22 +224,22 @@ impl State {
     }
 
     /// The versions of a subject, oldest first, including soft-deleted ones.
-    pub fn versions<'a>(&'a self, subject: &str) -> impl DoubleEndedIterator<Item = &'a Entry> + use<'a> {
+    pub(crate) fn versions<'a>(&'a self, subject: &str) -> impl DoubleEndedIterator<Item = &'a Entry> + use<'a> {
         let subject = Arc::<str>::from(subject);
         self.versions.range((Arc::clone(&subject), i32::MIN)..=(subject, i32::MAX)).map(|(_, entry)| entry)
     }
 
-    pub fn version(&self, subject: &str, version: i32) -> Option<&Entry> {
+    pub(crate) fn version(&self, subject: &str, version: i32) -> Option<&Entry> {
         self.versions.get(&(subject.into(), version))
     }
 
-    pub fn with_id(&self, id: i32) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn with_id(&self, id: i32) -> impl Iterator<Item = &Entry> {
         let found = self.by_id.range((id, first_position())..).take_while(move |(other, _)| *other == id);
         found.map(|(_, position)| &self.versions[position])
     }
 
     /// The version that an ID stands for in the records of a subject, which may be empty or only a context.
-    pub fn resolve_id(&self, id: i32, subject: &str) -> Option<&Entry> {
+    pub(crate) fn resolve_id(&self, id: i32, subject: &str) -> Option<&Entry> {
         let own = self.versions(&State::qualify(subject, "")).find(|entry| entry.id == id);
         // A deserializer knows only the topic's subject, which may be in any context.
         let namesake = || {
@@ -251,32 +251,32 @@ impl State {
         own.or_else(namesake).or_else(|| self.with_id(id).find(|it| context_of(&it.subject) == context_of(subject)))
     }
 
-    pub fn with_guid(&self, guid: Guid) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn with_guid(&self, guid: Guid) -> impl Iterator<Item = &Entry> {
         let found = self.by_guid.range((guid, first_position())..).take_while(move |(other, _)| *other == guid);
         found.map(|(_, position)| &self.versions[position])
     }
 
     /// The versions that reference this one directly.
-    pub fn referrers(&self, of: &Entry) -> Vec<&Entry> {
+    pub(crate) fn referrers(&self, of: &Entry) -> Vec<&Entry> {
         let referenced = of.position();
         let found = self.referrers.range((referenced.clone(), first_position())..);
         found.take_while(|(other, _)| *other == referenced).map(|(_, position)| &self.versions[position]).collect()
     }
 
     /// The config or mode that is set for exactly this subject, or globally.
-    pub fn settings(&self, setting: Setting, subject: Option<&str>) -> Option<&Settings> {
+    pub(crate) fn settings(&self, setting: Setting, subject: Option<&str>) -> Option<&Settings> {
         self.settings.get(&(setting, subject.map(str::to_owned)))
     }
 
     /// One field of a subject's config or mode, or else of its context's, or else the global one.
-    pub fn inherited(&self, setting: Setting, subject: Option<&str>, field: &str) -> Option<&Value> {
+    pub(crate) fn inherited(&self, setting: Setting, subject: Option<&str>, field: &str) -> Option<&Value> {
         let context = subject.map(|subject| format!(":{}:", context_of(subject)));
         let mut scopes = [subject, context.as_deref(), None].into_iter();
         scopes.find_map(|scope| self.settings(setting, scope)?.get(field).filter(|value| !value.is_null()))
     }
 
     /// The tombstones for every spelling of a key.
-    pub fn tombstones(&self, key: &Key) -> Vec<Record> {
+    pub(crate) fn tombstones(&self, key: &Key) -> Vec<Record> {
         let others = self.spellings.get(key).into_iter().flatten().cloned();
         others.chain([key.bytes()]).map(|key| Record { key, value: None }).collect()
     }

@@ -9,7 +9,7 @@ use crate::net::unsent::UnsentBytes;
 use crate::tls::Session;
 use kq::api::Api;
 use kq::api::produce::Produce;
-use kq::log::DiskFile as _;
+use kq_log::DiskFile as _;
 use rustix::fd::OwnedFd;
 use rustix::io::Errno;
 use rustix::net::{SendAncillaryBuffer, SendFlags, send, sendmsg};
@@ -26,7 +26,7 @@ const CHARGE_BYTES_MAX: usize = IN_FLIGHT_BYTES_MAX / 64;
 /// The estimate for a Produce request's state in the core and its response.
 const PRODUCE_OVERHEAD_BYTES: usize = 1024;
 /// Response bytes in memory at which reading from the connection pauses.
-pub const UNSENT_BYTES_MAX: usize = 4 * 1024 * 1024;
+pub(crate) const UNSENT_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Maximum number of bytes written to one connection per pass.
 const WRITE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// Maximum number of parts in one system call.
@@ -42,13 +42,13 @@ const SHORT_QUEUE_PARTS: usize = 16;
 /// Slots that stay allocated while a connection is idle: enough for a client that pipelines.
 const IDLE_SLOTS_MAX: usize = 16;
 /// File ranges smaller than this are copied into the response. Larger ones use sendfile.
-pub const SENDFILE_BYTES_MIN: u64 = 64 * 1024;
+pub(crate) const SENDFILE_BYTES_MIN: u64 = 64 * 1024;
 /// Approximate limit on copied bytes in one connection's responses, because the client may be slow to read them.
 const COPIED_BYTES_MAX: usize = 1024 * 1024;
 
 /// A piece of an outgoing frame.
 #[derive(Debug)]
-pub enum Part {
+pub(crate) enum Part {
     /// A frame's length prefix.
     Length([u8; 4]),
     /// Bytes in memory.
@@ -61,7 +61,7 @@ pub enum Part {
 
 /// A byte range that is sent from a file to the socket. The handle keeps a deleted segment readable.
 #[derive(Debug)]
-pub struct FilePart {
+pub(crate) struct FilePart {
     pub file: RealFile,
     /// File position of the next byte to send.
     pub position: u64,
@@ -73,7 +73,7 @@ pub struct FilePart {
 
 /// A request that the core is processing.
 #[derive(Debug)]
-pub struct Slot {
+pub(crate) struct Slot {
     /// The request's API key, for metrics.
     pub api_key: i16,
     /// When the request was read, in microseconds since boot.
@@ -90,7 +90,7 @@ struct Reply {
 
 /// The sending half of a connection.
 #[derive(Debug)]
-pub struct Outbound {
+pub(crate) struct Outbound {
     /// Shared with the TLS session.
     pub socket: Arc<OwnedFd>,
     pub transport: Transport,
@@ -107,7 +107,7 @@ pub struct Outbound {
 
 /// Why a write stopped.
 #[derive(Debug)]
-pub enum WriteEnd {
+pub(crate) enum WriteEnd {
     /// All ready data was sent.
     Done,
     /// The socket buffer is full, or the per-pass limit was reached.
@@ -119,7 +119,7 @@ pub enum WriteEnd {
 }
 
 impl Outbound {
-    pub fn new(socket: OwnedFd) -> Outbound {
+    pub(crate) fn new(socket: OwnedFd) -> Outbound {
         Outbound {
             socket: Arc::new(socket),
             transport: Transport::Plaintext,
@@ -134,7 +134,7 @@ impl Outbound {
     }
 
     /// Reserves the response slot for a request. Slots are numbered from 0, without gaps.
-    pub fn reserve_slot(&mut self, slot: u64, api_key: i16, request_bytes: usize, since_us: u64) {
+    pub(crate) fn reserve_slot(&mut self, slot: u64, api_key: i16, request_bytes: usize, since_us: u64) {
         assert_eq!(slot, self.first_slot + self.slots.len() as u64, "frames are expected in order");
         let charge_bytes = match api_key {
             Produce::KEY => (request_bytes + PRODUCE_OVERHEAD_BYTES).min(CHARGE_BYTES_MAX),
@@ -145,7 +145,7 @@ impl Outbound {
     }
 
     /// Stores the response for a slot and returns the slot. Returns `None` if it is already filled or was not reserved.
-    pub fn fill(&mut self, slot: u64, mut parts: Vec<Part>, throttle_ms: u32) -> Option<&Slot> {
+    pub(crate) fn fill(&mut self, slot: u64, mut parts: Vec<Part>, throttle_ms: u32) -> Option<&Slot> {
         let index = usize::try_from(slot.checked_sub(self.first_slot)?).ok()?;
         let slot = self.slots.get_mut(index)?;
         if slot.reply.is_some() {
@@ -163,7 +163,7 @@ impl Outbound {
     }
 
     /// Queues a request to another node. It needs no slot.
-    pub fn push(&mut self, frame: Vec<u8>) {
+    pub(crate) fn push(&mut self, frame: Vec<u8>) {
         // The length prefix is an i32, and the core never sends a larger frame.
         let length = i32::try_from(frame.len()).unwrap_or(i32::MAX);
         self.unsent_bytes += 4 + frame.len();
@@ -172,7 +172,7 @@ impl Outbound {
     }
 
     /// Moves the ready prefix into the send queue. Returns how long to mute the client, in milliseconds.
-    pub fn advance(&mut self) -> u32 {
+    pub(crate) fn advance(&mut self) -> u32 {
         let mut throttle_ms = 0;
         while let Some(reply) = self.slots.front_mut().and_then(|slot| slot.reply.take()) {
             self.in_flight_bytes -= self.slots.pop_front().map_or(0, |slot| slot.charge_bytes);
@@ -212,46 +212,46 @@ impl Outbound {
     }
 
     /// The API of the oldest request whose response is not queued yet.
-    pub fn oldest_api_key(&self) -> Option<i16> {
+    pub(crate) fn oldest_api_key(&self) -> Option<i16> {
         self.slots.front().map(|slot| slot.api_key)
     }
 
     /// Number of requests whose responses are not queued yet.
-    pub fn waiting(&self) -> usize {
+    pub(crate) fn waiting(&self) -> usize {
         self.slots.len()
     }
 
     /// Whether the send queue or the TLS session may have data.
-    pub fn has_unsent(&self) -> bool {
+    pub(crate) fn has_unsent(&self) -> bool {
         !self.queue.is_empty() || self.transport.session().is_some_and(Session::has_unsent)
     }
 
     /// Bytes in the send queue, including file ranges.
-    pub fn queued_bytes(&self) -> u64 {
+    pub(crate) fn queued_bytes(&self) -> u64 {
         self.queue.iter().map(Part::bytes).sum::<u64>() - self.sent as u64
     }
 
     /// Unsent bytes in memory, including responses that are waiting for earlier ones.
-    pub fn unsent_bytes(&self) -> usize {
+    pub(crate) fn unsent_bytes(&self) -> usize {
         self.unsent_bytes
     }
 
     /// Whether reading more requests must pause.
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.in_flight_bytes >= IN_FLIGHT_BYTES_MAX
             || self.unsent_bytes >= UNSENT_BYTES_MAX
             || self.queue.len() >= UNSENT_PARTS_MAX
     }
 
     /// Records that the range from [`WriteEnd::Cold`] is now in the page cache.
-    pub fn warmed(&mut self) {
+    pub(crate) fn warmed(&mut self) {
         if let Some(Part::File(part)) = self.queue.front_mut() {
             part.warm_to = part.position + part.left.min(WRITE_BYTES_MAX);
         }
     }
 
     /// Discards all pending output, because a partly sent frame cannot be completed.
-    pub fn discard_pending(&mut self) {
+    pub(crate) fn discard_pending(&mut self) {
         self.first_slot += self.slots.len() as u64;
         self.slots.clear();
         self.queue.clear();
@@ -261,13 +261,13 @@ impl Outbound {
     }
 
     /// Discards the send queue. Requests in progress keep their slots, and so still limit reading.
-    pub fn discard_queued(&mut self) {
+    pub(crate) fn discard_queued(&mut self) {
         let queued: usize = self.queue.drain(..).map(|part| part.memory_bytes()).sum();
         self.unsent_bytes -= queued - std::mem::take(&mut self.sent);
     }
 
     /// Sends queued data, up to the per-pass limit. Returns the number of bytes sent and why writing stopped.
-    pub fn write(&mut self) -> (u64, WriteEnd) {
+    pub(crate) fn write(&mut self) -> (u64, WriteEnd) {
         let (total, end) = self.write_queue();
         self.counted.set(self.unsent_bytes);
         let Transport::Tls(session) = &mut self.transport else { return (total, end) };
@@ -387,12 +387,12 @@ impl Outbound {
 }
 
 impl FilePart {
-    pub fn of(file: RealFile, range: &kq::types::FileRange) -> Self {
+    pub(crate) fn of(file: RealFile, range: &kq_base::types::FileRange) -> Self {
         FilePart { file, position: range.position, left: u64::from(range.len), warm_to: 0 }
     }
 
     /// The bytes that are left, if all are in the page cache.
-    pub fn read_cached(&self) -> Option<Vec<u8>> {
+    pub(crate) fn read_cached(&self) -> Option<Vec<u8>> {
         let mut bytes = vec![0; self.left as usize];
         if self.file.read_cached(&mut bytes, self.position) == bytes.len() { Some(bytes) } else { None }
     }
@@ -410,7 +410,7 @@ impl Part {
     }
 
     /// Length in bytes.
-    pub fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         match self {
             Part::File(part) => part.left,
             _ => self.memory_bytes() as u64,
@@ -418,7 +418,7 @@ impl Part {
     }
 
     /// Bytes held in memory.
-    pub fn memory_bytes(&self) -> usize {
+    pub(crate) fn memory_bytes(&self) -> usize {
         match self {
             Part::Length(bytes) => bytes.len(),
             Part::Bytes(bytes) => bytes.len(),
@@ -446,7 +446,7 @@ impl From<Errno> for SendError {
 mod tests {
     use super::*;
     use crate::disk::RealDisk;
-    use kq::log::{Disk, DiskFile};
+    use kq_log::{Disk, DiskFile};
     use std::io::Read;
     use std::os::unix::net::UnixStream;
 

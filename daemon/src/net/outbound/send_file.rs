@@ -3,8 +3,8 @@
 use super::{FilePart, SendError, WRITE_BYTES_MAX};
 use crate::logging::{self, LogLimit};
 use crate::net::transport::Transport;
-use kq::event::Level;
-use kq::log::DiskFile as _;
+use kq_base::event::Level;
+use kq_log::DiskFile as _;
 use rustix::fd::OwnedFd;
 use rustix::io::{Errno, retry_on_intr};
 use rustix::net::{SendFlags, send};

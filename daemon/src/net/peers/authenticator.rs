@@ -3,8 +3,8 @@
 use crate::kerberos;
 use crate::oauth::Tokens;
 use kq::client::{Connection, Login, LoginError, LoginStep};
-use kq::config::security::{ClientSecurity, Credentials};
-use kq::types::Millis;
+use kq_base::types::Millis;
+use kq_config::security::{ClientSecurity, Credentials};
 use kq_connect::client::{NODE_CLIENT_ID, new_login};
 
 /// A session is used for this share of its lifetime. The rest allows for frames that are still in transit.
@@ -16,7 +16,7 @@ const TOKEN_POLL_MS: Millis = 20;
 
 /// The authentication state of one connection.
 #[derive(Debug)]
-pub struct Authenticator {
+pub(crate) struct Authenticator {
     phase: Phase,
     /// When the latest login was due. Its timeout and its session's lifetime count from then.
     started: Millis,
@@ -61,28 +61,28 @@ struct Exchange {
 
 /// SCRAM's key derivation, which takes too long for the event loop.
 #[derive(Debug)]
-pub struct LoginJob {
+pub(crate) struct LoginJob {
     connection: u64,
     exchange: Exchange,
     response: Vec<u8>,
 }
 
 /// The result of a [`LoginJob`].
-pub struct LoginResult {
+pub(crate) struct LoginResult {
     pub(super) connection: u64,
     exchange: Exchange,
     step: Result<LoginStep, LoginError>,
 }
 
 impl LoginJob {
-    pub fn run(mut self) -> LoginResult {
+    pub(crate) fn run(mut self) -> LoginResult {
         let step = self.exchange.login.on_response(&self.response);
         LoginResult { connection: self.connection, exchange: self.exchange, step }
     }
 }
 
 impl Authenticator {
-    pub fn new(
+    pub(crate) fn new(
         now: Millis,
         security: &ClientSecurity,
         timeout_ms: Millis,
@@ -100,22 +100,22 @@ impl Authenticator {
     }
 
     /// Whether the connection has been authenticated at least once.
-    pub fn has_succeeded(&self) -> bool {
+    pub(crate) fn has_succeeded(&self) -> bool {
         self.has_succeeded
     }
 
     /// Whether the core's frames may be sent.
-    pub fn may_send(&self, now: Millis) -> bool {
+    pub(crate) fn may_send(&self, now: Millis) -> bool {
         matches!(self.phase, Phase::Ready { until, .. } if now < until)
     }
 
     /// Whether the next response belongs to a login.
-    pub fn expects_response(&self) -> bool {
+    pub(crate) fn expects_response(&self) -> bool {
         matches!(self.phase, Phase::AwaitingApiVersions | Phase::AwaitingIdentity { .. } | Phase::AwaitingResponse(_))
     }
 
     /// When the login must continue, or times out.
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         match self.phase {
             Phase::Ready { .. } => None,
             Phase::Due { at } => Some(at),
@@ -124,7 +124,7 @@ impl Authenticator {
     }
 
     /// Schedules a login if the session is about to expire. No request may be in flight.
-    pub fn reauthenticate_if_due(&mut self, now: Millis) {
+    pub(crate) fn reauthenticate_if_due(&mut self, now: Millis) {
         if let Phase::Ready { until, next_login_not_before } = self.phase
             && now >= until
         {
@@ -137,7 +137,7 @@ impl Authenticator {
     ///
     /// # Errors
     /// Fails if the login has timed out or cannot start.
-    pub fn poll(
+    pub(crate) fn poll(
         &mut self,
         now: Millis,
         credentials: Option<&Credentials>,
@@ -179,7 +179,7 @@ impl Authenticator {
     ///
     /// # Errors
     /// Fails if the other node rejects the login.
-    pub fn on_response(
+    pub(crate) fn on_response(
         &mut self,
         response: &[u8],
         connection: Option<u64>,
@@ -209,7 +209,7 @@ impl Authenticator {
     ///
     /// # Errors
     /// Fails if the other node rejects the login.
-    pub fn on_result(&mut self, result: LoginResult, out: &mut Vec<Vec<u8>>) -> Result<(), String> {
+    pub(crate) fn on_result(&mut self, result: LoginResult, out: &mut Vec<Vec<u8>>) -> Result<(), String> {
         self.advance(result.exchange, result.step, out)
     }
 

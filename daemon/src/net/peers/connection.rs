@@ -11,11 +11,11 @@ use crate::net::processor::{Action, Connection};
 use crate::net::transport::Transport;
 use crate::oauth::Tokens;
 use crate::tls::{Session, Target};
-use kq::engine::Channel;
-use kq::event::DisconnectReason;
-use kq::pacing::Backoff;
-use kq::types::{Millis, NodeId};
+use kq_base::event::DisconnectReason;
+use kq_base::limits::Backoff;
+use kq_base::types::{Millis, NodeId};
 use kq_connect::client::{ConnectError, Race, detect_dead_host};
+use kq_step::Channel;
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::fd::{AsFd, OwnedFd};
 use rustix::io::Errno;
@@ -26,7 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Maximum number of bytes queued on one channel. A single larger frame is allowed.
-pub const QUEUE_BYTES_MAX: usize = 64 * 1024 * 1024;
+pub(crate) const QUEUE_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Timeout for a connection attempt, covering name resolution and all addresses of the host.
 const CONNECT_MS_MAX: i64 = 2000;
 const RECONNECT_BACKOFF: Backoff = Backoff::new(20, 1_000);
@@ -36,7 +36,7 @@ const DEAD_HOST_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The connection to one node on one channel, with its send queue and reconnect state.
 #[derive(Debug)]
-pub struct PeerConnection {
+pub(crate) struct PeerConnection {
     pub node: NodeId,
     pub channel: Channel,
     /// Identifies the current attempt or connection. Ids are never reused.
@@ -85,7 +85,7 @@ struct Open {
 }
 
 impl PeerConnection {
-    pub fn new(node: NodeId, channel: Channel, host: String, port: u16) -> PeerConnection {
+    pub(crate) fn new(node: NodeId, channel: Channel, host: String, port: u16) -> PeerConnection {
         PeerConnection {
             node,
             channel,
@@ -104,12 +104,12 @@ impl PeerConnection {
     }
 
     /// Whether the connection targets this host and port.
-    pub fn has_address(&self, host: &str, port: u16) -> bool {
+    pub(crate) fn has_address(&self, host: &str, port: u16) -> bool {
         self.host == host && self.port == port
     }
 
     /// A description for log messages: `node 2 at host:9093 (control)`.
-    pub fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         let channel = match self.channel {
             Channel::Quorum => "quorum",
             Channel::Observe => "observer",
@@ -128,12 +128,12 @@ impl PeerConnection {
     }
 
     /// Whether the connection is established and its first authentication has succeeded.
-    pub fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         matches!(&self.state, State::Open(open) if open.authenticator.has_succeeded())
     }
 
     /// Whether the next response belongs to a login.
-    pub fn expects_login_response(&self) -> bool {
+    pub(crate) fn expects_login_response(&self) -> bool {
         matches!(&self.state, State::Open(open) if open.authenticator.expects_response())
     }
 
@@ -141,7 +141,7 @@ impl PeerConnection {
     ///
     /// # Errors
     /// Returns the reason why the caller must disconnect.
-    pub fn on_login_response(&mut self, response: &[u8], is_closed: bool) -> Result<Option<LoginJob>, String> {
+    pub(crate) fn on_login_response(&mut self, response: &[u8], is_closed: bool) -> Result<Option<LoginJob>, String> {
         let State::Open(open) = &mut self.state else { return Ok(None) };
         // A job would end after the disconnect, too late to report the error in the response.
         open.authenticator.on_response(response, (!is_closed).then_some(self.id), &mut open.out)
@@ -151,34 +151,34 @@ impl PeerConnection {
     ///
     /// # Errors
     /// Returns the reason why the caller must disconnect.
-    pub fn on_login_result(&mut self, result: LoginResult) -> Result<(), String> {
+    pub(crate) fn on_login_result(&mut self, result: LoginResult) -> Result<(), String> {
         let State::Open(open) = &mut self.state else { return Ok(()) };
         open.authenticator.on_result(result, &mut open.out)
     }
 
     /// Whether the connection is closed and has no queued frames or pending requests.
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         matches!(self.state, State::Idle) && self.waiting.is_empty() && self.unanswered.is_empty()
     }
 
     /// Whether this is a channel for calls with no request in flight. It is silent while there are no calls, so the
     /// other node closes it after `connections.max.idle.ms`.
-    pub fn is_unused(&self) -> bool {
+    pub(crate) fn is_unused(&self) -> bool {
         Channel::CALLS.contains(&self.channel) && self.unanswered.is_empty()
     }
 
     /// Records that the other node has closed the connection or has moved to another address.
-    pub fn mark_abandoned(&mut self) {
+    pub(crate) fn mark_abandoned(&mut self) {
         self.is_abandoned = true;
     }
 
     /// Whether a planned restart of the other node would explain a failure in the current state.
-    pub fn may_be_restarting(&self) -> bool {
+    pub(crate) fn may_be_restarting(&self) -> bool {
         self.is_abandoned || !self.is_established()
     }
 
     /// Number of consecutive failed attempts.
-    pub fn failures(&self) -> u32 {
+    pub(crate) fn failures(&self) -> u32 {
         self.failures
     }
 
@@ -186,7 +186,7 @@ impl PeerConnection {
     ///
     /// # Errors
     /// Fails if the queue is full. The caller must then disconnect.
-    pub fn send(&mut self, now: Millis, frame: Vec<u8>) -> Result<(), String> {
+    pub(crate) fn send(&mut self, now: Millis, frame: Vec<u8>) -> Result<(), String> {
         // The processor limits the frames that it has.
         let queued = self.waiting_bytes;
         if queued > 0 && queued + frame.len() > QUEUE_BYTES_MAX {
@@ -206,14 +206,14 @@ impl PeerConnection {
     }
 
     /// Records an epoll event for a socket that is connecting.
-    pub fn on_ready(&mut self) {
+    pub(crate) fn on_ready(&mut self) {
         if let State::Connecting(connecting) = &mut self.state {
             connecting.advance_at = 0;
         }
     }
 
     /// The next deadline: a retry, a step of the login, or a timeout.
-    pub fn deadline(&self, context: &PeerContext<'_>) -> Option<Millis> {
+    pub(crate) fn deadline(&self, context: &PeerContext<'_>) -> Option<Millis> {
         let step = match &self.state {
             State::Idle if self.waiting.is_empty() => None,
             State::Idle => Some(self.retry_at),
@@ -286,7 +286,7 @@ impl PeerConnection {
 
     /// Closes the connection, drops queued frames and pending requests, and starts the backoff. Returns the reason to
     /// report to the core.
-    pub fn disconnect(&mut self, now: Millis) -> DisconnectReason {
+    pub(crate) fn disconnect(&mut self, now: Millis) -> DisconnectReason {
         if let State::Open(open) = &self.state
             && open.authenticator.has_succeeded()
             && now - open.since >= STABLE_MS
@@ -304,31 +304,31 @@ impl PeerConnection {
     }
 
     /// Whether the TCP connection is established, so that a processor has the socket.
-    pub fn is_established(&self) -> bool {
+    pub(crate) fn is_established(&self) -> bool {
         matches!(self.state, State::Open(_))
     }
 
     /// Whether it is established, and has yet to pass its TLS handshake or its login.
-    pub fn is_authenticating(&self) -> bool {
+    pub(crate) fn is_authenticating(&self) -> bool {
         matches!(&self.state, State::Open(open) if open.is_secured && !open.authenticator.has_succeeded())
     }
 
-    pub fn is_handshaking(&self) -> bool {
+    pub(crate) fn is_handshaking(&self) -> bool {
         matches!(&self.state, State::Open(open) if open.is_handshaking)
     }
 
-    pub fn finish_handshake(&mut self) {
+    pub(crate) fn finish_handshake(&mut self) {
         if let State::Open(open) = &mut self.state {
             open.is_handshaking = false;
         }
     }
 
-    pub fn restart_timeouts(&mut self, now: Millis) {
+    pub(crate) fn restart_timeouts(&mut self, now: Millis) {
         self.unanswered.iter_mut().for_each(|since| *since = now);
     }
 
     /// Completes the oldest request in flight. Returns false if there is none.
-    pub fn complete_request(&mut self) -> bool {
+    pub(crate) fn complete_request(&mut self) -> bool {
         self.unanswered.len() > self.waiting.len() && self.unanswered.pop_front().is_some()
     }
 
@@ -397,7 +397,7 @@ impl Connecting {
 ///
 /// # Errors
 /// Fails if a socket option cannot be set.
-pub fn configure_peer_socket(socket: impl AsFd) -> Result<(), Errno> {
+pub(crate) fn configure_peer_socket(socket: impl AsFd) -> Result<(), Errno> {
     let socket = socket.as_fd();
     set_tcp_nodelay(socket, true)?;
     detect_dead_host(socket, DEAD_HOST_TIMEOUT)

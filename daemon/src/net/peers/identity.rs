@@ -2,16 +2,15 @@
 
 use kq::api::Api;
 use kq::api::api_versions::{ApiVersions, ApiVersionsRequest};
-use kq::error::ErrorCode;
-use kq::types::NodeId;
-use kq::wire::header::RequestHeader;
-use kq::wire::{Message, Writer};
+use kq_base::types::{ErrorCode, NodeId};
+use kq_base::wire::header::RequestHeader;
+use kq_base::wire::{Message, Writer};
 use kq_connect::client::NODE_CLIENT_ID;
 
 const VERSION: i16 = 5;
 
 /// The frame of the question, without its length.
-pub fn request(cluster_id: &str, node_id: NodeId) -> Vec<u8> {
+pub(crate) fn request(cluster_id: &str, node_id: NodeId) -> Vec<u8> {
     let mut writer = Writer::new();
     let client_id = Some(NODE_CLIENT_ID.into());
     RequestHeader { api_key: ApiVersions::KEY, api_version: VERSION, correlation_id: 0, client_id }
@@ -28,7 +27,7 @@ pub fn request(cluster_id: &str, node_id: NodeId) -> Vec<u8> {
 
 /// # Errors
 /// The response comes from another node.
-pub fn check(response: &[u8]) -> Result<(), String> {
+pub(crate) fn check(response: &[u8]) -> Result<(), String> {
     // The error code follows the correlation id.
     match response.get(4..6) == Some(&ErrorCode::RebootstrapRequired.code().to_be_bytes()) {
         true => Err("another broker answers at that address (hint: check DNS and advertised.listeners)".to_owned()),

@@ -11,8 +11,8 @@ mod outage;
 #[cfg(test)]
 mod tests;
 
-pub use authenticator::{LoginJob, LoginResult};
-pub use connection::{QUEUE_BYTES_MAX, configure_peer_socket};
+pub(crate) use authenticator::{LoginJob, LoginResult};
+pub(crate) use connection::{QUEUE_BYTES_MAX, configure_peer_socket};
 
 use crate::net::admission::Admission;
 use crate::net::network::Network;
@@ -20,27 +20,27 @@ use crate::net::processor::{Action, CloseReason, Connection};
 use crate::oauth::Tokens;
 use crate::tls::{Contexts, Target};
 use connection::PeerConnection;
-use kq::config::BrokerSettings;
-use kq::config::security::ClientSecurity;
-use kq::engine::Channel;
-use kq::event::{DisconnectReason, Level};
-use kq::types::{ConnId, Millis, NodeId};
+use kq_base::event::{DisconnectReason, Level};
+use kq_base::types::{ConnId, Millis, NodeId};
+use kq_config::BrokerSettings;
+use kq_config::security::ClientSecurity;
+use kq_step::Channel;
 use outage::Outages;
 use rustix::fd::OwnedFd;
 use std::collections::BTreeMap;
 
 /// Frames between nodes may always be this large, even if the limit for clients is lower.
-pub const NODE_FRAME_BYTES_MAX: i32 = 100 << 20;
+pub(crate) const NODE_FRAME_BYTES_MAX: i32 = 100 << 20;
 /// Maximum size of a response during a login.
-pub const LOGIN_RESPONSE_BYTES_MAX: i32 = 64 * 1024;
-pub const NOT_KAFKA: &str = "the response is not a Kafka message (hint: the listener may require TLS)";
+pub(crate) const LOGIN_RESPONSE_BYTES_MAX: i32 = 64 * 1024;
+pub(crate) const NOT_KAFKA: &str = "the response is not a Kafka message (hint: the listener may require TLS)";
 /// Set in the [`ConnId`] of a connection to another node, and in that of no accepted connection.
 const PEER_BIT: u64 = 1 << 61;
 /// The shortest interval between warnings about failed authentication to one node on one channel.
 const AUTHENTICATION_WARNING_INTERVAL_MS: Millis = 30_000;
 
 /// The event loop resources that a connection to another node needs.
-pub struct PeerContext<'a> {
+pub(crate) struct PeerContext<'a> {
     pub epoll: &'a OwnedFd,
     /// Bits that are combined with a connection id to form its epoll token.
     pub token: u64,
@@ -55,7 +55,7 @@ pub struct PeerContext<'a> {
 
 /// All outgoing connections.
 #[derive(Debug, Default)]
-pub struct Peers {
+pub(crate) struct Peers {
     /// The first `active` ones are those that a pass visits. The others are [idle](PeerConnection::is_idle).
     connections: Vec<PeerConnection>,
     active: usize,
@@ -74,7 +74,7 @@ pub struct Peers {
 }
 
 /// Whether a processor's connection leads to another node.
-pub fn is_peer(conn: ConnId) -> bool {
+pub(crate) fn is_peer(conn: ConnId) -> bool {
     conn.0 & PEER_BIT != 0
 }
 
@@ -112,12 +112,12 @@ fn target(channel: Channel, settings: &BrokerSettings) -> (Target, &ClientSecuri
 }
 
 impl Peers {
-    pub fn new(settings: &BrokerSettings) -> Peers {
+    pub(crate) fn new(settings: &BrokerSettings) -> Peers {
         Peers { tokens: Tokens::new(settings), ..Peers::default() }
     }
 
     /// Sets a node's address on a channel. `None` removes the connection without reporting a disconnect.
-    pub fn set_address(&mut self, now: Millis, node: NodeId, channel: Channel, address: Option<(String, u16)>) {
+    pub(crate) fn set_address(&mut self, now: Millis, node: NodeId, channel: Channel, address: Option<(String, u16)>) {
         let at = self.position(node, channel);
         let Some((host, port)) = address else {
             if let Some(at) = at {
@@ -143,7 +143,7 @@ impl Peers {
     }
 
     /// Queues a frame for a node. It is sent at the end of the pass, or once the connection is open.
-    pub fn send(&mut self, now: Millis, node: NodeId, channel: Channel, frame: Vec<u8>) {
+    pub(crate) fn send(&mut self, now: Millis, node: NodeId, channel: Channel, frame: Vec<u8>) {
         self.needs_poll = true;
         let Some(at) = self.position(node, channel) else {
             // The node's address is unknown.
@@ -157,19 +157,19 @@ impl Peers {
     }
 
     /// Records an epoll event for the connection attempt with this id.
-    pub fn on_ready(&mut self, id: u64) {
+    pub(crate) fn on_ready(&mut self, id: u64) {
         if let Some(connection) = self.connections.iter_mut().find(|connection| connection.id == id) {
             connection.on_ready();
         }
     }
 
     /// Takes the jobs that must run on a worker thread. Their results are passed to [`Peers::continue_login`].
-    pub fn take_login_jobs(&mut self) -> Vec<LoginJob> {
+    pub(crate) fn take_login_jobs(&mut self) -> Vec<LoginJob> {
         std::mem::take(&mut self.login_jobs)
     }
 
     /// Delivers the result of a [`LoginJob`]. It is ignored if its connection has closed.
-    pub fn continue_login(&mut self, now: Millis, result: LoginResult) {
+    pub(crate) fn continue_login(&mut self, now: Millis, result: LoginResult) {
         self.needs_poll = true;
         let Some(at) = self.connections.iter().position(|connection| connection.id == result.connection) else {
             return;
@@ -180,7 +180,7 @@ impl Peers {
     }
 
     /// The earliest time at which [`Peers::poll`] must be called.
-    pub fn deadline(&self, context: &PeerContext<'_>) -> Option<Millis> {
+    pub(crate) fn deadline(&self, context: &PeerContext<'_>) -> Option<Millis> {
         let at_once = (self.needs_poll || !self.disconnects.is_empty()).then_some(0);
         self.connections[..self.active]
             .iter()
@@ -190,7 +190,7 @@ impl Peers {
     }
 
     /// Connects, sends, and closes connections that have failed or timed out.
-    pub fn poll(&mut self, now: Millis, network: &mut Network, context: &PeerContext<'_>) {
+    pub(crate) fn poll(&mut self, now: Millis, network: &mut Network, context: &PeerContext<'_>) {
         for at in (0..self.active).rev() {
             let connection = &mut self.connections[at];
             let was_open = connection.is_open();
@@ -211,7 +211,7 @@ impl Peers {
     }
 
     /// Continues with a connection whose TLS handshake has succeeded, unless it has been closed meanwhile.
-    pub fn on_handshaken(&mut self, mut link: Box<Connection>, network: &mut Network) {
+    pub(crate) fn on_handshaken(&mut self, mut link: Box<Connection>, network: &mut Network) {
         let Some(at) = self.established(link.id) else { return };
         self.connections[at].finish_handshake();
         self.needs_poll = true;
@@ -221,7 +221,7 @@ impl Peers {
 
     /// Returns the node and the channel if a response is for the core. Responses to a login are handled here, and an
     /// unexpected one closes the connection. `is_last` says that the other node has closed it after this response.
-    pub fn on_response(
+    pub(crate) fn on_response(
         &mut self,
         now: Millis,
         conn: ConnId,
@@ -248,7 +248,7 @@ impl Peers {
     }
 
     /// Restarts the timeouts of a connection whose response is still arriving.
-    pub fn on_progress(&mut self, now: Millis, conn: ConnId) -> Option<(NodeId, Channel)> {
+    pub(crate) fn on_progress(&mut self, now: Millis, conn: ConnId) -> Option<(NodeId, Channel)> {
         let at = self.established(conn)?;
         let connection = Some(&mut self.connections[at]).filter(|connection| connection.is_open())?;
         connection.restart_timeouts(now);
@@ -256,7 +256,7 @@ impl Peers {
     }
 
     /// Handles the end of a connection that its processor has reported.
-    pub fn on_closed(&mut self, now: Millis, conn: ConnId, reason: CloseReason) {
+    pub(crate) fn on_closed(&mut self, now: Millis, conn: ConnId, reason: CloseReason) {
         let Some(at) = self.established(conn) else { return };
         let connection = &mut self.connections[at];
         if matches!(reason, CloseReason::Ended | CloseReason::Broken(_)) {
@@ -273,17 +273,17 @@ impl Peers {
     }
 
     /// Takes the disconnects since the last call.
-    pub fn take_disconnects(&mut self) -> Vec<(NodeId, Channel, DisconnectReason)> {
+    pub(crate) fn take_disconnects(&mut self) -> Vec<(NodeId, Channel, DisconnectReason)> {
         std::mem::take(&mut self.disconnects)
     }
 
     /// Takes the log messages since the last call.
-    pub fn take_log_messages(&mut self) -> Vec<(Level, String)> {
+    pub(crate) fn take_log_messages(&mut self) -> Vec<(Level, String)> {
         std::mem::take(&mut self.log_messages)
     }
 
     /// Number of open connections.
-    pub fn open_count(&self) -> usize {
+    pub(crate) fn open_count(&self) -> usize {
         self.connections.iter().filter(|connection| connection.is_open()).count()
     }
 

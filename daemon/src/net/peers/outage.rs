@@ -1,9 +1,9 @@
 //! Chooses the log level for failed connections to other nodes. A planned restart closes and refuses connections just
 //! as a crash does, so only an outage that lasts is worth a warning.
 
-use kq::engine::Channel;
-use kq::event::Level;
-use kq::types::{Millis, NodeId};
+use kq_base::event::Level;
+use kq_base::types::{Millis, NodeId};
+use kq_step::Channel;
 use std::collections::BTreeMap;
 
 /// Length of an outage at which a warning is logged.
@@ -14,7 +14,7 @@ const QUIET_MS: Millis = 15_000;
 
 /// The current outages, by node and channel. They outlive a channel that the core resets.
 #[derive(Debug, Default)]
-pub struct Outages(BTreeMap<(NodeId, Channel), Outage>);
+pub(crate) struct Outages(BTreeMap<(NodeId, Channel), Outage>);
 
 #[derive(Debug)]
 struct Outage {
@@ -25,12 +25,12 @@ struct Outage {
 
 impl Outages {
     /// Ends an outage, because a connection has stayed open.
-    pub fn end(&mut self, key: (NodeId, Channel)) {
+    pub(crate) fn end(&mut self, key: (NodeId, Channel)) {
         self.0.remove(&key);
     }
 
     /// Returns the level for a failure: INFO for an outage's first, WARN for one after a while, and otherwise DEBUG.
-    pub fn record_failure(&mut self, now: Millis, key: (NodeId, Channel)) -> Level {
+    pub(crate) fn record_failure(&mut self, now: Millis, key: (NodeId, Channel)) -> Level {
         self.0.retain(|_, outage| now - outage.last_failure < QUIET_MS);
         let Some(outage) = self.0.get_mut(&key) else {
             self.0.insert(key, Outage { last_failure: now, warn_at: Some(now + WARN_AFTER_MS) });

@@ -7,7 +7,7 @@ use crate::net::processor::Event;
 use crate::net::processor::thread::Report;
 use crate::runtime::mailbox::Mailbox;
 use crate::runtime::poller::Poller;
-use kq::config::security::{Credentials, Mechanism, Secret, TlsSettings};
+use kq_config::security::{Credentials, Mechanism, Secret, TlsSettings};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;

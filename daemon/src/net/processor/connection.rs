@@ -14,10 +14,10 @@ use crate::runtime::memory;
 use crate::tls::Session;
 use kq::api::Api;
 use kq::api::produce::Produce;
-use kq::config::BrokerSettings;
-use kq::engine::Channel;
-use kq::memory::Pool;
-use kq::types::{ConnId, Millis};
+use kq_base::limits::Pool;
+use kq_base::types::{ConnId, Millis};
+use kq_config::BrokerSettings;
+use kq_step::Channel;
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fd::{AsFd, OwnedFd};
@@ -43,7 +43,7 @@ const BULK_BYTES: usize = 32 * 1024;
 
 /// Which end of a connection this node is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
+pub(crate) enum Role {
     /// The connection was accepted on this listener, and brings requests.
     Server { listener: usize },
     /// This node has connected to another node, and receives responses. `logs_in` says that TLS or SASL comes first.
@@ -51,7 +51,7 @@ pub enum Role {
 }
 
 #[derive(Debug)]
-pub struct Connection {
+pub(crate) struct Connection {
     pub id: ConnId,
     pub admission: Admission,
     pub out: Outbound,
@@ -110,7 +110,7 @@ enum Class {
 
 impl Connection {
     /// A connection that a listener has accepted. It is not read until it is admitted.
-    pub fn accepted(
+    pub(crate) fn accepted(
         id: ConnId,
         socket: OwnedFd,
         listener: usize,
@@ -125,7 +125,7 @@ impl Connection {
     }
 
     /// An established connection to another node.
-    pub fn to_peer(id: ConnId, out: Outbound, channel: Channel, logs_in: bool) -> Box<Connection> {
+    pub(crate) fn to_peer(id: ConnId, out: Outbound, channel: Channel, logs_in: bool) -> Box<Connection> {
         let account = Account::new(None, memory::limit().of(Pool::FetchedBatches));
         let mut link = Connection::new(id, out, Role::Peer { channel, logs_in }, account);
         link.carries_records = matches!(channel, Channel::Fetch | Channel::DeadLetters | Channel::Repair);
@@ -166,7 +166,7 @@ impl Connection {
         })
     }
 
-    pub fn is_client(&self) -> bool {
+    pub(crate) fn is_client(&self) -> bool {
         matches!(self.role, Role::Server { .. })
     }
 

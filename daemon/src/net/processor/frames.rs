@@ -12,9 +12,9 @@ use kq::api::produce::summarize;
 use kq::api::sasl_authenticate::SaslAuthenticate;
 use kq::api::sasl_handshake::SaslHandshake;
 use kq::api::{Api, verify_fetch_response};
-use kq::config::BrokerSettings;
-use kq::engine::Channel;
-use kq::record::HEADER_BYTES;
+use kq_base::record::HEADER_BYTES;
+use kq_config::BrokerSettings;
+use kq_step::Channel;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Decompressed bytes that one read may check, which bounds how long other connections wait for the thread. The core
@@ -91,9 +91,9 @@ impl Connection {
             && let Ok(login_max) = i32::try_from(sasl.max_receive_bytes)
             && login_max < max
         {
-            return (kq::declared!(Broker, "sasl.server.max.receive.size"), login_max);
+            return (kq_config::declared!(Broker, "sasl.server.max.receive.size"), login_max);
         }
-        (kq::declared!(Broker, "socket.request.max.bytes"), max)
+        (kq_config::declared!(Broker, "socket.request.max.bytes"), max)
     }
 
     fn explain_length(&self, length: i32, setting: &str, max: i32) -> String {

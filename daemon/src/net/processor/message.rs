@@ -4,16 +4,16 @@ use super::Connection;
 use crate::disk::RealFile;
 use crate::net::admission::Admission;
 use crate::net::outbound::Part;
-use kq::api::VerifiedFetch;
-use kq::config::BrokerSettings;
-use kq::record::ValidationSummary;
-use kq::storage::SharedBytes;
-use kq::types::ConnId;
+use kq_base::record::ValidationSummary;
+use kq_base::types::ConnId;
+use kq_config::BrokerSettings;
+use kq_step::VerifiedFetch;
+use kq_storage::SharedBytes;
 use std::ops::Range;
 use std::sync::Arc;
 
 /// From the event loop to a processor.
-pub enum Command {
+pub(crate) enum Command {
     Adopt(Box<Connection>),
     /// Ignored if the processor does not have the connection.
     For(ConnId, Action),
@@ -22,7 +22,7 @@ pub enum Command {
 
 /// A command for one connection.
 #[derive(Debug)]
-pub enum Action {
+pub(crate) enum Action {
     /// No parts mean that the request has no response.
     Reply { slot: u64, parts: Vec<Part>, throttle_ms: u32 },
     /// Requests to another node.
@@ -46,7 +46,7 @@ pub enum Action {
 }
 
 /// From a processor to the event loop.
-pub enum Event {
+pub(crate) enum Event {
     Frames(Frames),
     /// A connection that has not logged in is sending a frame that needs more than one read buffer.
     LargeLogin(ConnId),
@@ -69,7 +69,7 @@ pub enum Event {
 }
 
 /// Consecutive frames of one connection.
-pub struct Frames {
+pub(crate) struct Frames {
     pub conn: ConnId,
     pub first_slot: u64,
     pub buffer: SharedBytes,
@@ -79,7 +79,7 @@ pub struct Frames {
 }
 
 #[derive(Clone)]
-pub struct Frame {
+pub(crate) struct Frame {
     /// The place in the buffer, without the length prefix.
     pub range: Range<usize>,
     pub check: Check,
@@ -89,14 +89,14 @@ pub struct Frame {
 
 /// The checks of a frame's batches that the core need not repeat.
 #[derive(Clone, Copy, Debug)]
-pub enum Check {
+pub(crate) enum Check {
     None,
     Produce(ValidationSummary),
     Fetch(VerifiedFetch),
 }
 
 #[derive(Debug)]
-pub enum CloseReason {
+pub(crate) enum CloseReason {
     /// The other end has closed the connection, or [`Action::Close`] is done.
     Ended,
     /// A write has failed.
@@ -112,12 +112,12 @@ pub enum CloseReason {
 
 impl Frames {
     /// The frames after the first `count`.
-    pub fn skip(&self, count: usize) -> Frames {
+    pub(crate) fn skip(&self, count: usize) -> Frames {
         let first_slot = self.first_slot + count as u64;
         Frames { first_slot, buffer: Arc::clone(&self.buffer), frames: self.frames[count..].to_vec(), ..*self }
     }
 
-    pub fn bytes(&self, frame: &Frame) -> &[u8] {
+    pub(crate) fn bytes(&self, frame: &Frame) -> &[u8] {
         &(*self.buffer).as_ref()[frame.range.clone()]
     }
 }

@@ -11,10 +11,10 @@
 mod connection;
 mod frames;
 mod message;
-pub mod thread;
+pub(crate) mod thread;
 
-pub use connection::{Connection, Role};
-pub use message::{Action, Check, CloseReason, Command, Event, Frame, Frames};
+pub(crate) use connection::{Connection, Role};
+pub(crate) use message::{Action, Check, CloseReason, Command, Event, Frame, Frames};
 
 use crate::metrics::Metrics;
 use crate::net::admission::Admission;
@@ -24,8 +24,8 @@ use crate::net::loop_load::LoopLoad;
 use crate::net::read_budget::end_of_turns;
 use crate::runtime::clock::since_boot_us;
 use crate::runtime::timers::Timers;
-use kq::config::BrokerSettings;
-use kq::types::{ConnId, Millis};
+use kq_base::types::{ConnId, Millis};
+use kq_config::BrokerSettings;
 use rustix::event::epoll::{self, EventFlags};
 use rustix::fd::OwnedFd;
 use std::collections::{HashMap, VecDeque};
@@ -41,7 +41,7 @@ const STALLED_MS: Millis = 10_000;
 
 /// Where a processor runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub(crate) enum Place {
     /// On the event loop of a machine with this many cores. The core checks the batches itself.
     Inline {
         cores: usize,
@@ -49,7 +49,7 @@ pub enum Place {
     Thread,
 }
 
-pub struct Processor {
+pub(crate) struct Processor {
     connections: HashMap<ConnId, Box<Connection>>,
     /// Those of other nodes come first. A client's may have to wait for a later pass.
     readable: VecDeque<ConnId>,
@@ -96,7 +96,12 @@ enum Timer {
 
 impl Processor {
     /// Connections are registered with `epoll` under their ids.
-    pub fn new(place: Place, epoll: Arc<OwnedFd>, settings: Arc<BrokerSettings>, budget: Arc<MemoryBudget>) -> Self {
+    pub(crate) fn new(
+        place: Place,
+        epoll: Arc<OwnedFd>,
+        settings: Arc<BrokerSettings>,
+        budget: Arc<MemoryBudget>,
+    ) -> Self {
         let cx = Context {
             place,
             epoll,
@@ -121,12 +126,12 @@ impl Processor {
     }
 
     /// The processor's share of the daemon's counters.
-    pub fn metrics(&self) -> Arc<Mutex<Metrics>> {
+    pub(crate) fn metrics(&self) -> Arc<Mutex<Metrics>> {
         Arc::clone(&self.cx.metrics)
     }
 
     /// How long the driver may wait for epoll.
-    pub fn timeout_ms(&self) -> Option<Millis> {
+    pub(crate) fn timeout_ms(&self) -> Option<Millis> {
         let cx = &self.cx;
         if !cx.dirty_readers.is_empty() || !self.readable.is_empty() {
             return Some(0);
@@ -136,7 +141,7 @@ impl Processor {
     }
 
     /// Updates the time and fires the timers.
-    pub fn begin_pass(&mut self) {
+    pub(crate) fn begin_pass(&mut self) {
         let Processor { connections, cx, .. } = self;
         cx.now = now_ms();
         cx.pass_started = Instant::now();
@@ -163,7 +168,7 @@ impl Processor {
         }
     }
 
-    pub fn on_ready(&mut self, id: ConnId, flags: EventFlags) {
+    pub(crate) fn on_ready(&mut self, id: ConnId, flags: EventFlags) {
         let Some(link) = self.connections.get_mut(&id) else { return };
         if !link.on_ready(flags, &mut self.cx) || std::mem::replace(&mut link.is_readable, true) {
             return;
@@ -172,7 +177,7 @@ impl Processor {
     }
 
     /// Reads ready connections until enough frames have arrived. Returns whether connections are left.
-    pub fn receive(&mut self) -> bool {
+    pub(crate) fn receive(&mut self) -> bool {
         let frames_max = self.cx.frames_max();
         while self.cx.received.0 < RECEIVED_BYTES_MAX
             && self.cx.received.1 < frames_max
@@ -190,12 +195,12 @@ impl Processor {
         !self.readable.is_empty()
     }
 
-    pub fn take_events(&mut self) -> impl Iterator<Item = Event> {
+    pub(crate) fn take_events(&mut self) -> impl Iterator<Item = Event> {
         self.cx.received = (0, 0);
         self.cx.events.drain(..)
     }
 
-    pub fn execute(&mut self, command: Command) {
+    pub(crate) fn execute(&mut self, command: Command) {
         let Processor { connections, cx, .. } = self;
         match command {
             Command::Adopt(mut link) => {
@@ -217,7 +222,7 @@ impl Processor {
     }
 
     /// Writes the ready responses, resumes the connections that may continue, and updates epoll. Readers are left out.
-    pub fn flush(&mut self) {
+    pub(crate) fn flush(&mut self) {
         let Processor { connections, cx, .. } = self;
         while !cx.memory_waiters.is_empty()
             && !cx.budget.is_exhausted()
@@ -238,7 +243,7 @@ impl Processor {
     }
 
     /// Does the same for as many readers as the pass has time for. Returns whether there were any.
-    pub fn flush_readers(&mut self) -> bool {
+    pub(crate) fn flush_readers(&mut self) -> bool {
         let Processor { connections, cx, .. } = self;
         if cx.dirty_readers.is_empty() {
             return false;
@@ -256,12 +261,12 @@ impl Processor {
     }
 
     /// Whether the client has closed a connection that waits for its admission.
-    pub fn has_given_up(&self, id: ConnId) -> bool {
+    pub(crate) fn has_given_up(&self, id: ConnId) -> bool {
         self.connections.get(&id).is_some_and(|link| link.has_given_up())
     }
 
     /// Gives up a connection, which another processor may then adopt.
-    pub fn release(&mut self, id: ConnId) -> Option<Box<Connection>> {
+    pub(crate) fn release(&mut self, id: ConnId) -> Option<Box<Connection>> {
         let link = self.connections.remove(&id)?;
         // This fails only for a connection that has ended, and so has left epoll before.
         let _ = epoll::delete(&self.cx.epoll, &link.out.socket);
@@ -274,7 +279,7 @@ impl Processor {
     }
 
     /// Releases a connection that has become too busy for the event loop.
-    pub fn next_leaving(&mut self) -> Option<Box<Connection>> {
+    pub(crate) fn next_leaving(&mut self) -> Option<Box<Connection>> {
         while let Some(id) = self.cx.leaving.pop() {
             if self.connections.get(&id).is_some_and(|link| !link.has_ended) {
                 return self.release(id);
@@ -284,7 +289,7 @@ impl Processor {
     }
 
     /// Sends what the clients' sockets take, and shuts down their write sides. Data that was sent is still delivered.
-    pub fn shut_down(&mut self) {
+    pub(crate) fn shut_down(&mut self) {
         for link in self.connections.values_mut().filter(|link| link.is_client()) {
             if link.admission >= Admission::Login {
                 link.write_last(&mut self.cx);

@@ -6,8 +6,8 @@ use crate::metrics::Metrics;
 use crate::net::budget::MemoryBudget;
 use crate::runtime::mailbox::{Mailbox, Sender};
 use crate::runtime::poller::Poller;
-use kq::config::BrokerSettings;
-use kq::types::ConnId;
+use kq_base::types::ConnId;
+use kq_config::BrokerSettings;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, mpsc};
@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, mpsc};
 const MAILBOX: u64 = u64::MAX;
 
 /// An event, or the reason why the thread has ended and the broker must exit.
-pub type Report = Result<Event, String>;
+pub(crate) type Report = Result<Event, String>;
 
 enum Mail {
     Command(Command),
@@ -25,7 +25,7 @@ enum Mail {
 }
 
 /// The event loop's handle to a processor's thread.
-pub struct ProcessorThread {
+pub(crate) struct ProcessorThread {
     mailbox: Mailbox<Mail>,
     /// The commands of this pass.
     outbox: Vec<Mail>,
@@ -37,7 +37,7 @@ impl ProcessorThread {
     ///
     /// # Errors
     /// The process is out of file descriptors or threads.
-    pub fn start(
+    pub(crate) fn start(
         name: String,
         settings: Arc<BrokerSettings>,
         budget: Arc<MemoryBudget>,
@@ -61,18 +61,18 @@ impl ProcessorThread {
     }
 
     /// Queues a command until [`ProcessorThread::flush`].
-    pub fn push(&mut self, command: Command) {
+    pub(crate) fn push(&mut self, command: Command) {
         self.outbox.push(Mail::Command(command));
     }
 
-    pub fn flush(&mut self) {
+    pub(crate) fn flush(&mut self) {
         if !self.outbox.is_empty() {
             self.mailbox.post_all(self.outbox.drain(..));
         }
     }
 
     /// Asks the thread to [shut its connections down](Processor::shut_down), send its processor to `done`, and exit.
-    pub fn shut_down(&mut self, done: mpsc::Sender<Processor>) {
+    pub(crate) fn shut_down(&mut self, done: mpsc::Sender<Processor>) {
         self.outbox.push(Mail::ShutDown(done));
         self.flush();
     }

@@ -5,16 +5,16 @@ use super::{Order, Phase, Report, stored, term_hash};
 use crate::broker::backup::metadata::MetadataUploader;
 use crate::broker::backup::{BackupResult, Decided, Parts, Task, heartbeat, is_due, refusal_of};
 use crate::broker::continuation::to_backups;
-use crate::broker::{Callback, Cx, Pool};
-use crate::collections::SmallMap;
-use crate::config::key::declared;
-use crate::error::ErrorCode;
-use crate::meta::backup_state::{BackupField, keep_longer, set};
-use crate::meta::controller::backup::decide_backup_write;
-use crate::meta::{Image, MetadataRecord, NO_LEADER, Refusal, ResourceType};
-use crate::pacing::Backoff;
-use crate::remote::{Store, StoreResult};
-use crate::types::{Millis, NodeId, Uuid};
+use crate::broker::{Callback, Cx};
+use kq_base::collections::SmallMap;
+use kq_base::limits::Backoff;
+use kq_base::types::{ErrorCode, Millis, NodeId, Uuid};
+use kq_config::declared;
+use kq_meta::backup_state::{BackupField, keep_longer, set};
+use kq_meta::controller::backup::decide_backup_write;
+use kq_meta::{Image, MetadataRecord, NO_LEADER, Refusal, ResourceType};
+use kq_remote::{Store, StoreResult};
+use kq_step::Pool;
 
 /// The range of the time between the controller's checks.
 const CHECK_MS_MIN: Millis = 10;
@@ -202,49 +202,49 @@ fn failure(message: String) -> Refusal {
 }
 
 impl PointController {
-    pub fn start(&mut self, now: Millis, parts: &Parts<'_>) {
+    pub(crate) fn start(&mut self, now: Millis, parts: &Parts<'_>) {
         self.stage = self.pause(now, parts);
     }
 
-    pub fn is_running(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         !matches!(self.stage, Stage::Stopped)
     }
 
-    pub fn order(&self, now: Millis) -> Order {
+    pub(crate) fn order(&self, now: Millis) -> Order {
         self.known.order(now)
     }
 
     /// The age of the last point, on the controller.
-    pub fn age_ms(&self, now: Millis) -> Option<Millis> {
+    pub(crate) fn age_ms(&self, now: Millis) -> Option<Millis> {
         self.known.last.map(|(_, at)| now - at)
     }
 
-    pub fn request_point(&mut self) {
+    pub(crate) fn request_point(&mut self) {
         self.known.is_wanted = true;
         self.known.has_changed = true;
     }
 
-    pub fn on_report(&mut self, now: Millis, image: &Image, report: Report) -> Order {
+    pub(crate) fn on_report(&mut self, now: Millis, image: &Image, report: Report) -> Order {
         self.known.on_report(now, image, report)
     }
 
     /// Whether the phase has changed since this node's participant last ended a pause.
-    pub fn has_new_phase(&self) -> bool {
+    pub(crate) fn has_new_phase(&self) -> bool {
         self.known.has_new_phase
     }
 
-    pub fn acknowledge_phase(&mut self) {
+    pub(crate) fn acknowledge_phase(&mut self) {
         self.known.has_new_phase = false;
     }
 
-    pub fn deadline(&self, now: Millis) -> Option<Millis> {
+    pub(crate) fn deadline(&self, now: Millis) -> Option<Millis> {
         match self.stage {
             Stage::Paused(until, _) => Some(if self.known.has_changed { now } else { until }),
             _ => None,
         }
     }
 
-    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, metadata: &mut MetadataUploader) {
+    pub(crate) fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, metadata: &mut MetadataUploader) {
         if is_due(self.deadline(cx.now), cx.now)
             && let Stage::Paused(_, attempt) = &mut self.stage
         {
@@ -262,7 +262,7 @@ impl PointController {
         }
     }
 
-    pub fn on_outcome(
+    pub(crate) fn on_outcome(
         &mut self,
         cx: &mut Cx<'_, '_>,
         parts: &mut Parts<'_>,
@@ -305,7 +305,7 @@ impl PointController {
         };
     }
 
-    pub fn check_invariants(&self, metadata: &MetadataUploader) {
+    pub(crate) fn check_invariants(&self, metadata: &MetadataUploader) {
         let attempt = match &self.stage {
             Stage::Paused(_, attempt) | Stage::StoringDefaults(attempt) => attempt.as_ref(),
             Stage::FlushingMetadata(attempt) | Stage::Completing(attempt) => Some(attempt),

@@ -6,13 +6,13 @@
 
 use super::stored::{self, Contents, Found};
 use crate::broker::backup::REQUESTS_MAX;
-use crate::meta::Image;
-use crate::remote::format::confirmed;
-use crate::remote::{Store, StoreErrorKind, StoreResult, join_all, load_manifest};
-use crate::share::state::from_text;
-use crate::types::{
+use kq_base::types::{
     Epoch, Millis, Offset, PROMOTED_EPOCH, Partition, TopicId, Uuid, changes_producers, next_epoch_range,
 };
+use kq_meta::Image;
+use kq_remote::format::confirmed;
+use kq_remote::{Store, StoreErrorKind, StoreResult, join_all, load_manifest};
+use kq_share::state::from_text;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The leader epochs of the partitions that have left their first range.
@@ -120,7 +120,7 @@ fn is_truncated(point: &Contents, epochs: &Epochs, histories: &Histories) -> boo
 mod tests {
     use super::*;
     use crate::broker::backup::offsets::GroupOffset;
-    use crate::record::transactions::Cut;
+    use kq_base::record::transactions::Cut;
 
     /// Checks a point of this leader epoch against a partition that a failback has truncated to offset 100.
     fn is_valid(epoch: Epoch, cut: Offset, uploaded: Offset, offset: Offset) -> bool {

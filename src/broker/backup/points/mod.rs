@@ -9,8 +9,9 @@ pub(super) mod history;
 pub(super) mod participant;
 pub(super) mod stored;
 
-use crate::meta::{Overrides, splitmix};
-use crate::types::{Epoch, Millis, NodeId, Partition, TopicId};
+use kq_base::simulation::splitmix;
+use kq_base::types::{Epoch, Millis, NodeId, Partition, TopicId};
+use kq_meta::Overrides;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Phase {
@@ -56,7 +57,7 @@ pub(crate) struct Order {
 }
 
 impl Phase {
-    pub fn from_code(code: i8) -> Phase {
+    pub(crate) fn from_code(code: i8) -> Phase {
         let all = [Phase::Prepare, Phase::Hold, Phase::Offsets, Phase::Ends, Phase::Upload, Phase::Uploaded];
         all.into_iter().find(|phase| *phase as i8 == code).unwrap_or_default()
     }

@@ -8,12 +8,13 @@ use crate::broker::backup::{BackupResult, Parts, Task, is_due};
 use crate::broker::context::Event;
 use crate::broker::continuation::to_backups;
 use crate::broker::replica_manager::holds;
-use crate::broker::{Callback, Cx, Pool};
-use crate::meta::Reply;
-use crate::meta::backup::retention_configs;
-use crate::record::transactions::Cut;
-use crate::remote::{Store, StoreResult};
-use crate::types::{Epoch, LogId, Millis, Offset, Partition, TopicId};
+use crate::broker::{Callback, Cx};
+use kq_base::record::transactions::Cut;
+use kq_base::types::{Epoch, LogId, Millis, Offset, Partition, TopicId};
+use kq_meta::Reply;
+use kq_meta::backup::retention_configs;
+use kq_remote::{Store, StoreResult};
+use kq_step::Pool;
 
 /// The range of the time between reports.
 const REPORT_MS_MIN: Millis = 5;
@@ -71,27 +72,27 @@ enum Next {
 }
 
 impl Participant {
-    pub fn is_running(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         !matches!(self.stage, Stage::Stopped)
     }
 
-    pub fn on_order(&mut self, now: Millis, order: Order) {
+    pub(crate) fn on_order(&mut self, now: Millis, order: Order) {
         self.order = Some((now, order));
     }
 
     /// The controller's last response, with the age that its point has at `now`.
-    pub fn order(&self, now: Millis) -> Option<Order> {
+    pub(crate) fn order(&self, now: Millis) -> Option<Order> {
         self.order.clone().map(|(at, order)| Order { age_ms: order.age_ms.saturating_add(now - at), ..order })
     }
 
-    pub fn deadline(&self, now: Millis, local: &PointController) -> Option<Millis> {
+    pub(crate) fn deadline(&self, now: Millis, local: &PointController) -> Option<Millis> {
         match self.stage {
             Stage::Paused(until) => Some(if local.has_new_phase() { now } else { until }),
             _ => None,
         }
     }
 
-    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>, local: &mut PointController) {
+    pub(crate) fn tick(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>, local: &mut PointController) {
         if is_due(self.deadline(cx.now, local), cx.now) {
             local.acknowledge_phase();
             self.report(cx, parts, local);
@@ -99,7 +100,7 @@ impl Participant {
     }
 
     /// Sends the current report to the controller, which may be the `local` one.
-    pub fn report(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>, local: &mut PointController) {
+    pub(crate) fn report(&mut self, cx: &mut Cx<'_, '_>, parts: &Parts<'_>, local: &mut PointController) {
         self.stage = Stage::Reporting { sent_at: cx.now, max_age_ms: parts.settings().backup_max_age_ms };
         let operation = resume(|reply: Option<Reply>| Outcome::Reported { is_answered: reply.is_some() });
         let report =
@@ -115,7 +116,7 @@ impl Participant {
         }
     }
 
-    pub fn on_outcome(
+    pub(crate) fn on_outcome(
         &mut self,
         cx: &mut Cx<'_, '_>,
         parts: &mut Parts<'_>,
@@ -160,7 +161,7 @@ impl Participant {
         }
     }
 
-    pub fn check_invariants(&self, offsets: &OffsetUploader) {
+    pub(crate) fn check_invariants(&self, offsets: &OffsetUploader) {
         let Part { report, held_until, pending, .. } = &self.part;
         assert!(!report.has_failed || report.problem.is_some(), "a failed part reports why");
         assert!(pending.is_empty() || report.completed == Phase::Ends, "records are uploaded after the ends are taken");

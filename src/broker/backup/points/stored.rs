@@ -4,12 +4,12 @@
 use super::history::Epochs;
 use crate::broker::backup::backup_prefix;
 use crate::broker::backup::offsets::{GroupOffset, read_list_of_offsets, write_list_of_offsets};
-use crate::collections::CollectMap;
-use crate::record::transactions::Cut;
-use crate::remote::format::{confirmed, read_list, read_uuid, seal, unseal, write_list};
-use crate::remote::{PutMode, Store, StoreError, StoreErrorKind, StoreResult, delete_obsolete};
-use crate::removal::ObsoleteObjects;
-use crate::types::{Millis, NodeId, Offset, Partition, TopicId, Uuid};
+use kq_base::collections::CollectMap;
+use kq_base::record::transactions::Cut;
+use kq_base::types::{Millis, NodeId, Offset, Partition, TopicId, Uuid};
+use kq_log::removal::ObsoleteObjects;
+use kq_remote::format::{confirmed, read_list, read_uuid, seal, unseal, write_list};
+use kq_remote::{PutMode, Store, StoreError, StoreErrorKind, StoreResult, delete_obsolete};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::ops::Range;

@@ -17,13 +17,12 @@ use super::next_epoch;
 use crate::broker::cluster::PeerAddresses;
 use crate::broker::context::{Cx, NodeState};
 use crate::broker::replica_manager::{ReplicaManager, Replicas, State};
-use crate::collections::LookupMap;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::meta::Image;
-use crate::replica::{Position, ReplicaView};
-use crate::step::Channel;
-use crate::types::{Epoch, LogId, Millis, NodeId, Offset, Partition, TopicId};
+use kq_base::collections::LookupMap;
+use kq_base::event::Level;
+use kq_base::types::{Epoch, ErrorCode, LogId, Millis, NodeId, Offset, Partition, TopicId};
+use kq_meta::Image;
+use kq_replica::{Position, ReplicaView};
+use kq_step::Channel;
 use std::collections::{BTreeSet, VecDeque};
 
 /// Maximum number of in-flight fetches per leader.
@@ -43,7 +42,7 @@ const VOID_OFFSET: Offset = -1;
 
 /// Fetch state for all leaders.
 #[derive(Debug, Default)]
-pub struct ReplicaFetcher {
+pub(crate) struct ReplicaFetcher {
     leaders: Leaders<LeaderFetchState>,
     /// This broker's epoch when the leaders went to sleep.
     broker_epoch: i64,
@@ -97,7 +96,7 @@ struct LeaderFetchState {
 
 /// An in-flight fetch request.
 #[derive(Debug)]
-pub struct SentFetch {
+pub(crate) struct SentFetch {
     pub correlation_id: i32,
     /// Session id and session epoch.
     pub session: (i32, i32),
@@ -106,7 +105,7 @@ pub struct SentFetch {
 }
 
 /// Whether a partition's response applies to the latest position sent.
-pub enum ResponseFreshness {
+pub(crate) enum ResponseFreshness {
     /// The response is for this position.
     Current(FetchPart),
     /// A newer position has been sent.
@@ -115,7 +114,7 @@ pub enum ResponseFreshness {
 
 /// A partition's position as sent to its leader.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct FetchPart {
+pub(crate) struct FetchPart {
     pub log: LogId,
     pub topic: TopicId,
     pub partition: Partition,
@@ -132,7 +131,7 @@ pub struct FetchPart {
 
 /// How far a follower has synced a partition in a leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SyncedPart {
+pub(crate) struct SyncedPart {
     pub topic: TopicId,
     pub partition: Partition,
     pub epoch: Epoch,
@@ -144,12 +143,12 @@ type FetchParts = (Vec<FetchPart>, Vec<SyncedPart>);
 
 impl ReplicaFetcher {
     /// Marks a log whose leader or position has changed, so that its position is sent.
-    pub fn mark_changed(&mut self, log: LogId) {
+    pub(crate) fn mark_changed(&mut self, log: LogId) {
         self.changed.insert(log);
     }
 
     /// Marks a follower's data as written, so that it can fetch again or report its sync.
-    pub fn mark_persisted(&mut self, log: LogId, leader: NodeId, is_synced: bool) {
+    pub(crate) fn mark_persisted(&mut self, log: LogId, leader: NodeId, is_synced: bool) {
         let Some(state) = self.leaders.get_mut(leader).filter(|state| is_synced || state.reads_synced) else { return };
         if state.unpersisted.remove(&log) {
             state.due.insert(log);
@@ -159,7 +158,7 @@ impl ReplicaFetcher {
     }
 
     /// The next time a timeout or backoff expires.
-    pub fn deadline(&self, timeout_ms: i64) -> Option<Millis> {
+    pub(crate) fn deadline(&self, timeout_ms: i64) -> Option<Millis> {
         let awake = self.leaders.awake().filter_map(|(_, state)| state.deadline(timeout_ms));
         awake.chain(self.leaders.first_timeout(timeout_ms)).min()
     }
@@ -190,7 +189,7 @@ impl ReplicaFetcher {
     }
 
     /// Leaders whose oldest fetch has timed out.
-    pub fn timed_out(&mut self, now: Millis, timeout_ms: i64) -> Vec<NodeId> {
+    pub(crate) fn timed_out(&mut self, now: Millis, timeout_ms: i64) -> Vec<NodeId> {
         if self.leaders.first_timeout(timeout_ms).is_some_and(|at| at <= now) {
             _ = self.leaders.wake_all();
         }
@@ -265,7 +264,7 @@ impl LeaderFetchState {
 
 impl ReplicaFetcher {
     /// Returns the next fetch that is due, with its partitions, and marks it as in flight.
-    pub fn next_fetch(
+    pub(crate) fn next_fetch(
         &mut self,
         cx: &Cx<'_, '_>,
         replicas: &ReplicaManager,
@@ -302,7 +301,7 @@ impl ReplicaFetcher {
     }
 
     /// Takes the request that a node's next response answers.
-    pub fn take_sent_fetch(&mut self, now: Millis, node: NodeId) -> Option<SentFetch> {
+    pub(crate) fn take_sent_fetch(&mut self, now: Millis, node: NodeId) -> Option<SentFetch> {
         let state = self.leaders.get_mut(node)?;
         let sent = state.sent.pop_front()?;
         state.contact.has_response = true;
@@ -337,7 +336,7 @@ impl ReplicaFetcher {
     }
 
     /// Records the id of a session that the leader has created.
-    pub fn set_fetch_session_id(&mut self, node: NodeId, sent: &SentFetch, id: i32, reads_synced: bool) {
+    pub(crate) fn set_fetch_session_id(&mut self, node: NodeId, sent: &SentFetch, id: i32, reads_synced: bool) {
         if sent.session.0 == NO_SESSION_ID
             && let Some(state) = self.leaders.get_mut(node)
         {
@@ -353,7 +352,7 @@ impl ReplicaFetcher {
 
     /// Matches a partition in the response to `sent` with its pending position. `None` if the partition was not
     /// requested.
-    pub fn match_fetch_response(
+    pub(crate) fn match_fetch_response(
         &self,
         node: NodeId,
         sent: &SentFetch,
@@ -369,7 +368,14 @@ impl ReplicaFetcher {
 
     /// Schedules a partition's position to be sent again, because its fetch was completed (`ends`) or the follower
     /// could not process the response. Unless `ends` is set, further responses for the old position may arrive.
-    pub fn reschedule_fetch(&mut self, now: Millis, replicas: &Replicas, node: NodeId, part: &FetchPart, ends: bool) {
+    pub(crate) fn reschedule_fetch(
+        &mut self,
+        now: Millis,
+        replicas: &Replicas,
+        node: NodeId,
+        part: &FetchPart,
+        ends: bool,
+    ) {
         let log = part.log;
         let key = (part.topic, part.partition);
         if let Some(state) = self.leaders.get_mut(node) {
@@ -396,7 +402,7 @@ impl ReplicaFetcher {
     }
 
     /// Resets the session and backs off after a connection failure or timeout.
-    pub fn on_fetch_disconnect(&mut self, now: Millis, node: NodeId) {
+    pub(crate) fn on_fetch_disconnect(&mut self, now: Millis, node: NodeId) {
         if let Some(state) = self.leaders.get_mut(node) {
             state.sent.clear();
             state.reset_session();
@@ -405,7 +411,7 @@ impl ReplicaFetcher {
     }
 
     /// Handles a top-level error in a fetch response.
-    pub fn on_fetch_error(&mut self, cx: &mut Cx<'_, '_>, node: NodeId, code: ErrorCode) {
+    pub(crate) fn on_fetch_error(&mut self, cx: &mut Cx<'_, '_>, node: NodeId, code: ErrorCode) {
         let pause_ms = cx.settings.cluster.replica.fetch_backoff_ms;
         let Some(state) = self.leaders.get_mut(node) else { return };
         state.reset_session();
@@ -419,7 +425,7 @@ impl ReplicaFetcher {
 
     /// Schedules changed followers with their leaders. A log that is being opened is scheduled again when it gets its
     /// role.
-    pub fn schedule_changed_followers(&mut self, cx: &Cx<'_, '_>, replicas: &Replicas) {
+    pub(crate) fn schedule_changed_followers(&mut self, cx: &Cx<'_, '_>, replicas: &Replicas) {
         for log in std::mem::take(&mut self.changed) {
             let Some(State::Following(follower)) = replicas.hosted(log).map(|hosted| &hosted.state) else { continue };
             let leader = follower.leader;

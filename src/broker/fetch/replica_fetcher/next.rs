@@ -4,9 +4,9 @@ use super::{FetchPart, FetchParts, LeaderFetchState, ReplicaFetcher, SyncReport}
 use crate::broker::cluster::PeerAddresses;
 use crate::broker::context::Cx;
 use crate::broker::replica_manager::{HostedReplica, ReplicaManager, State};
-use crate::replica::{Follower, Position};
-use crate::step::Channel;
-use crate::types::{LogId, Millis, NodeId, Offset};
+use kq_base::types::{LogId, Millis, NodeId, Offset};
+use kq_replica::{Follower, Position};
+use kq_step::Channel;
 
 /// Interval at which a throttled partition is checked again, because the rate may change.
 const THROTTLE_RECHECK_MS: Millis = 1_000;

@@ -2,11 +2,11 @@
 
 use super::{check_dirs, deleted_topics, replicas_of};
 use crate::broker::{Broker, Callback, HostedReplica, cx, map};
-use crate::meta::Refusal;
-use crate::remote::erasure::{ErasedCopy, LedPartition, keys_by_partition, purged_copies};
-use crate::remote::{Mode, Store, StoreResult, join_all};
-use crate::step::{Effect, Pool};
-use crate::types::{Offset, Partition, TopicId};
+use kq_base::types::{Offset, Partition, TopicId};
+use kq_meta::Refusal;
+use kq_remote::erasure::{ErasedCopy, LedPartition, keys_by_partition, purged_copies};
+use kq_remote::{Mode, Store, StoreResult, join_all};
+use kq_step::{Effect, Pool};
 
 /// Maximum number of partitions whose objects are examined at a time.
 const CONCURRENT_PARTITIONS_MAX: usize = 16;

@@ -4,14 +4,13 @@ pub(crate) mod list;
 
 use crate::broker::backup::BackupRequest;
 use crate::broker::{Broker, Callback, HostedReplica, cx, map};
-use crate::error::ErrorCode;
-use crate::event::StorageError;
-use crate::meta::backup::TopicBackup;
-use crate::meta::{NO_LEADER, Refusal};
-use crate::remote::{MANIFEST_NAME, Mode, Store, StoreResult, topic_prefix};
-use crate::removal::Removal;
-use crate::step::{Effect, Pool};
-use crate::types::{LogId, TopicId};
+use kq_base::event::StorageError;
+use kq_base::types::{ErrorCode, LogId, TopicId};
+use kq_log::removal::Removal;
+use kq_meta::backup::TopicBackup;
+use kq_meta::{NO_LEADER, Refusal};
+use kq_remote::{MANIFEST_NAME, Mode, Store, StoreResult, topic_prefix};
+use kq_step::{Effect, Pool};
 
 /// What is still to be deleted, if anything.
 pub(crate) type Progress = Result<Option<&'static str>, Refusal>;

@@ -1,4 +1,4 @@
-//! Applies [flow control](crate::flow) to the local replicas. This file counts each log's pending bytes and admits
+//! Applies [flow control](kq_flow) to the local replicas. This file counts each log's pending bytes and admits
 //! queued produce requests, and [`watch`] scans the progress of replication.
 //!
 //! A topic that acknowledges from the page cache is synced only while other clients wait for the directory's syncs.
@@ -12,10 +12,10 @@ use super::space::is_internal;
 use super::{AppendWait, HostedReplica, Replicas, State};
 use crate::broker::context::{Cx, NodeState};
 use crate::broker::purgatory::{PartitionStatus, Token};
-use crate::collections::SmallMap;
-use crate::flow::{Backlog, DirFlow, Ledger, Pace, Scope};
-use crate::replica::{Durability, Leader, ReplicaView};
-use crate::types::{ConnId, LogId, Millis, NodeId, Offset, Uuid};
+use kq_base::collections::SmallMap;
+use kq_base::types::{ConnId, LogId, Millis, NodeId, Offset, Uuid};
+use kq_flow::{Backlog, DirFlow, Ledger, Pace, Scope};
+use kq_replica::{Durability, Leader, ReplicaView};
 
 /// The broker's flow control state: a congestion window for each log directory, and a pace for each broker that
 /// replicates its partitions. Appends fill the windows, commits and syncs drain them, and `tick` resumes the produce
@@ -96,7 +96,7 @@ impl Flow {
         &mut self.dirs[index]
     }
 
-    pub fn appended_bytes(&self, dir: usize) -> u64 {
+    pub(crate) fn appended_bytes(&self, dir: usize) -> u64 {
         self.dirs.get(dir).map_or(0, |dir| dir.appended_bytes)
     }
 

@@ -3,7 +3,7 @@
 use super::Flow;
 use crate::broker::context::NodeState;
 use crate::broker::replica_manager::{HostedReplica, Replicas};
-use crate::health::Problem;
+use kq_base::monitoring::health::Problem;
 
 impl Flow {
     /// Names the first partition whose commits have stalled, or else the first that waits for several disks.

@@ -1,7 +1,7 @@
 //! [`CommitWaits`]: times how long commits wait for one broker, in one partition at a time.
 
-use crate::flow::Tuning;
-use crate::types::{LogId, Millis, Offset};
+use kq_base::types::{LogId, Millis, Offset};
+use kq_flow::Tuning;
 use std::collections::VecDeque;
 
 /// A sliding window of recent commit waits for one broker. Its median filters out single slow syncs. Only one offset is
@@ -26,19 +26,19 @@ pub(super) struct Timed {
 }
 
 impl CommitWaits {
-    pub fn add(&mut self, now: Millis, waited_ms: Millis, tuning: &Tuning) {
+    pub(crate) fn add(&mut self, now: Millis, waited_ms: Millis, tuning: &Tuning) {
         self.recent_ms.truncate(tuning.wait_samples - 1);
         self.recent_ms.push_front(waited_ms);
         self.measured_at = now;
     }
 
-    pub fn longest_ms(&self) -> Millis {
+    pub(crate) fn longest_ms(&self) -> Millis {
         self.recent_ms.iter().copied().fold(self.timed.map_or(0, |timed| timed.waited_ms), Millis::max)
     }
 
     /// The median of the recent waits. `None` if there are too few, or if none is in progress or has ended at or after
     /// `since`.
-    pub fn median_ms(&self, since: Millis, tuning: &Tuning) -> Option<Millis> {
+    pub(crate) fn median_ms(&self, since: Millis, tuning: &Tuning) -> Option<Millis> {
         if self.timed.is_none() && self.measured_at < since {
             return None;
         }

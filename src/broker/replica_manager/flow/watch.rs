@@ -1,18 +1,17 @@
 //! Scans the replication of the recently written partitions that this broker leads, once every `Tuning::queue_ms`.
 //!
-//! One scan finds the overdue commits, updates the [pace](crate::flow::Pace) of each lagging broker, and measures how
+//! One scan finds the overdue commits, updates the [pace](kq_flow::Pace) of each lagging broker, and measures how
 //! long commits wait for each ISR member. An append only has to put its log on the list.
 
 use super::waits::{CommitWaits, Timed};
 use super::{Flow, LogFlow, bytes_of, released_end};
 use crate::broker::context::{Cx, Event, NodeState};
-use crate::broker::replica_manager::HostedReplica;
-use crate::broker::replica_manager::Replicas;
-use crate::collections::{CollectMap, SmallMap};
-use crate::flow::{Replicated, Scope, Tuning};
-use crate::meta::ResourceType;
-use crate::replica::{Leader, Reached};
-use crate::types::{LogId, Millis, NodeId, Offset};
+use crate::broker::replica_manager::{HostedReplica, Replicas};
+use kq_base::collections::{CollectMap, SmallMap};
+use kq_base::types::{LogId, Millis, NodeId, Offset};
+use kq_flow::{Replicated, Scope, Tuning};
+use kq_meta::ResourceType;
+use kq_replica::{Leader, Reached};
 use std::collections::BTreeMap;
 
 /// The decay of a log's record size sample keeps at least this many records.
@@ -54,7 +53,7 @@ pub(super) struct WatchedLog {
 
 impl Watch {
     #[inline]
-    pub fn start(&mut self, now: Millis, tuning: &Tuning) {
+    pub(crate) fn start(&mut self, now: Millis, tuning: &Tuning) {
         self.scan_at.get_or_insert(now + tuning.queue_ms);
     }
 }
@@ -88,7 +87,7 @@ impl WatchedLog {
     }
 
     /// Of the ISR members that block the timed commit, the one that is farthest behind.
-    pub fn slowest_member(&self, node: NodeId, leader: &Leader) -> Option<NodeId> {
+    pub(crate) fn slowest_member(&self, node: NodeId, leader: &Leader) -> Option<NodeId> {
         let (offset, _) = self.timed_commit?;
         let spared = leader.spared_member(node);
         let needed = |it: &Reached| if Some(it.node) == spared { it.appended } else { it.synced };
@@ -319,7 +318,7 @@ fn is_throttled(state: &NodeState, hosted: &HostedReplica, follower: NodeId) -> 
     let has_follower_rate = || {
         let own = state.image.overrides(ResourceType::Broker, &follower.to_string());
         rates.follower_throttled_rate < i64::MAX
-            || own.contains_key(crate::declared!(Broker, "follower.replication.throttled.rate"))
+            || own.contains_key(kq_config::declared!(Broker, "follower.replication.throttled.rate"))
     };
     (hosted.settings.leader_throttled.has(partition, state.node) && rates.leader_throttled_rate < i64::MAX)
         || (hosted.settings.follower_throttled.has(partition, follower) && has_follower_rate())

@@ -4,9 +4,9 @@
 //! A marker gets no dead letter. A removed offset gets one only if a member rejected it, having seen a record there.
 
 use super::{DeadLetterCause, DeadLetters};
-use crate::record::builder::HeaderRef;
-use crate::record::{Builder, Codec, HEADER_BYTES, Record, decode};
-use crate::types::{Millis, Offset};
+use kq_base::record::builder::HeaderRef;
+use kq_base::record::{Builder, Codec, HEADER_BYTES, Record, decode};
+use kq_base::types::{Millis, Offset};
 
 /// A batch takes no further dead letter at this size.
 const BATCH_BYTES_MAX: usize = 1 << 20;
@@ -36,7 +36,7 @@ pub(super) struct Batcher {
 
 impl Batcher {
     /// `topic` is the name of the source topic.
-    pub fn new(topic: &str, range: &DeadLetters) -> Batcher {
+    pub(crate) fn new(topic: &str, range: &DeadLetters) -> Batcher {
         Batcher {
             topic: topic.to_owned(),
             topic_id: range.key.topic_id.to_text(),
@@ -56,34 +56,34 @@ impl Batcher {
     }
 
     /// The first offset that remains to be handled.
-    pub fn next_offset(&self) -> Offset {
+    pub(crate) fn next_offset(&self) -> Offset {
         self.next_offset
     }
 
     /// The offsets that remain to be handled.
-    pub fn remaining(&self) -> std::ops::Range<Offset> {
+    pub(crate) fn remaining(&self) -> std::ops::Range<Offset> {
         self.next_offset..self.last_offset + 1
     }
 
-    pub fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.count
     }
 
-    pub fn copies_records(&self) -> bool {
+    pub(crate) fn copies_records(&self) -> bool {
         self.copies_records
     }
 
     /// Whether every offset of the range is handled.
-    pub fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.next_offset > self.last_offset
     }
 
     /// Whether the current batch takes no more dead letters.
-    pub fn is_batch_complete(&self) -> bool {
+    pub(crate) fn is_batch_complete(&self) -> bool {
         self.is_full || self.is_done()
     }
 
-    pub fn begin_batch(&mut self, timestamp: Millis, max_bytes: usize, copies_records: bool) {
+    pub(crate) fn begin_batch(&mut self, timestamp: Millis, max_bytes: usize, copies_records: bool) {
         self.timestamp = timestamp;
         self.max_bytes = max_bytes;
         self.copies_records = copies_records;
@@ -91,27 +91,27 @@ impl Batcher {
     }
 
     /// `None` if the batch has no dead letter.
-    pub fn take_batch(&mut self) -> Option<Vec<u8>> {
+    pub(crate) fn take_batch(&mut self) -> Option<Vec<u8>> {
         let builder = std::mem::replace(&mut self.builder, Builder::new(Codec::None, None));
         (!builder.is_empty()).then(|| builder.finish())
     }
 
     /// Adds dead letters with only headers for the offsets below `end`, as far as they fit.
-    pub fn push_headers_until(&mut self, end: Offset) {
+    pub(crate) fn push_headers_until(&mut self, end: Offset) {
         while self.next_offset < end && !self.is_batch_complete() {
             self.push(None);
         }
     }
 
     /// Passes over the offsets below `end`.
-    pub fn skip_until(&mut self, end: Offset) {
+    pub(crate) fn skip_until(&mut self, end: Offset) {
         if !self.is_full {
             self.next_offset = self.next_offset.max(end);
         }
     }
 
     /// Handles the offsets below `end`, which compaction has removed.
-    pub fn push_compacted_until(&mut self, end: Offset) {
+    pub(crate) fn push_compacted_until(&mut self, end: Offset) {
         match self.cause {
             DeadLetterCause::Rejected => self.push_headers_until(end),
             DeadLetterCause::DeliveryLimit => self.skip_until(end),
@@ -119,7 +119,7 @@ impl Batcher {
     }
 
     /// Adds dead letters for the records of `source`, an uncompressed batch that ends at `end`, as far as they fit.
-    pub fn push_records(&mut self, source: &[u8], end: Offset) {
+    pub(crate) fn push_records(&mut self, source: &[u8], end: Offset) {
         let Ok(decoded) = decode(source, 0) else { return self.push_headers_until(end) };
         for record in decoded.iter() {
             let Ok(record) = record else { return self.push_headers_until(end) };
@@ -173,8 +173,8 @@ impl Batcher {
 mod tests {
     use super::DeadLetterCause::{DeliveryLimit, Rejected};
     use super::*;
-    use crate::share::SharePartitionKey;
-    use crate::types::Uuid;
+    use kq_base::types::Uuid;
+    use kq_share::SharePartitionKey;
 
     fn batcher(first_offset: Offset, last_offset: Offset, cause: DeadLetterCause) -> Batcher {
         let key = SharePartitionKey { group: "g".into(), topic_id: Uuid::ZERO, partition: 3 };

@@ -7,27 +7,25 @@
 
 mod batcher;
 
-use crate::broker::NodeState;
 use crate::broker::context::Event;
 use crate::broker::continuation::{ControllerCall, StorageCall};
 use crate::broker::peer_queue::{PeerCall, PeerQueue};
 use crate::broker::replica_manager::delay_until_all;
-use crate::broker::{Callback, Cx, PartitionStatus, ReadFailure, ReadResult, ReplicaManager, WaitFor, map};
-use crate::change_log::Change;
-use crate::config::key::declared;
-use crate::config::share::DEAD_LETTERS_ENABLE;
-use crate::error::ErrorCode;
-use crate::event::{Level, QueryResult, Read, StorageQuery};
-use crate::meta::{Command, DryRun, NewTopic, Reply};
-use crate::record::job::{RecordJob, RecordJobResult};
-use crate::record::{Codec, batches};
-use crate::share::{ShareError, SharePartitionKey};
-use crate::types::{Millis, NodeId, Offset, Partition, TopicId};
+use crate::broker::{Callback, Cx, NodeState, PartitionStatus, ReadFailure, ReadResult, ReplicaManager, WaitFor, map};
 use batcher::Batcher;
+use kq_base::event::{Level, QueryResult, Read, StorageQuery};
+use kq_base::monitoring::change_log::Change;
+use kq_base::record::job::{RecordJob, RecordJobResult};
+use kq_base::record::{Codec, batches};
+use kq_base::types::{ErrorCode, Millis, NodeId, Offset, Partition, TopicId};
+use kq_config::declared;
+use kq_config::share::DEAD_LETTERS_ENABLE;
+use kq_meta::{Command, DryRun, NewTopic, Reply};
+use kq_share::{ShareError, SharePartitionKey};
 use std::collections::VecDeque;
 
 /// How long a batch may take to be committed.
-pub const DEAD_LETTER_TIMEOUT_MS: i32 = 5_000;
+pub(crate) const DEAD_LETTER_TIMEOUT_MS: i32 = 5_000;
 
 /// Maximum number of jobs that run at once. Each holds one read and one batch.
 const ACTIVE_JOBS_MAX: usize = 32;
@@ -35,14 +33,14 @@ const ACTIVE_JOBS_MAX: usize = 32;
 const READ_BYTES_MAX: u32 = 1 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DeadLetterCause {
+pub(crate) enum DeadLetterCause {
     Rejected,
     DeliveryLimit,
 }
 
 /// A range of offsets that need dead letters. Both ends are inclusive.
 #[derive(Clone, Debug)]
-pub struct DeadLetters {
+pub(crate) struct DeadLetters {
     pub key: SharePartitionKey,
     pub first_offset: Offset,
     pub last_offset: Offset,
@@ -52,7 +50,7 @@ pub struct DeadLetters {
 
 /// The writing of one range. The call that it waits for owns it.
 #[derive(Debug)]
-pub struct DeadLetterJob {
+pub(crate) struct DeadLetterJob {
     range: DeadLetters,
     operation: Callback<Result<(), ShareError>>,
     batcher: Batcher,
@@ -75,11 +73,11 @@ impl DeadLetterJob {
 
 /// A job that waits for the decompression of a source batch, and the offset after that batch.
 #[derive(Debug)]
-pub struct Decompression(pub Box<DeadLetterJob>, pub Offset);
+pub(crate) struct Decompression(pub Box<DeadLetterJob>, pub Offset);
 
 /// A batch for a partition that another broker leads.
 #[derive(Debug)]
-pub struct DeadLetterBatch {
+pub(crate) struct DeadLetterBatch {
     pub topic_id: TopicId,
     pub partition: Partition,
     pub bytes: Vec<u8>,
@@ -99,7 +97,7 @@ impl PeerCall for DeadLetterBatch {
 }
 
 #[derive(Debug, Default)]
-pub struct DeadLetterWriter {
+pub(crate) struct DeadLetterWriter {
     queued: VecDeque<(DeadLetters, Callback<Result<(), ShareError>>)>,
     active_jobs: usize,
     peers: PeerQueue<DeadLetterBatch>,
@@ -109,26 +107,26 @@ pub struct DeadLetterWriter {
 
 impl DeadLetterWriter {
     /// The batches on their way to other brokers.
-    pub fn peers(&mut self) -> &mut PeerQueue<DeadLetterBatch> {
+    pub(crate) fn peers(&mut self) -> &mut PeerQueue<DeadLetterBatch> {
         &mut self.peers
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.peers.deadline()
     }
 
     /// The brokers whose channel must be reset.
-    pub fn stalled(&self, cx: &Cx<'_, '_>, has_address: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
+    pub(crate) fn stalled(&self, cx: &Cx<'_, '_>, has_address: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
         self.peers.stalled(cx, has_address)
     }
 
     /// The number of dead letters in completed ranges, and the number of failed attempts.
-    pub fn counts(&self) -> (u64, u64) {
+    pub(crate) fn counts(&self) -> (u64, u64) {
         (self.written, self.failures)
     }
 
     /// Completes `operation` once all dead letters are committed, or at once if the group has no dead-letter topic.
-    pub fn submit(
+    pub(crate) fn submit(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -140,7 +138,7 @@ impl DeadLetterWriter {
     }
 
     /// Continues a job after the attempt to create its topic.
-    pub fn on_topic_created(
+    pub(crate) fn on_topic_created(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -168,7 +166,7 @@ impl DeadLetterWriter {
     }
 
     /// Continues a job after a read of the source log.
-    pub fn on_storage_result(
+    pub(crate) fn on_storage_result(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -205,7 +203,7 @@ impl DeadLetterWriter {
     }
 
     /// Continues a job after the decompression of the source batch that ends at `end`.
-    pub fn on_decompressed(
+    pub(crate) fn on_decompressed(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -221,7 +219,7 @@ impl DeadLetterWriter {
     }
 
     /// Continues a job after the write of a batch.
-    pub fn on_written(
+    pub(crate) fn on_written(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,

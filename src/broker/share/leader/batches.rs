@@ -1,8 +1,8 @@
 //! The record batches of one read: which offsets they cover, which are aborted, and which a response needs.
 
-use crate::record::{self, RecordError};
-use crate::share::partition::{AcquiredRange, LogBatch};
-use crate::types::{Offset, ProducerId};
+use kq_base::record::{self, RecordError};
+use kq_base::types::{Offset, ProducerId};
+use kq_share::partition::{AcquiredRange, LogBatch};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug)]
@@ -20,7 +20,7 @@ const SURPLUS_BYTES_MAX: usize = 256;
 
 impl ReadBatches {
     /// `aborted` has the producer and first offset of each aborted transaction that overlaps the read, by first offset.
-    pub fn parse(bytes: Vec<u8>, aborted: &[(ProducerId, Offset)]) -> Result<Self, RecordError> {
+    pub(crate) fn parse(bytes: Vec<u8>, aborted: &[(ProducerId, Offset)]) -> Result<Self, RecordError> {
         let mut batches = Vec::new();
         let mut positions = vec![0];
         let mut sparse = BTreeMap::new();
@@ -47,19 +47,19 @@ impl ReadBatches {
         Ok(ReadBatches { bytes, batches, positions, sparse })
     }
 
-    pub fn batches(&self) -> &[LogBatch] {
+    pub(crate) fn batches(&self) -> &[LogBatch] {
         &self.batches
     }
 
     /// The average size of an offset, rounded up. `None` if there is no batch.
-    pub fn bytes_per_offset(&self) -> Option<u64> {
+    pub(crate) fn bytes_per_offset(&self) -> Option<u64> {
         let offsets = self.batches.last()?.last_offset.abs_diff(self.batches.first()?.first_offset) + 1;
         Some((self.bytes.len() as u64).div_ceil(offsets))
     }
 
     /// Whether a worker should remove the other records from the batches in which something was acquired: they are a
     /// quarter of the bytes, or an acquired offset may have no record. A marker counts only with `archives_markers`.
-    pub fn needs_selection(&self, acquired: &[AcquiredRange], archives_markers: bool) -> bool {
+    pub(crate) fn needs_selection(&self, acquired: &[AcquiredRange], archives_markers: bool) -> bool {
         let mut total = 0;
         let mut surplus = 0;
         for (index, (batch, bounds)) in self.batches.iter().zip(self.positions.windows(2)).enumerate() {
@@ -78,7 +78,7 @@ impl ReadBatches {
     }
 
     /// The batches in which something was acquired.
-    pub fn into_records(mut self, acquired: &[AcquiredRange]) -> Vec<u8> {
+    pub(crate) fn into_records(mut self, acquired: &[AcquiredRange]) -> Vec<u8> {
         let mut length = 0;
         for (batch, bounds) in self.batches.iter().zip(self.positions.windows(2)) {
             if taken(batch, acquired) > 0 {
@@ -106,7 +106,7 @@ fn taken(batch: &LogBatch, acquired: &[AcquiredRange]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::{Builder, Codec, Marker};
+    use kq_base::record::{Builder, Codec, Marker};
 
     /// Transactional batches of one record each, from offset 0. A negative producer stands for that producer's marker.
     fn log(producers: &[ProducerId]) -> Vec<Vec<u8>> {

@@ -7,15 +7,15 @@ use crate::broker::Cx;
 use crate::broker::context::Event;
 use crate::broker::replica_manager::Replicas;
 use crate::broker::share::dead_letter::{DeadLetterCause, DeadLetters};
-use crate::config::{ShareGroupSettings, ShareOffsetReset};
-use crate::event::StorageQuery;
-use crate::meta::Image;
-use crate::meta::mirror::State;
-use crate::planted::Flaw;
-use crate::replica::Leader;
-use crate::share::partition::{DeliverySettings, Drops, SharePartition, WriteId};
-use crate::share::{LogEpochs, SharePartitionKey, ShareState, StateBatch, StateCommand, StateRequest};
-use crate::types::{Epoch, LogId, Millis, Offset};
+use kq_base::event::StorageQuery;
+use kq_base::simulation::Flaw;
+use kq_base::types::{Epoch, LogId, Millis, Offset};
+use kq_config::{ShareGroupSettings, ShareOffsetReset};
+use kq_meta::Image;
+use kq_meta::mirror::State;
+use kq_replica::Leader;
+use kq_share::partition::{DeliverySettings, Drops, SharePartition, WriteId};
+use kq_share::{LogEpochs, SharePartitionKey, ShareState, StateBatch, StateCommand, StateRequest};
 use std::collections::BTreeMap;
 
 /// The pause after the share coordinator was unavailable, in milliseconds.
@@ -109,7 +109,7 @@ pub(super) struct CachedPartition {
 }
 
 impl CachedPartition {
-    pub fn check_invariants(&self, timers: &Timers) {
+    pub(crate) fn check_invariants(&self, timers: &Timers) {
         assert!(self.timer.is_none_or(|at| timers.contains(&(at, self.id))), "the timer is set");
         if let Phase::Ready(partition) = &self.phase {
             partition.check_invariants();
@@ -117,7 +117,7 @@ impl CachedPartition {
     }
 
     /// `None` unless this broker leads the log.
-    pub fn new(id: CacheId, key: SharePartitionKey, log: LogId, replicas: &Replicas) -> Option<Self> {
+    pub(crate) fn new(id: CacheId, key: SharePartitionKey, log: LogId, replicas: &Replicas) -> Option<Self> {
         let hosted = replicas.hosted(log)?;
         Some(CachedPartition {
             id,
@@ -150,54 +150,54 @@ impl CachedPartition {
 
     /// `None` once this broker no longer leads the log or has reopened it, and after a gap in its epochs, which another
     /// leader or a mirror's cutover leaves.
-    pub fn leader<'r>(&self, replicas: &'r Replicas) -> Option<&'r Leader> {
+    pub(crate) fn leader<'r>(&self, replicas: &'r Replicas) -> Option<&'r Leader> {
         let hosted = replicas.hosted(self.log).filter(|hosted| hosted.generation == self.generation)?;
         hosted.leader().ok().filter(|leader| self.handover_at.is_none() && leader.epoch - self.leader_epoch <= 1)
     }
 
-    pub fn is_of_current_epoch(&self, replicas: &Replicas) -> bool {
+    pub(crate) fn is_of_current_epoch(&self, replicas: &Replicas) -> bool {
         self.leader(replicas).is_some_and(|leader| leader.epoch == self.leader_epoch)
     }
 
     /// Whether a mirror may be clamping the stored state, which an acknowledgement would undo. A fenced topic counts,
     /// because the group's coordinator may learn of the truncation before this broker.
-    pub fn awaits_truncation(&self, image: &Image) -> bool {
+    pub(crate) fn awaits_truncation(&self, image: &Image) -> bool {
         let state = image.topic_by_id(self.key.topic_id).and_then(|topic| image.mirror_state(&topic.name));
         matches!(state, Some(State::Fenced | State::Truncating))
     }
 
-    pub fn partition(&self) -> Option<&SharePartition> {
+    pub(crate) fn partition(&self) -> Option<&SharePartition> {
         if let Phase::Ready(partition) = &self.phase { Some(partition.as_ref()) } else { None }
     }
 
-    pub fn partition_mut(&mut self) -> Option<&mut SharePartition> {
+    pub(crate) fn partition_mut(&mut self) -> Option<&mut SharePartition> {
         if let Phase::Ready(partition) = &mut self.phase { Some(partition.as_mut()) } else { None }
     }
 
-    pub fn take_drops(&mut self) -> Drops {
+    pub(crate) fn take_drops(&mut self) -> Drops {
         self.partition_mut().map(SharePartition::take_drops).unwrap_or_default()
     }
 
     /// Whether the state is loaded and its start offset is stored.
-    pub fn is_initialized(&self) -> bool {
+    pub(crate) fn is_initialized(&self) -> bool {
         self.is_start_stored && self.partition().is_some()
     }
 
     /// Whether nothing is lost by dropping the state.
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.writes.is_empty() && self.acknowledgements.is_empty() && self.partition().is_none_or(|p| p.is_idle())
     }
 
-    pub fn is_writing(&self) -> bool {
+    pub(crate) fn is_writing(&self) -> bool {
         !self.writes.is_empty()
     }
 
     /// The first write that begins after this call.
-    pub fn next_write_id(&self) -> WriteId {
+    pub(crate) fn next_write_id(&self) -> WriteId {
         self.partition().map_or(WriteId(0), |partition| partition.next_write_id())
     }
 
-    pub fn backlog(
+    pub(crate) fn backlog(
         &self,
         leader: &Leader,
         settings: &ShareGroupSettings,
@@ -220,7 +220,7 @@ impl CachedPartition {
 
     /// Where a fetch that has read from `read_from` to `end` reads next, or 0. A busy key always has the first ready
     /// record, and one read does not reach far. So under key order, a second read visits the later ones in turn.
-    pub fn next_sweep(&mut self, read_from: Offset, end: Offset, settings: &DeliverySettings) -> Offset {
+    pub(crate) fn next_sweep(&mut self, read_from: Offset, end: Offset, settings: &DeliverySettings) -> Offset {
         if read_from > 0 {
             self.sweep_from = end;
             return 0;
@@ -232,7 +232,7 @@ impl CachedPartition {
 
     /// Whether a fetch that arrived before write `since` may get records. A deposed leader does not know what its
     /// successor has accepted, and its writes are fenced. A partition with one replica has no successor.
-    pub fn may_deliver(&self, leader: &Leader, since: WriteId) -> bool {
+    pub(crate) fn may_deliver(&self, leader: &Leader, since: WriteId) -> bool {
         let is_only_leader = !leader.has_followers() && leader.epoch == self.leader_epoch;
         self.is_initialized()
             && self.confirmed >= self.required_write
@@ -241,7 +241,7 @@ impl CachedPartition {
 
     /// Starts the write that [`CachedPartition::may_deliver`] needs, unless one is in flight. Returns false if the
     /// coordinator is failing or too slow to wait for.
-    pub fn await_coordinator(&mut self, cx: &mut Cx<'_, '_>, since: WriteId, timers: &mut Timers) -> bool {
+    pub(crate) fn await_coordinator(&mut self, cx: &mut Cx<'_, '_>, since: WriteId, timers: &mut Timers) -> bool {
         if cx.now < self.retry_at {
             return false;
         }
@@ -257,7 +257,7 @@ impl CachedPartition {
 
     /// Checks that the stored state has not been replaced. The session of an expired member keeps the state cached
     /// although the group is empty and its offsets can be altered, and only a fenced write reveals that.
-    pub fn revalidate(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn revalidate(&mut self, cx: &mut Cx<'_, '_>) {
         if self.writes.is_empty() && cx.now.saturating_sub(self.confirmed_at) >= REVALIDATE_AFTER_MS {
             self.write(cx);
         }
@@ -265,7 +265,7 @@ impl CachedPartition {
 
     /// Checks state that waiting records keep cached beyond the group's last session: from time to time, and before the
     /// next delivery. The group's offsets can be altered or deleted meanwhile.
-    pub fn check_unused(&mut self, cx: &mut Cx<'_, '_>, has_sessions: bool) {
+    pub(crate) fn check_unused(&mut self, cx: &mut Cx<'_, '_>, has_sessions: bool) {
         let next = cx.now.saturating_add(UNUSED_CHECK_INTERVAL_MS);
         if has_sessions {
             if self.unused_check_at.take().is_some() {
@@ -279,7 +279,7 @@ impl CachedPartition {
     }
 
     /// Does all work that is due, after any change. Returns the number of offsets whose lock has expired.
-    pub fn maintain(&mut self, cx: &mut Cx<'_, '_>, leader: &Leader) -> u64 {
+    pub(crate) fn maintain(&mut self, cx: &mut Cx<'_, '_>, leader: &Leader) -> u64 {
         self.load(cx, leader);
         let Phase::Ready(partition) = &mut self.phase else { return 0 };
         // The coordinator relies on the stored epoch covering every record in the state.
@@ -309,7 +309,7 @@ impl CachedPartition {
         expired
     }
 
-    pub fn write_changes(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn write_changes(&mut self, cx: &mut Cx<'_, '_>) {
         if self
             .partition()
             .is_some_and(|it| it.needs_write() || self.acknowledgements.contains_key(&it.next_write_id()))
@@ -319,7 +319,7 @@ impl CachedPartition {
     }
 
     /// Moves this share-partition's timer to its next deadline.
-    pub fn schedule(&mut self, now: Millis, timers: &mut Timers) {
+    pub(crate) fn schedule(&mut self, now: Millis, timers: &mut Timers) {
         let waits =
             [Some(self.retry_at), self.stalls_at, self.wait_state.scan_at, self.unused_check_at, self.handover_at];
         let waits = waits.into_iter().flatten().filter(|at| *at > now);
@@ -333,32 +333,37 @@ impl CachedPartition {
         }
     }
 
-    pub fn cancel_timer(&mut self, timers: &mut Timers) {
+    pub(crate) fn cancel_timer(&mut self, timers: &mut Timers) {
         if let Some(at) = self.timer.take() {
             timers.remove(&(at, self.id));
         }
     }
 
-    pub fn complete_reconciliation(&mut self, now: Millis, succeeded: bool) {
+    pub(crate) fn complete_reconciliation(&mut self, now: Millis, succeeded: bool) {
         self.record_call(now, succeeded);
         self.phase = if succeeded { Phase::Reconciled } else { Phase::Unloaded };
     }
 
     /// Takes the result of the read: `None` if the coordinator was unavailable.
-    pub fn complete_load(&mut self, now: Millis, stored: Option<ShareState>) {
+    pub(crate) fn complete_load(&mut self, now: Millis, stored: Option<ShareState>) {
         self.record_call(now, stored.is_some());
         self.phase = stored.map_or(Phase::Unloaded, Phase::Loaded);
     }
 
     /// Builds the share-partition. `reset_offset` applies if the stored state has no start offset.
-    pub fn initialize(&mut self, stored: &ShareState, reset_offset: Offset, settings: &ShareGroupSettings) {
+    pub(crate) fn initialize(&mut self, stored: &ShareState, reset_offset: Offset, settings: &ShareGroupSettings) {
         let partition = SharePartition::load(stored, self.leader_epoch, reset_offset, &delivery_settings(settings));
         self.is_start_stored = stored.start_offset >= 0;
         self.phase = Phase::Ready(Box::new(partition));
     }
 
     /// Returns the acknowledgements that the write answers.
-    pub fn complete_write(&mut self, now: Millis, write: WriteId, succeeded: bool) -> Vec<PendingAcknowledgement> {
+    pub(crate) fn complete_write(
+        &mut self,
+        now: Millis,
+        write: WriteId,
+        succeeded: bool,
+    ) -> Vec<PendingAcknowledgement> {
         let started_at = self.writes.remove(&write).unwrap_or(now);
         self.record_call(now, succeeded);
         if succeeded {
@@ -447,7 +452,7 @@ impl CachedPartition {
     }
 
     /// Writes `locks` besides the changes.
-    pub fn write_with(&mut self, cx: &mut Cx<'_, '_>, locks: Vec<StateBatch>) {
+    pub(crate) fn write_with(&mut self, cx: &mut Cx<'_, '_>, locks: Vec<StateBatch>) {
         let Some(partition) = self.partition_mut() else { return };
         let (write, mut state) = partition.start_write();
         state.batches.extend(locks);

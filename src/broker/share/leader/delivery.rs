@@ -1,8 +1,8 @@
 //! The records that one fetch has acquired in one partition, from one read or two.
 
-use crate::record::job::Gap;
-use crate::share::partition::AcquiredRange;
-use crate::types::Millis;
+use kq_base::record::job::Gap;
+use kq_base::types::Millis;
+use kq_share::partition::AcquiredRange;
 
 #[derive(Debug)]
 pub(super) struct Delivery {
@@ -13,12 +13,12 @@ pub(super) struct Delivery {
 }
 
 impl Delivery {
-    pub fn count(&self) -> i64 {
+    pub(crate) fn count(&self) -> i64 {
         self.acquired.iter().map(|range| range.last_offset - range.first_offset + 1).sum()
     }
 
     /// Takes ascending gaps out of the acquired offsets.
-    pub fn remove(&mut self, gaps: &[Gap]) {
+    pub(crate) fn remove(&mut self, gaps: &[Gap]) {
         for mut range in std::mem::take(&mut self.acquired) {
             let later = &gaps[gaps.partition_point(|gap| gap.offsets.end <= range.first_offset)..];
             for Gap { offsets, .. } in later.iter().take_while(|gap| gap.offsets.start <= range.last_offset) {

@@ -3,11 +3,11 @@
 //! A record is counted before its new state is stored, so a failure can count it twice, but never omits it.
 
 use crate::broker::Cx;
-use crate::event::Level;
-use crate::log_message::LogMessage;
-use crate::share::SharePartitionKey;
-use crate::share::partition::Drops;
-use crate::types::{Millis, TopicId};
+use kq_base::event::Level;
+use kq_base::monitoring::log_message::LogMessage;
+use kq_base::types::{Millis, TopicId};
+use kq_share::SharePartitionKey;
+use kq_share::partition::Drops;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub(crate) struct DropCounts {
 
 impl DropCounts {
     /// Each count with the value of its label in the metrics.
-    pub fn by_reason(self) -> [(&'static str, u64); 4] {
+    pub(crate) fn by_reason(self) -> [(&'static str, u64); 4] {
         [
             ("deleted", self.deleted),
             ("rejected", self.rejected),
@@ -58,12 +58,12 @@ pub(crate) struct DropLedger {
 }
 
 impl DropLedger {
-    pub fn totals(&self) -> DropCounts {
+    pub(crate) fn totals(&self) -> DropCounts {
         self.totals
     }
 
     /// By group, and then by topic.
-    pub fn entries(&self) -> impl Iterator<Item = (&str, TopicId, &TopicDrops)> {
+    pub(crate) fn entries(&self) -> impl Iterator<Item = (&str, TopicId, &TopicDrops)> {
         self.entries.iter().map(|((group, topic), drops)| (&**group, *topic, drops))
     }
 

@@ -12,14 +12,13 @@ use crate::broker::context::Event;
 use crate::broker::purgatory::Waiting;
 use crate::broker::replica_manager::{ReplicaManager, Replicas};
 use crate::broker::{Cx, ReadFailure, ReadResult, Token, WakeReason};
-use crate::config::ShareGroupSettings;
-use crate::error::ErrorCode;
-use crate::event::{QueryResult, Read, StorageQuery};
-use crate::record::job::{RecordJob, Selection};
-use crate::share::ShareError;
-use crate::share::partition::WriteId;
-use crate::share::session::{ShareSessionKey, TopicPartition};
-use crate::types::{ConnId, Offset, ProducerId};
+use kq_base::event::{QueryResult, Read, StorageQuery};
+use kq_base::record::job::{RecordJob, Selection};
+use kq_base::types::{ConnId, ErrorCode, Offset, ProducerId};
+use kq_config::ShareGroupSettings;
+use kq_share::ShareError;
+use kq_share::partition::WriteId;
+use kq_share::session::{ShareSessionKey, TopicPartition};
 use std::collections::BTreeMap;
 
 /// Maximum size of the records in a response, in bytes, except for its first batch. They are held in memory.
@@ -102,19 +101,19 @@ impl PendingRead {
 }
 
 impl Fetch {
-    pub fn conn(&self) -> ConnId {
+    pub(crate) fn conn(&self) -> ConnId {
         self.requester.conn
     }
 
     /// Stops waiting for new records. Those that are there already are still delivered.
-    pub fn expire(&mut self, cx: &mut Cx<'_, '_>) {
+    pub(crate) fn expire(&mut self, cx: &mut Cx<'_, '_>) {
         if let Some(token) = self.timeout.take() {
             cx.purgatory.take(token);
         }
     }
 
     /// Reports an error for a partition, in place of any records.
-    pub fn fail(&mut self, cx: &mut Cx<'_, '_>, index: usize, error: ShareError) {
+    pub(crate) fn fail(&mut self, cx: &mut Cx<'_, '_>, index: usize, error: ShareError) {
         let part = &mut self.parts[index];
         part.source = Err(error);
         part.delivery = None;

@@ -9,8 +9,7 @@
 use super::{CacheId, SharePartitionManager};
 use crate::broker::context::{Cx, Event};
 use crate::broker::replica_manager::ReplicaManager;
-use crate::error::ErrorCode;
-use crate::types::Millis;
+use kq_base::types::{ErrorCode, Millis};
 
 /// How long the old leader takes acknowledgements.
 const HANDOVER_MS: Millis = 700;
@@ -30,7 +29,7 @@ pub(super) enum Stop {
 impl SharePartitionManager {
     /// Hands over all share-partitions with key order. Returns whether that is complete. If it is not,
     /// [`Event::LocksStored`] follows.
-    pub fn prepare_stop(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) -> bool {
+    pub(crate) fn prepare_stop(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) -> bool {
         self.stop = Stop::Requested;
         self.changed.extend(self.cache.keys().copied());
         self.run(cx, replicas);

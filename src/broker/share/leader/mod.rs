@@ -20,17 +20,17 @@ use crate::broker::purgatory::Waiting;
 use crate::broker::reader_turns::{ReaderTask, ReaderTurns};
 use crate::broker::replica_manager::{ReplicaManager, Replicas};
 use crate::broker::{Callback, Cx, WakeReason, map};
-use crate::error::ErrorCode;
+use kq_base::types::ErrorCode;
 
-use crate::planted::Flaw;
-use crate::share::partition::{AcknowledgeType, Acknowledged, AcknowledgementBatch, Budget, validate_acknowledgements};
-use crate::share::session::{FINAL_EPOCH, INITIAL_EPOCH, ShareSessionKey, ShareSessions, TopicPartition};
-use crate::share::{ShareError, SharePartitionKey};
-use crate::types::{ConnId, LogId, Millis, Offset, Partition, Uuid};
 use cached::{CachedPartition, PendingAcknowledgement, delivery_settings};
 use drops::DropLedger;
 use fetch::Fetch;
 use handover::Stop;
+use kq_base::simulation::Flaw;
+use kq_base::types::{ConnId, LogId, Millis, Offset, Partition, Uuid};
+use kq_share::partition::{AcknowledgeType, Acknowledged, AcknowledgementBatch, Budget, validate_acknowledgements};
+use kq_share::session::{FINAL_EPOCH, INITIAL_EPOCH, ShareSessionKey, ShareSessions, TopicPartition};
+use kq_share::{ShareError, SharePartitionKey};
 use request::LogFinder;
 use results::callback;
 pub(crate) use results::{CallResult, SharePartitionCall};
@@ -97,7 +97,7 @@ pub(crate) struct SharePartitionManager {
 }
 
 impl SharePartitionManager {
-    pub fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         assert!(self.changed.is_empty() && self.runnable.is_empty(), "no work is left between calls");
         assert_eq!([self.by_key.len(), self.by_log.len()], [self.cache.len(); 2], "the cache is indexed");
         assert!(self.timers.len() <= self.cache.len() && self.budget_used.records >= 0);
@@ -107,7 +107,7 @@ impl SharePartitionManager {
 
     /// Handles a request. Its session change and acknowledgements take effect in this call, which keeps the requests
     /// of a connection in order.
-    pub fn submit(
+    pub(crate) fn submit(
         &mut self,
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
@@ -129,7 +129,7 @@ impl SharePartitionManager {
     }
 
     /// The log's start offset has advanced.
-    pub fn on_log_changed(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
+    pub(crate) fn on_log_changed(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
         if !self.by_log.is_empty() {
             self.changed.extend(self.by_log.range((log, 0)..=(log, CacheId::MAX)).map(|(_, id)| *id));
             self.run(cx, replicas);
@@ -138,7 +138,7 @@ impl SharePartitionManager {
 
     /// Queues the log's share-partitions for a turn, after its high watermark has advanced.
     #[inline]
-    pub fn mark_committed(&mut self, log: LogId, turns: &mut ReaderTurns) {
+    pub(crate) fn mark_committed(&mut self, log: LogId, turns: &mut ReaderTurns) {
         if self.by_log.is_empty() {
             return;
         }
@@ -150,14 +150,14 @@ impl SharePartitionManager {
     }
 
     /// Serves the fetches of a share-partition whose turn has come.
-    pub fn serve_committed(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, id: CacheId) {
+    pub(crate) fn serve_committed(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, id: CacheId) {
         self.committed.remove(&id);
         self.changed.insert(id);
         self.run(cx, replicas);
     }
 
     /// Drops the log's share-partitions. Their locks end, and the next leader loads the stored state.
-    pub fn on_leader_lost(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
+    pub(crate) fn on_leader_lost(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
         let ids: Vec<CacheId> = self.by_log.range((log, 0)..=(log, CacheId::MAX)).map(|(_, id)| *id).collect();
         let is_suspended = replicas.table().check_not_suspended(log).is_err();
         for id in ids {
@@ -180,7 +180,7 @@ impl SharePartitionManager {
     }
 
     /// Closes the sessions that were opened on the connection, and ends its fetches in any other session.
-    pub fn disconnected(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, conn: ConnId) {
+    pub(crate) fn disconnected(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, conn: ConnId) {
         let is_lost = |pending: &PendingRequest| pending.fetch.as_ref().is_some_and(|fetch| fetch.conn() == conn);
         let lost: Vec<RequestId> = self.requests.iter().filter(|(_, p)| is_lost(p)).map(|(id, _)| *id).collect();
         for request in lost {
@@ -192,12 +192,12 @@ impl SharePartitionManager {
         self.run(cx, replicas);
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub(crate) fn deadline(&self) -> Option<Millis> {
         self.timers.first().map(|(at, _)| *at)
     }
 
     /// Expires locks and retries failed calls.
-    pub fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
+    pub(crate) fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
         while let Some(&(at, id)) = self.timers.first()
             && at <= cx.now
         {
@@ -210,7 +210,7 @@ impl SharePartitionManager {
         self.run(cx, replicas);
     }
 
-    pub fn stats(&self) -> LeaderStats {
+    pub(crate) fn stats(&self) -> LeaderStats {
         let count = |kind: AcknowledgeType| self.acknowledged[kind as usize];
         LeaderStats {
             accepted: count(AcknowledgeType::Accept),
@@ -228,7 +228,7 @@ impl SharePartitionManager {
     }
 
     /// The loaded share-partitions from `first` on, each with its log, start offset and delivery complete count.
-    pub fn progress_from(
+    pub(crate) fn progress_from(
         &self,
         first: Option<&SharePartitionKey>,
     ) -> impl Iterator<Item = (&SharePartitionKey, LogId, Offset, i32)> {
@@ -241,7 +241,7 @@ impl SharePartitionManager {
     }
 
     /// The waiting records of a loaded share-partition, if its group has a back-off, a delay or key order.
-    pub fn waits_of(&self, key: &SharePartitionKey) -> Option<ShareWaits> {
+    pub(crate) fn waits_of(&self, key: &SharePartitionKey) -> Option<ShareWaits> {
         let cached = self.cache.get(self.by_key.get(key)?)?;
         Some(ShareWaits { is_paused: cached.wait_state.is_paused, ..cached.partition()?.waits()? })
     }

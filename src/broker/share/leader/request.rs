@@ -2,12 +2,11 @@
 
 use crate::broker::replica_manager::Replicas;
 use crate::broker::{Access, Caller, NodeState};
-use crate::error::ErrorCode;
-use crate::security::acl::{Operation, ResourceKind};
-use crate::share::ShareError;
-use crate::share::partition::{AcknowledgementBatch, AcquireLimits, AcquiredRange};
-use crate::share::session::{ShareSessionKey, TopicPartition};
-use crate::types::{ConnId, LogId, Millis, TopicId};
+use kq_base::types::{ConnId, ErrorCode, LogId, Millis, TopicId};
+use kq_security::acl::{Operation, ResourceKind};
+use kq_share::ShareError;
+use kq_share::partition::{AcknowledgementBatch, AcquireLimits, AcquiredRange};
+use kq_share::session::{ShareSessionKey, TopicPartition};
 use std::collections::BTreeMap;
 
 #[derive(Debug)]
@@ -76,12 +75,12 @@ pub(super) struct LogFinder<'a> {
 }
 
 impl<'a> LogFinder<'a> {
-    pub fn new(state: &'a NodeState, replicas: &'a Replicas) -> Self {
+    pub(crate) fn new(state: &'a NodeState, replicas: &'a Replicas) -> Self {
         LogFinder { state, replicas, topics: BTreeMap::new() }
     }
 
     /// The log of a partition that this broker leads and the client may read.
-    pub fn find(&mut self, requester: &Requester, (topic, index): TopicPartition) -> Result<LogId, ErrorCode> {
+    pub(crate) fn find(&mut self, requester: &Requester, (topic, index): TopicPartition) -> Result<LogId, ErrorCode> {
         let state = self.state;
         (*self.topics.entry(topic).or_insert_with(|| requester.check_topic(state, topic)))?;
         state.image.partition(topic, index).ok_or(ErrorCode::UnknownTopicOrPartition)?;

@@ -6,13 +6,12 @@ use super::waits::PendingScan;
 use super::{CacheId, RequestId, SharePartitionManager};
 use crate::broker::replica_manager::ReplicaManager;
 use crate::broker::{Callback, Cx, map};
-use crate::error::ErrorCode;
-use crate::event::{Level, QueryResult};
-use crate::log_message::LogMessage;
-use crate::record::job::RecordJobResult;
-use crate::share::partition::{DeadLetterRange, Drops, WriteId};
-use crate::share::{ShareError, ShareState, StateResult};
-use crate::types::Offset;
+use kq_base::event::{Level, QueryResult};
+use kq_base::monitoring::log_message::LogMessage;
+use kq_base::record::job::RecordJobResult;
+use kq_base::types::{ErrorCode, Offset};
+use kq_share::partition::{DeadLetterRange, Drops, WriteId};
+use kq_share::{ShareError, ShareState, StateResult};
 
 /// The result of a call that the manager has made.
 #[derive(Debug)]
@@ -43,7 +42,7 @@ pub(crate) enum CallResult {
 pub(crate) struct SharePartitionCall;
 
 impl SharePartitionManager {
-    pub fn on_result(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, result: CallResult) {
+    pub(crate) fn on_result(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, result: CallResult) {
         match result {
             CallResult::Reconciled(id, result) => {
                 if let Some(cached) = self.unless_fenced(cx, id, &result) {

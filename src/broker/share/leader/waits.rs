@@ -5,14 +5,14 @@ use super::cached::{CachedPartition, delivery_settings};
 use super::{CallResult, callback};
 use crate::broker::context::Event;
 use crate::broker::{Cx, ReadFailure, ReadResult};
-use crate::config::ShareGroupSettings;
-use crate::event::{Level, QueryResult, Read, StorageQuery};
-use crate::log_message::LogMessage;
-use crate::record::job::{KeyHashes, RecordJob};
-use crate::record::{self, RecordError, TimestampType};
-use crate::replica::Leader;
-use crate::share::partition::{Budget, Scan, ScannedBatch, WaitSettings};
-use crate::types::Millis;
+use kq_base::event::{Level, QueryResult, Read, StorageQuery};
+use kq_base::monitoring::log_message::LogMessage;
+use kq_base::record::job::{KeyHashes, RecordJob};
+use kq_base::record::{self, RecordError, TimestampType};
+use kq_base::types::Millis;
+use kq_config::ShareGroupSettings;
+use kq_replica::Leader;
+use kq_share::partition::{Budget, Scan, ScannedBatch, WaitSettings};
 
 /// What all share-partitions of a broker may have together.
 const BROKER_BUDGET: Budget = Budget { records: 1_000_000, backlog_bytes: 256 << 20 };
@@ -85,12 +85,12 @@ impl PendingScan {
 }
 
 impl CachedPartition {
-    pub fn may_wait(&self) -> bool {
+    pub(crate) fn may_wait(&self) -> bool {
         self.partition().is_some_and(|partition| partition.may_wait())
     }
 
     /// Applies the group's settings. Returns true if they have changed: the share-partition needs maintenance then.
-    pub fn configure(&mut self, now: Millis, settings: &ShareGroupSettings) -> bool {
+    pub(crate) fn configure(&mut self, now: Millis, settings: &ShareGroupSettings) -> bool {
         let waits = WaitSettings {
             backoff_ms: settings.retry_backoff_ms,
             backoff_max_ms: if settings.retry_backoff_ms > 0 { settings.retry_backoff_max_ms } else { 0 },
@@ -107,7 +107,13 @@ impl CachedPartition {
     }
 
     /// Admits records and starts the next scan. `used` and `partitions` are the broker's totals.
-    pub fn maintain_window(&mut self, cx: &mut Cx<'_, '_>, leader: &Leader, used: &mut Budget, partitions: usize) {
+    pub(crate) fn maintain_window(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        leader: &Leader,
+        used: &mut Budget,
+        partitions: usize,
+    ) {
         *used = used.minus(std::mem::take(&mut self.wait_state.budget_used));
         if !self.may_wait() {
             return;
@@ -138,7 +144,7 @@ impl CachedPartition {
     }
 
     /// Continues a scan after its read.
-    pub fn on_scanned(&mut self, cx: &mut Cx<'_, '_>, mut pending: PendingScan, result: Option<QueryResult>) {
+    pub(crate) fn on_scanned(&mut self, cx: &mut Cx<'_, '_>, mut pending: PendingScan, result: Option<QueryResult>) {
         const FAILED: &str = "cannot read ahead for a share group";
         let skew_ms = cx.now.saturating_sub(cx.state.wall_time());
         match result {
@@ -160,7 +166,7 @@ impl CachedPartition {
     }
 
     /// Ends a scan with the key hashes of its first batches that have keys.
-    pub fn finish_scan(&mut self, now: Millis, mut pending: PendingScan, keys: Vec<Option<KeyHashes>>) {
+    pub(crate) fn finish_scan(&mut self, now: Millis, mut pending: PendingScan, keys: Vec<Option<KeyHashes>>) {
         pending.add_keys(keys);
         let has_advanced = pending.batches.last().is_some_and(|batch| batch.end > pending.scan.offsets.start);
         self.wait_state.is_scanning = false;

@@ -5,9 +5,9 @@
 //! topic, partitions move from the most loaded to the least loaded subscriber until no topic can be improved.
 
 use super::{Subscriber, all, by_member, owners};
-use crate::collections::SharedSort;
-use crate::group::consumer::member::Partitions;
-use crate::types::{Partition, TopicId};
+use crate::consumer::member::Partitions;
+use kq_base::collections::SharedSort;
+use kq_base::types::{Partition, TopicId};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 

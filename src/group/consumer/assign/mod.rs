@@ -10,7 +10,7 @@ mod uniform;
 mod tests;
 
 use super::member::Partitions;
-use crate::types::{Partition, TopicId};
+use kq_base::types::{Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 

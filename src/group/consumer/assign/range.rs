@@ -1,9 +1,9 @@
 //! The range assignor: each subscriber of a topic gets a contiguous range of its partitions.
 
 use super::Subscriber;
-use crate::collections::SharedSort;
-use crate::group::consumer::member::Partitions;
-use crate::types::TopicId;
+use crate::consumer::member::Partitions;
+use kq_base::collections::SharedSort;
+use kq_base::types::TopicId;
 use std::collections::BTreeMap;
 
 /// Static members come first, by instance id, so that a restart under a new member id changes nothing (KIP-345).

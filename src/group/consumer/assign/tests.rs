@@ -1,8 +1,8 @@
 //! Property tests and examples for the assignors.
 
 use super::{Assignor, Subscriber};
-use crate::group::consumer::member::Partitions;
-use crate::types::{TopicId, Uuid};
+use crate::consumer::member::Partitions;
+use kq_base::types::{TopicId, Uuid};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

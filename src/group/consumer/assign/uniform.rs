@@ -1,8 +1,8 @@
 //! The uniform assignor for identical subscriptions. Assignment sizes differ by at most one, with minimal movement.
 
 use super::{Subscriber, all, by_member, owners};
-use crate::group::consumer::member::Partitions;
-use crate::types::TopicId;
+use crate::consumer::member::Partitions;
+use kq_base::types::TopicId;
 use std::collections::BTreeMap;
 
 pub(super) fn assign(members: &[Subscriber<'_>], counts: &BTreeMap<TopicId, i32>) -> Vec<Partitions> {

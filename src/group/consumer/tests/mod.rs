@@ -9,8 +9,8 @@ mod simulation;
 mod statics;
 mod subscriptions;
 
-use crate::group::Topics;
-use crate::types::TopicId;
+use crate::Topics;
+use kq_base::types::TopicId;
 use std::collections::BTreeMap;
 
 /// In-memory topic metadata.
@@ -24,13 +24,13 @@ pub(crate) struct TopicTable {
 
 impl TopicTable {
     /// Creates a topic or changes its partition count.
-    pub fn put(&mut self, name: &str, id: TopicId, partitions: i32) {
+    pub(crate) fn put(&mut self, name: &str, id: TopicId, partitions: i32) {
         self.version += 1;
         self.by_name.insert(name.to_owned(), (id, partitions));
     }
 
     /// Deletes a topic.
-    pub fn remove(&mut self, name: &str) {
+    pub(crate) fn remove(&mut self, name: &str) {
         self.version += 1;
         self.by_name.remove(name);
     }

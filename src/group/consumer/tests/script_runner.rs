@@ -2,15 +2,15 @@
 //! each command, replaying the log must reproduce the group's state.
 
 use super::TopicTable;
-use crate::config::{GroupSettings, MigrationPolicy, table};
-use crate::group::classic::{self, ClassicGroup};
-use crate::group::command::{Identity, Join, Leaver, Sync};
-use crate::group::consumer::record::{self, Current};
-use crate::group::consumer::state::State;
-use crate::group::consumer::*;
-use crate::group::{Alarm, Cx, GroupReply, NO_OVERRIDES, Refusal, Topics};
-use crate::types::{Epoch, Millis, TopicId, Uuid};
-use crate::wire::consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, OwnedPartitions};
+use crate::classic::{self, ClassicGroup};
+use crate::command::{Identity, Join, Leaver, Sync};
+use crate::consumer::record::{self, Current};
+use crate::consumer::state::State;
+use crate::consumer::*;
+use crate::{Alarm, Cx, GroupReply, NO_OVERRIDES, Refusal, Topics};
+use kq_base::types::{Epoch, Millis, TopicId, Uuid};
+use kq_base::wire::consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, OwnedPartitions};
+use kq_config::{GroupSettings, MigrationPolicy, table};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
@@ -19,13 +19,13 @@ type EncodedRecord = (Vec<u8>, Option<Vec<u8>>);
 
 /// Client-side state.
 #[derive(Clone, Debug, Default)]
-pub struct Client {
+pub(crate) struct Client {
     pub epoch: Epoch,
     pub assignment: Partitions,
     pub instance_id: Option<String>,
 }
 
-pub struct ScriptRunner {
+pub(crate) struct ScriptRunner {
     pub now: Millis,
     pub settings: GroupSettings,
     pub topics: TopicTable,
@@ -38,7 +38,7 @@ pub struct ScriptRunner {
 }
 
 /// Kafka's defaults, but with no assignment interval, so that scripts need not wait.
-pub fn settings() -> GroupSettings {
+pub(crate) fn settings() -> GroupSettings {
     let default = |name: &str| table::find(name).and_then(|setting| setting.default).unwrap_or_default();
     let mut settings = GroupSettings::read(default).expect("the defaults are valid");
     settings.consumer.assignment_interval_ms = 0;
@@ -66,7 +66,7 @@ fn words(list: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Serializes a classic protocol subscription.
-pub fn subscription(topics: &str, owned: &Partitions, table: &TopicTable) -> Vec<u8> {
+pub(crate) fn subscription(topics: &str, owned: &Partitions, table: &TopicTable) -> Vec<u8> {
     let subscription = ConsumerProtocolSubscription {
         topics: words(topics).map(Into::into).collect(),
         owned_partitions: owned
@@ -82,7 +82,7 @@ pub fn subscription(topics: &str, owned: &Partitions, table: &TopicTable) -> Vec
 }
 
 impl ScriptRunner {
-    pub fn run(mut self, script: &str) -> String {
+    pub(crate) fn run(mut self, script: &str) -> String {
         for line in script.split(';').map(str::trim).filter(|line| !line.is_empty()) {
             let _ = writeln!(self.out, "> {line}");
             self.command(line);
@@ -95,7 +95,7 @@ impl ScriptRunner {
         let _ = writeln!(self.out, "{text}");
     }
 
-    pub fn command(&mut self, line: &str) {
+    pub(crate) fn command(&mut self, line: &str) {
         let mut parts = line.split_whitespace();
         let verb = parts.next().unwrap_or_default();
         let mut args = Vec::new();
@@ -171,7 +171,7 @@ impl ScriptRunner {
         }
     }
 
-    pub fn cx<'a>(now: Millis, settings: &'a GroupSettings, topics: &'a TopicTable, fresh: u8) -> Cx<'a> {
+    pub(crate) fn cx<'a>(now: Millis, settings: &'a GroupSettings, topics: &'a TopicTable, fresh: u8) -> Cx<'a> {
         Cx {
             now,
             written_at: now,
@@ -184,7 +184,7 @@ impl ScriptRunner {
     }
 
     /// Advances the clock, firing each alarm at its time.
-    pub fn wait(&mut self, ms: i64) {
+    pub(crate) fn wait(&mut self, ms: i64) {
         let end = self.now + ms;
         while let Some((at, alarm)) = self.alarms.first().cloned().filter(|(at, _)| *at <= end) {
             self.alarms.pop_first();
@@ -199,7 +199,7 @@ impl ScriptRunner {
         self.now = end;
     }
 
-    pub fn heartbeat(&self, verb: &str, id: &str, topics: &str, options: &BTreeMap<&str, &str>) -> Heartbeat {
+    pub(crate) fn heartbeat(&self, verb: &str, id: &str, topics: &str, options: &BTreeMap<&str, &str>) -> Heartbeat {
         let client = self.clients.get(id).cloned().unwrap_or_default();
         let joins = verb == "join";
         let owned = match options.get("owned") {
@@ -234,7 +234,7 @@ impl ScriptRunner {
     }
 
     /// Sends a heartbeat, replays its records and updates the client from the response.
-    pub fn send_heartbeat(&mut self, version: i16, request: &Heartbeat) -> Option<HeartbeatReply> {
+    pub(crate) fn send_heartbeat(&mut self, version: i16, request: &Heartbeat) -> Option<HeartbeatReply> {
         let cx = Self::cx(self.now, &self.settings, &self.topics, 0);
         let decided = check_heartbeat(&cx, version, "g", request).and_then(|()| {
             let before = self.group.state.clone();
@@ -293,7 +293,7 @@ impl ScriptRunner {
         }
     }
 
-    pub fn assert_replay_matches(&self) {
+    pub(crate) fn assert_replay_matches(&self) {
         let mut replayed = counted_from_zero();
         for (key, value) in &self.log {
             replayed.replay(&decode(key, value.as_deref()));

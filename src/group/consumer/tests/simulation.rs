@@ -7,16 +7,15 @@
 
 use super::TopicTable;
 use super::script_runner::{settings, subscription};
-use crate::config::{GroupSettings, MigrationPolicy};
-use crate::error::ErrorCode;
-use crate::group::command::{Identity, Join, Leaver, Sync};
-use crate::group::consumer::member::{held_partitions, without_epochs};
-use crate::group::consumer::record;
-use crate::group::consumer::*;
-use crate::group::{Alarm, Cx, GroupReply, NO_OVERRIDES, Refusal, Topics};
+use crate::command::{Identity, Join, Leaver, Sync};
+use crate::consumer::describe::GroupState;
+use crate::consumer::member::{held_partitions, without_epochs};
+use crate::consumer::{record, *};
 use crate::rng::Rng;
-use crate::types::{Epoch, Millis, TopicId, Uuid};
-use crate::wire::consumer_protocol::ConsumerProtocolAssignment;
+use crate::{Alarm, Cx, GroupReply, NO_OVERRIDES, Refusal, Topics};
+use kq_base::types::{Epoch, ErrorCode, Millis, TopicId, Uuid};
+use kq_base::wire::consumer_protocol::ConsumerProtocolAssignment;
+use kq_config::{GroupSettings, MigrationPolicy};
 use std::collections::{BTreeMap, BTreeSet};
 
 const CLIENTS: usize = 20;

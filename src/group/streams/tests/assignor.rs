@@ -1,9 +1,9 @@
 //! Balance, stickiness and standby placement of the assignor.
 
 use super::*;
-use crate::group::streams::assign::{Candidate, Claim, assign};
-use crate::group::streams::task::TaskId;
-use crate::group::streams::topology::TaskRange;
+use crate::streams::assign::{Candidate, Claim, assign};
+use crate::streams::task::TaskId;
+use crate::streams::topology::TaskRange;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 

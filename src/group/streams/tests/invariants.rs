@@ -1,7 +1,7 @@
 //! The invariants detect records that contradict the rest of a group.
 
 use super::{Coordinator, tasks};
-use crate::group::streams::record::{Current, Record};
+use crate::streams::record::{Current, Record};
 
 fn load_with(record: &Record) {
     let mut c = Coordinator::revoking();

@@ -1,7 +1,7 @@
 //! Epochs, reconciliation, timeouts, static members, statuses and reloads.
 
 use super::*;
-use crate::group::streams::wire::{Endpoint, KeyValue, TaskOffset};
+use crate::streams::wire::{Endpoint, KeyValue, TaskOffset};
 
 #[test]
 fn an_active_task_waits_until_its_owner_has_released_it() {

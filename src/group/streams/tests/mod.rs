@@ -9,15 +9,14 @@ mod topologies;
 use super::task::Role;
 use super::wire::{Subtopology, TopicInfo, Topology};
 use super::{Command, Description, Heartbeat, HeartbeatReply, Reply, Tasks};
-use crate::config::BrokerSettings;
-use crate::config::streams::StreamsSettings;
-use crate::error::ErrorCode;
-use crate::group::consumer::tests::TopicTable;
-use crate::group::{
+use crate::consumer::tests::TopicTable;
+use crate::{
     Cx, GroupCommand, GroupOutcome, GroupRecord, GroupReply, NO_OVERRIDES, Shard, TypedCommand, replay_batches,
 };
-use crate::record::{Builder, Codec};
-use crate::types::{Epoch, Millis, Uuid};
+use kq_base::record::{Builder, Codec};
+use kq_base::types::{Epoch, ErrorCode, Millis, Uuid};
+use kq_config::BrokerSettings;
+use kq_config::streams::StreamsSettings;
 use std::collections::BTreeMap;
 
 const REBALANCE_TIMEOUT_MS: i32 = 10_000;

@@ -1,7 +1,7 @@
 //! Committed offsets, deletion and expiry, and conversion from and to classic groups.
 
 use super::*;
-use crate::group::command::{Commit, CommitTopic, FetchOffsets, Identity, Join};
+use crate::command::{Commit, CommitTopic, FetchOffsets, Identity, Join};
 
 impl Coordinator {
     /// The first error code of the reply. A join that waits for other members has none.

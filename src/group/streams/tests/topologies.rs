@@ -1,8 +1,8 @@
 //! Partition counts of internal topics, and the statuses and errors of topologies.
 
 use super::*;
-use crate::group::streams::TASKS_MAX;
-use crate::group::streams::wire::CopartitionGroup;
+use crate::streams::TASKS_MAX;
+use crate::streams::wire::CopartitionGroup;
 
 type Names<'n> = &'n [&'static str];
 

@@ -7,7 +7,7 @@
 //! known leader is back. That replica may lack acknowledged records, so the partition is marked as recovering and an
 //! error is logged. Within the ISR and within the ELR, the best [rank](super::rank) comes first.
 //!
-//! With a [commit set](crate::meta::commit_set), a crashed replica may lack committed records, so it leads only as the
+//! With a [commit set](crate::commit_set), a crashed replica may lack committed records, so it leads only as the
 //! longer log of two members.
 //!
 //! Unlike in Kafka, the last ISR member stays in the ISR when its broker is fenced. The effect is the same: it and the
@@ -18,21 +18,21 @@ mod handover;
 
 use super::rank::Rank;
 use super::unclean::Absence;
-use crate::collections::SharedSort;
-use crate::meta::commit_set::commit_set_record;
-use crate::meta::controller::replication_policy::ReplicationPolicy;
-use crate::meta::handover::{Offer, successor_record};
-use crate::meta::image::PartitionImage;
-use crate::meta::record::PartitionChangeRecord;
-use crate::meta::rows::TableRow;
-use crate::meta::topic_history::{TopicHistory, TopicHistoryField};
-use crate::meta::{Image, LEADER_UNCHANGED, MetadataRecord, NO_LEADER, directory};
-use crate::planted::Flaw;
-use crate::types::{Epoch, NodeId, Partition, TopicId, Uuid};
+use crate::commit_set::commit_set_record;
+use crate::controller::replication_policy::ReplicationPolicy;
+use crate::handover::{Offer, successor_record};
+use crate::image::PartitionImage;
+use crate::record::PartitionChangeRecord;
+use crate::rows::TableRow;
+use crate::topic_history::{TopicHistory, TopicHistoryField};
+use crate::{Image, LEADER_UNCHANGED, MetadataRecord, NO_LEADER, directory};
+use kq_base::collections::SharedSort;
+use kq_base::simulation::Flaw;
+use kq_base::types::{Epoch, NodeId, Partition, TopicId, Uuid};
 
 /// How a change chooses the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::meta::controller) enum ElectionMode {
+pub(in crate::controller) enum ElectionMode {
     /// The current leader, or else the first eligible replica.
     KeepLeader,
     /// The preferred replica, or else like `KeepLeader`.
@@ -57,7 +57,7 @@ enum ElectionResult {
 
 /// The target state of a partition.
 #[derive(Clone, Debug)]
-pub(in crate::meta::controller) struct PartitionChangeBuilder<'a> {
+pub(in crate::controller) struct PartitionChangeBuilder<'a> {
     topic: TopicId,
     index: Partition,
     current: &'a PartitionImage,
@@ -87,7 +87,7 @@ pub(in crate::meta::controller) struct PartitionChangeBuilder<'a> {
 
 impl<'a> PartitionChangeBuilder<'a> {
     /// Starts from the current state of the partition.
-    pub fn new(
+    pub(crate) fn new(
         image: &Image,
         (topic, index): (TopicId, Partition),
         was: &'a PartitionImage,
@@ -117,7 +117,7 @@ impl<'a> PartitionChangeBuilder<'a> {
     }
 
     /// Follows the leader, which has seen its ISR sync every committed record. The ELR's members may never have.
-    pub fn replace_commit_set(&mut self, members: Vec<NodeId>) {
+    pub(crate) fn replace_commit_set(&mut self, members: Vec<NodeId>) {
         self.commit_set = members;
         self.has_new_commit_set = true;
         self.elr.clear();
@@ -138,7 +138,7 @@ impl<'a> PartitionChangeBuilder<'a> {
     }
 
     /// The log directory of a broker's replica.
-    pub fn directory(&self, id: NodeId) -> Uuid {
+    pub(crate) fn directory(&self, id: NodeId) -> Uuid {
         let placed = self.new_directories.iter().find(|(other, _)| *other == id).map(|(_, directory)| *directory);
         placed.unwrap_or_else(|| match self.current.replicas.contains(&id) {
             true => self.current.directory(id),
@@ -147,7 +147,7 @@ impl<'a> PartitionChangeBuilder<'a> {
     }
 
     /// Returns `None` if nothing changes. `may_lead` takes a broker and the log directory of its replica.
-    pub fn build(mut self, may_lead: &dyn Fn(NodeId, Uuid) -> bool) -> Option<BuiltChange> {
+    pub(crate) fn build(mut self, may_lead: &dyn Fn(NodeId, Uuid) -> bool) -> Option<BuiltChange> {
         let lost = self.lost.filter(|_| !self.may_return);
         self.retain_in_commit_set(|id| Some(id) != lost);
         let successor = self.awaited_successor(may_lead);
@@ -256,7 +256,7 @@ impl<'a> PartitionChangeBuilder<'a> {
 
     /// Whether keeping only `replicas` would leave acknowledged records on fewer brokers than were guaranteed. ISR and
     /// ELR members have all acknowledged records, even while they are down.
-    pub fn leaves_too_few(&self, replicas: &[NodeId]) -> bool {
+    pub(crate) fn leaves_too_few(&self, replicas: &[NodeId]) -> bool {
         let mut complete: Vec<NodeId> =
             self.current.isr.iter().chain(&self.current.elr).chain(&self.isr).copied().collect();
         complete.retain(|id| Some(*id) != self.lost);
@@ -373,7 +373,7 @@ impl<'a> PartitionChangeBuilder<'a> {
 
 /// A change to a partition, the beginning of a handover, or both.
 #[derive(Debug)]
-pub(in crate::meta::controller) struct BuiltChange {
+pub(in crate::controller) struct BuiltChange {
     partition: (TopicId, Partition),
     commit_set: Option<Vec<NodeId>>,
     pub record: Option<PartitionChangeRecord>,
@@ -386,7 +386,7 @@ pub(in crate::meta::controller) struct BuiltChange {
 
 impl BuiltChange {
     /// There are none if it only repeats a pending handover.
-    pub fn into_records(self, image: &Image) -> Vec<MetadataRecord> {
+    pub(crate) fn into_records(self, image: &Image) -> Vec<MetadataRecord> {
         let (topic, index) = self.partition;
         // The change of the partition may end the earlier handover.
         let is_new = self.record.is_some() || self.successor != image.successor(topic, index);
@@ -404,7 +404,7 @@ impl BuiltChange {
 
 /// Whether a leader has every acknowledged record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::meta::controller) enum Cleanness {
+pub(in crate::controller) enum Cleanness {
     Clean,
     Unclean,
 }

@@ -5,24 +5,24 @@
 
 use super::Elections;
 use super::change::{ElectionMode, PartitionChangeBuilder};
-use crate::collections::SmallMap;
-use crate::event::Level;
-use crate::log_message::LogMessage;
-use crate::meta::controller::ControllerContext;
-use crate::meta::controller::command::IsrChange;
-use crate::meta::controller::observer::Observer;
-use crate::meta::controller::replication_policy::ReplicationPolicy;
-use crate::meta::healing::isr_size_without_slow;
-use crate::meta::image::PartitionImage;
-use crate::meta::{MetadataRecord, NO_LEADER, directory};
-use crate::planted::Flaw;
-use crate::types::{Millis, NodeId, Partition, TopicId, Uuid};
+use crate::controller::ControllerContext;
+use crate::controller::command::IsrChange;
+use crate::controller::observer::Observer;
+use crate::controller::replication_policy::ReplicationPolicy;
+use crate::healing::isr_size_without_slow;
+use crate::image::PartitionImage;
+use crate::{MetadataRecord, NO_LEADER, directory};
+use kq_base::collections::SmallMap;
+use kq_base::event::Level;
+use kq_base::monitoring::log_message::LogMessage;
+use kq_base::simulation::Flaw;
+use kq_base::types::{Millis, NodeId, Partition, TopicId, Uuid};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A replica's fitness to lead, best first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::meta::controller) enum Rank {
+pub(in crate::controller) enum Rank {
     #[default]
     Healthy,
     Demoted,
@@ -35,14 +35,14 @@ pub(in crate::meta::controller) enum Rank {
 
 impl Rank {
     /// Whether a leader of this rank can acknowledge replicated writes.
-    pub fn takes_writes(self) -> bool {
+    pub(crate) fn takes_writes(self) -> bool {
         self < Rank::Unreachable
     }
 }
 
 /// The brokers that have replicas of another rank than [`Rank::Healthy`].
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(in crate::meta::controller) struct LeaderRanks(SmallMap<NodeId, BrokerRanks>);
+pub(in crate::controller) struct LeaderRanks(SmallMap<NodeId, BrokerRanks>);
 
 #[derive(Debug, Default, PartialEq, Eq)]
 struct BrokerRanks {
@@ -56,7 +56,7 @@ struct BrokerRanks {
 }
 
 impl LeaderRanks {
-    pub fn of(&self, id: NodeId, directory: Uuid, partition: (TopicId, Partition)) -> Rank {
+    pub(crate) fn of(&self, id: NodeId, directory: Uuid, partition: (TopicId, Partition)) -> Rank {
         match self.0.get(&id) {
             None => Rank::Healthy,
             Some(broker) if broker.stalled_dirs.contains(&directory) => Rank::Stalled,
@@ -72,7 +72,7 @@ impl LeaderRanks {
     }
 
     /// Whether a running broker's fault can hold up writes, so that the partitions need a look even without a change.
-    pub fn blocks_writes(&self, cx: &ControllerContext) -> bool {
+    pub(crate) fn blocks_writes(&self, cx: &ControllerContext) -> bool {
         let blocks = |broker: &BrokerRanks| {
             let has_bad_dir = !broker.stalled_dirs.is_empty() || !broker.lagging_dirs.is_empty();
             !broker.best.takes_writes() || has_bad_dir || broker.is_slow
@@ -81,7 +81,7 @@ impl LeaderRanks {
     }
 
     /// Logs the brokers that have more damaged replicas than before.
-    pub fn log_new_damage(&self, cx: &mut ControllerContext, previous: &LeaderRanks) {
+    pub(crate) fn log_new_damage(&self, cx: &mut ControllerContext, previous: &LeaderRanks) {
         for (id, broker) in self.0.iter() {
             if broker.damaged.len() > previous.0.get(id).map_or(0, |known| known.damaged.len()) {
                 let message = LogMessage::new("damaged replicas are elected last").field("broker", id);
@@ -92,12 +92,12 @@ impl LeaderRanks {
 }
 
 impl Elections {
-    pub fn ranks(&self) -> Arc<LeaderRanks> {
+    pub(crate) fn ranks(&self) -> Arc<LeaderRanks> {
         Arc::clone(&self.ranks)
     }
 
     /// Returns the previous ranks.
-    pub fn replace_ranks(&mut self, now: Millis, ranks: LeaderRanks) -> Arc<LeaderRanks> {
+    pub(crate) fn replace_ranks(&mut self, now: Millis, ranks: LeaderRanks) -> Arc<LeaderRanks> {
         if ranks != *self.ranks {
             self.ranked_at = now;
         }
@@ -105,14 +105,19 @@ impl Elections {
     }
 
     /// Whether a proposal adds a stalled replica, which is caught up only until the next record.
-    pub fn adds_stalled_replica(&self, cx: &ControllerContext, part: &IsrChange, partition: &PartitionImage) -> bool {
+    pub(crate) fn adds_stalled_replica(
+        &self,
+        cx: &ControllerContext,
+        part: &IsrChange,
+        partition: &PartitionImage,
+    ) -> bool {
         part.isr
             .iter()
             .any(|(id, _)| !partition.isr.contains(id) && self.is_kept_out(cx, *id, partition.directory(*id)))
     }
 
     /// Whether a proposal adds a replica whose disk lags to an ISR that does not need it. Its leader may not know that yet.
-    pub fn adds_lagging_replica(&self, part: &IsrChange, partition: &PartitionImage, min_isr: usize) -> bool {
+    pub(crate) fn adds_lagging_replica(&self, part: &IsrChange, partition: &PartitionImage, min_isr: usize) -> bool {
         let lags =
             |id: NodeId| self.ranks.0.get(&id).is_some_and(|it| it.lagging_dirs.contains(&partition.directory(id)));
         let is_sound = |id: NodeId| {
@@ -126,7 +131,7 @@ impl Elections {
     }
 
     /// Whether a leader would shrink the ISR to itself because of its own fault, and so leave no successor.
-    pub fn expels_successors(
+    pub(crate) fn expels_successors(
         &self,
         observer: &Observer,
         broker: NodeId,
@@ -142,7 +147,7 @@ impl Elections {
     }
 
     /// The changes that follow from the ranks, which were `previous` before.
-    pub fn changes_for_ranks(
+    pub(crate) fn changes_for_ranks(
         &self,
         cx: &ControllerContext,
         observer: &Observer,
@@ -211,7 +216,7 @@ impl Elections {
     }
 }
 
-pub(in crate::meta::controller) fn current_ranks(cx: &ControllerContext, observer: &Observer) -> LeaderRanks {
+pub(in crate::controller) fn current_ranks(cx: &ControllerContext, observer: &Observer) -> LeaderRanks {
     let mut all = SmallMap::new();
     for id in cx.image().brokers().map(|broker| broker.id) {
         let best = match cx.image().tables().demotions.get(&id) {

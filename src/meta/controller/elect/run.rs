@@ -3,16 +3,15 @@
 use super::change::{ElectionMode, PartitionChangeBuilder};
 use super::rank::Rank;
 use super::unclean::BrokerLogs;
-use crate::error::ErrorCode;
-use crate::meta::controller::ControllerContext;
-use crate::meta::controller::command::{Election, PartitionResult, PartitionSelection, Refusal, Reply};
-use crate::meta::controller::replication_policy::ReplicationPolicy;
-use crate::meta::image::{PartitionImage, TopicImage};
-use crate::meta::{MetadataRecord, NO_LEADER, directory};
-use crate::types::{NodeId, Partition, TopicId, Uuid};
+use crate::controller::ControllerContext;
+use crate::controller::command::{Election, PartitionResult, PartitionSelection, Refusal, Reply};
+use crate::controller::replication_policy::ReplicationPolicy;
+use crate::image::{PartitionImage, TopicImage};
+use crate::{MetadataRecord, NO_LEADER, directory};
+use kq_base::types::{ErrorCode, NodeId, Partition, TopicId, Uuid};
 use std::collections::BTreeSet;
 
-pub(in crate::meta::controller) fn decide_elect(
+pub(in crate::controller) fn decide_elect(
     cx: &mut ControllerContext,
     election: Election,
     chosen: PartitionSelection,
@@ -127,7 +126,7 @@ fn unreported_logs() -> Refusal {
 }
 
 /// Moves leadership back to the preferred replicas (`auto.leader.rebalance.enable`).
-pub(in crate::meta::controller) fn elect_preferred_everywhere(cx: &mut ControllerContext) -> Vec<MetadataRecord> {
+pub(in crate::controller) fn elect_preferred_everywhere(cx: &mut ControllerContext) -> Vec<MetadataRecord> {
     // A leader with a full disk refuses producers, and hands over each partition only once a minute.
     let has_full_dir = |id: &NodeId| cx.report(*id).is_some_and(|report| report.dirs.iter().any(|dir| dir.is_full));
     let full: Vec<NodeId> = cx.image().brokers().map(|broker| broker.id).filter(has_full_dir).collect();
@@ -138,13 +137,13 @@ pub(in crate::meta::controller) fn elect_preferred_everywhere(cx: &mut Controlle
 }
 
 /// Elects leaders for leaderless partitions whose topics allow unclean election.
-pub(in crate::meta::controller) fn elect_where_unclean_is_allowed(cx: &mut ControllerContext) -> Vec<MetadataRecord> {
+pub(in crate::controller) fn elect_where_unclean_is_allowed(cx: &mut ControllerContext) -> Vec<MetadataRecord> {
     change_where(cx, &|_, p| p.leader == NO_LEADER, |_, _| {}, None)
 }
 
 /// Applies `alter` to all partitions selected by `wanted` and returns the records. Broker `also` is treated as
 /// active. Elections may be unclean if the topic allows it.
-pub(in crate::meta::controller) fn change_where(
+pub(in crate::controller) fn change_where(
     cx: &mut ControllerContext,
     wanted: &dyn Fn(&TopicImage, &PartitionImage) -> bool,
     alter: impl Fn(&mut PartitionChangeBuilder<'_>, &ReplicationPolicy),
@@ -154,7 +153,7 @@ pub(in crate::meta::controller) fn change_where(
 }
 
 /// Like `change_where`, but broker `without` cannot be elected.
-pub(in crate::meta::controller) fn change_without(
+pub(in crate::controller) fn change_without(
     cx: &mut ControllerContext,
     wanted: &dyn Fn(&TopicImage, Partition, &PartitionImage) -> bool,
     alter: impl Fn(&mut PartitionChangeBuilder<'_>, &ReplicationPolicy),
@@ -184,7 +183,7 @@ pub(in crate::meta::controller) fn change_without(
     built.into_iter().flat_map(|(topic, change)| cx.accept_change(&topic, change)).collect()
 }
 
-pub(in crate::meta::controller) fn every_partition(cx: &ControllerContext) -> Vec<(String, Partition)> {
+pub(in crate::controller) fn every_partition(cx: &ControllerContext) -> Vec<(String, Partition)> {
     let of = |topic: &TopicImage| {
         let name = topic.name.clone();
         (0..topic.partitions.len()).map(move |index| (name.clone(), index as Partition))

@@ -5,17 +5,17 @@
 //! only after a crash.
 
 use super::Elections;
-use crate::collections::SmallMap;
-use crate::meta::commit_set::{FinalEnd, FinalEnds};
-use crate::meta::controller::ControllerContext;
-use crate::meta::controller::command::LogEnds;
-use crate::meta::directory::is_online;
-use crate::types::{Epoch, Millis, NodeId, Offset, Partition, TopicId, Uuid};
+use crate::commit_set::{FinalEnd, FinalEnds};
+use crate::controller::ControllerContext;
+use crate::controller::command::LogEnds;
+use crate::directory::is_online;
+use kq_base::collections::SmallMap;
+use kq_base::types::{Epoch, Millis, NodeId, Offset, Partition, TopicId, Uuid};
 use std::sync::Arc;
 
 /// What the controller knows about the logs of the brokers.
 #[derive(Clone, Debug)]
-pub(in crate::meta::controller) struct BrokerLogs {
+pub(in crate::controller) struct BrokerLogs {
     /// The log ends from each broker's last heartbeat.
     ends: Arc<SmallMap<NodeId, LogEnds>>,
     final_ends: Arc<SmallMap<NodeId, FinalEnds>>,
@@ -35,36 +35,36 @@ struct InactiveBroker {
 
 /// The state of a replica whose broker cannot lead now, and whose log directory is not known to be lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::meta::controller) enum Absence {
+pub(in crate::controller) enum Absence {
     /// The broker runs and is about to be unfenced.
     Starting,
     Down,
 }
 
 impl BrokerLogs {
-    pub fn absence(&self, id: NodeId, directory: Uuid) -> Option<Absence> {
+    pub(crate) fn absence(&self, id: NodeId, directory: Uuid) -> Option<Absence> {
         let broker = self.inactive.iter().find(|broker| broker.id == id && is_online(directory, &broker.log_dirs))?;
         Some(if broker.is_starting { Absence::Starting } else { Absence::Down })
     }
 
-    pub fn end(&self, id: NodeId, partition: (TopicId, Partition)) -> Option<(Epoch, Offset)> {
+    pub(crate) fn end(&self, id: NodeId, partition: (TopicId, Partition)) -> Option<(Epoch, Offset)> {
         self.ends.get(&id)?.get(&partition).copied()
     }
 
     /// The end that a replica has reported while there was no leader in this epoch.
-    pub fn final_end(&self, id: NodeId, partition: (TopicId, Partition), epoch: Epoch) -> Option<FinalEnd> {
+    pub(crate) fn final_end(&self, id: NodeId, partition: (TopicId, Partition), epoch: Epoch) -> Option<FinalEnd> {
         let reported = self.final_ends.get(&id)?.get(&partition)?;
         if reported.leader_epoch == epoch { Some(*reported) } else { None }
     }
 
     /// Whether this controller has had a heartbeat from the broker.
-    pub fn has_reported(&self, id: NodeId) -> bool {
+    pub(crate) fn has_reported(&self, id: NodeId) -> bool {
         self.ends.contains_key(&id)
     }
 
     /// Whether a broker that is back from a crash has waited long enough for another replica. One that is starting may
     /// be recovering large logs, and gets more time.
-    pub fn has_waited(&self, id: NodeId, other: Option<Absence>) -> bool {
+    pub(crate) fn has_waited(&self, id: NodeId, other: Option<Absence>) -> bool {
         let wait_ms = match other {
             Some(Absence::Starting) => self.session_timeout_ms.saturating_mul(3),
             Some(Absence::Down) | None => self.session_timeout_ms / 2,
@@ -75,7 +75,7 @@ impl BrokerLogs {
     /// The first of `candidates` with the highest leader epoch and then the longest log. Returns `None` if there is no
     /// candidate or the choice must wait: a log end is unknown, or all are empty and `awaits_data` is set because another
     /// replica may have records.
-    pub fn most_complete(
+    pub(crate) fn most_complete(
         &self,
         partition: (TopicId, Partition),
         candidates: &[NodeId],
@@ -93,7 +93,7 @@ impl BrokerLogs {
 }
 
 impl Elections {
-    pub fn logs(&self, cx: &ControllerContext) -> BrokerLogs {
+    pub(crate) fn logs(&self, cx: &ControllerContext) -> BrokerLogs {
         let inactive = cx.image().brokers().filter(|broker| !broker.is_active()).map(|broker| InactiveBroker {
             id: broker.id,
             log_dirs: broker.log_dirs.clone(),

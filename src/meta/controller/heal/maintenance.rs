@@ -2,13 +2,12 @@
 
 use super::Healer;
 use super::status::Obstacle;
-use crate::error::ErrorCode;
-use crate::meta::backup_state::ClusterKey;
-use crate::meta::controller::ControllerContext;
-use crate::meta::healing::{HealingField, HealingState};
-use crate::meta::rows::TableRow;
-use crate::meta::{MetadataRecord, Refusal};
-use crate::types::{Millis, NodeId};
+use crate::backup_state::ClusterKey;
+use crate::controller::ControllerContext;
+use crate::healing::{HealingField, HealingState};
+use crate::rows::TableRow;
+use crate::{MetadataRecord, Refusal};
+use kq_base::types::{ErrorCode, Millis, NodeId};
 
 const MAINTENANCE_MS_MAX: Millis = 24 * 3_600_000;
 

@@ -13,14 +13,14 @@ mod survey;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use status::HealingStatus;
+pub use status::HealingStatus;
 
-use crate::collections::SmallMap;
-use crate::config::HealingSettings;
-use crate::meta::MetadataRecord;
-use crate::meta::controller::ControllerContext;
-use crate::meta::healing_move::{Cause, HealingMove};
-use crate::types::{Millis, NodeId, Uuid};
+use crate::MetadataRecord;
+use crate::controller::ControllerContext;
+use crate::healing_move::{Cause, HealingMove};
+use kq_base::collections::SmallMap;
+use kq_base::types::{Millis, NodeId, Uuid};
+use kq_config::HealingSettings;
 use maintenance::stored_healing_state;
 use pass::Pass;
 use racks::review_spreads;
@@ -40,7 +40,7 @@ struct Fault {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Healer {
+pub struct Healer {
     due_at: Option<Millis>,
     pass: Option<Pass>,
     /// Something has changed since the latest pass began, so the next one follows at once.
@@ -78,7 +78,7 @@ impl Healer {
     }
 
     /// Reacts to a committed record that starts or ends a fault, or ends a move.
-    pub fn notify(&mut self, cx: &ControllerContext, record: &MetadataRecord) {
+    pub(crate) fn notify(&mut self, cx: &ControllerContext, record: &MetadataRecord) {
         if self.due_at.is_none() {
             return;
         }
@@ -100,7 +100,7 @@ impl Healer {
     }
 
     /// Keeps the last `ms` from counting towards the delay.
-    pub fn postpone(&mut self, now: Millis, ms: Millis) {
+    pub(crate) fn postpone(&mut self, now: Millis, ms: Millis) {
         self.faults.values_mut().for_each(|since| *since = since.saturating_add(ms).min(now));
         self.due_at = self.due_at.map(|at| at.max(now));
     }

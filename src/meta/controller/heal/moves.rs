@@ -1,20 +1,19 @@
 //! Starts and cancels moves, and keeps their rows in step with the reassignments.
 
-use super::Healer;
 use super::maintenance::maintenance;
 use super::racks::record_spread;
-use super::report_lag_ms;
 use super::survey::{fault_of, reported_dir};
-use crate::config::HealingSettings;
-use crate::event::Level;
-use crate::log_message::LogMessage;
-use crate::meta::controller::ControllerContext;
-use crate::meta::controller::reassignment::reassign_for_healing;
-use crate::meta::healing::{HealingMoveField, HealingMoves};
-use crate::meta::healing_move::{Cause, HealingMove};
-use crate::meta::rows::TableRow;
-use crate::meta::{MetadataRecord, NO_LEADER, PartitionImage};
-use crate::types::{NodeId, Partition, TopicId};
+use super::{Healer, report_lag_ms};
+use crate::controller::ControllerContext;
+use crate::controller::reassignment::reassign_for_healing;
+use crate::healing::{HealingMoveField, HealingMoves};
+use crate::healing_move::{Cause, HealingMove};
+use crate::rows::TableRow;
+use crate::{MetadataRecord, NO_LEADER, PartitionImage};
+use kq_base::event::Level;
+use kq_base::monitoring::log_message::LogMessage;
+use kq_base::types::{NodeId, Partition, TopicId};
+use kq_config::HealingSettings;
 
 impl Healer {
     /// Removes the rows of moves that have ended, and cancels moves that are needless or cannot finish. The pass that

@@ -1,22 +1,19 @@
 //! One pass over the partitions, in slices. The first scan counts replicas and finds faults. If there is work, a second
 //! one selects the most urgent partitions that can move.
 
-use super::Fault;
-use super::Healer;
 use super::maintenance::maintenance;
 use super::moves::start_move;
 use super::racks::{crowded_replica, has_narrowed_partitions};
-use super::report_lag_ms;
 use super::status::{Obstacle, Waits};
-use super::survey::Survey;
-use super::survey::{fault_of, outage, reported_dir};
-use crate::collections::{CollectMap, SharedSort};
-use crate::config::HealingSettings;
-use crate::meta::controller::ControllerContext;
-use crate::meta::controller::place::usage_of;
-use crate::meta::healing_move::{Cause, HealingMove};
-use crate::meta::{Image, NO_LEADER, PartitionImage};
-use crate::types::{NodeId, Partition, TopicId};
+use super::survey::{Survey, fault_of, outage, reported_dir};
+use super::{Fault, Healer, report_lag_ms};
+use crate::controller::ControllerContext;
+use crate::controller::place::usage_of;
+use crate::healing_move::{Cause, HealingMove};
+use crate::{Image, NO_LEADER, PartitionImage};
+use kq_base::collections::{CollectMap, SharedSort};
+use kq_base::types::{NodeId, Partition, TopicId};
+use kq_config::HealingSettings;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The work at which a slice ends. A unit is one look at a replica or at a possible target.

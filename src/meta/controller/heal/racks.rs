@@ -1,12 +1,12 @@
 //! Remembers the partitions that a replacement has left on fewer racks, so that they can be spread again. An operator's
 //! own assignment is left alone.
 
-use crate::meta::controller::ControllerContext;
-use crate::meta::healing::{HealingMoveField, HealingMoves};
-use crate::meta::healing_move::HealingMove;
-use crate::meta::rows::TableRow;
-use crate::meta::{MetadataRecord, PartitionImage};
-use crate::types::{NodeId, Partition, TopicId};
+use crate::controller::ControllerContext;
+use crate::healing::{HealingMoveField, HealingMoves};
+use crate::healing_move::HealingMove;
+use crate::rows::TableRow;
+use crate::{MetadataRecord, PartitionImage};
+use kq_base::types::{NodeId, Partition, TopicId};
 use std::collections::BTreeSet;
 
 /// The record of a partition's spread, if this move is the first to narrow it.

@@ -2,11 +2,11 @@
 
 use super::Healer;
 use super::maintenance::stored_healing_state;
-use crate::collections::SmallMap;
-use crate::health::Problem;
-use crate::meta::controller::ControllerContext;
-use crate::meta::healing_move::{Cause, HealingMove};
-use crate::types::{Millis, NodeId, Partition};
+use crate::controller::ControllerContext;
+use crate::healing_move::{Cause, HealingMove};
+use kq_base::collections::SmallMap;
+use kq_base::monitoring::health::Problem;
+use kq_base::types::{Millis, NodeId, Partition};
 use std::collections::BTreeMap;
 
 const STATUS_HINT: &str = "kq cluster heal status";
@@ -38,7 +38,7 @@ pub(super) enum Obstacle {
 pub(super) type Waits = SmallMap<(NodeId, Cause, Obstacle), usize>;
 
 /// Replicas of one broker that wait for the same reason.
-pub(crate) struct Wait {
+pub struct Wait {
     pub node: NodeId,
     pub cause: Cause,
     pub replicas: usize,
@@ -48,7 +48,7 @@ pub(crate) struct Wait {
     pub hint: String,
 }
 
-pub(crate) struct HealingStatus {
+pub struct HealingStatus {
     pub is_enabled: bool,
     pub is_paused: bool,
     pub moves: Vec<(String, Partition, HealingMove)>,

@@ -1,19 +1,18 @@
 //! The brokers' disks and load with the planned moves charged, and the choice of a move's target.
 
-use super::Fault;
-use super::Healer;
 use super::maintenance::{maintenance, stored_healing_state};
 use super::status::Obstacle;
-use crate::collections::SmallMap;
-use crate::config::HealingSettings;
-use crate::meta::controller::ControllerContext;
-use crate::meta::controller::cordon::is_fully_cordoned;
-use crate::meta::controller::place::{usable_file_systems, usage_of};
-use crate::meta::healing::DirReport;
-use crate::meta::healing_move::{Cause, HealingMove};
-use crate::meta::{NO_LEADER, PartitionImage, directory};
-use crate::placement::{Fit, Space, Usage, shares};
-use crate::types::NodeId;
+use super::{Fault, Healer};
+use crate::controller::ControllerContext;
+use crate::controller::cordon::is_fully_cordoned;
+use crate::controller::place::{usable_file_systems, usage_of};
+use crate::healing::DirReport;
+use crate::healing_move::{Cause, HealingMove};
+use crate::{NO_LEADER, PartitionImage, directory};
+use kq_base::collections::SmallMap;
+use kq_base::types::NodeId;
+use kq_config::HealingSettings;
+use kq_placement::{Fit, Space, Usage, shares};
 use std::collections::BTreeMap;
 
 /// Maximum number of moves that a broker receives at once, and that it serves as the leader.
@@ -50,7 +49,7 @@ pub(super) struct Survey {
 
 impl Survey {
     /// Charges a move's bytes. One that is copying from a `leader` also counts against the limits on moves.
-    pub fn charge(&mut self, charged: HealingMove, leader: Option<NodeId>) {
+    pub(crate) fn charge(&mut self, charged: HealingMove, leader: Option<NodeId>) {
         if let Some(target) = self.brokers.get_mut(&charged.to) {
             target.incoming_bytes = target.incoming_bytes.saturating_add(charged.bytes);
             target.receiving += usize::from(leader.is_some());
@@ -73,13 +72,13 @@ impl Survey {
         }
     }
 
-    pub fn count_new_replica(&mut self, id: NodeId) {
+    pub(crate) fn count_new_replica(&mut self, id: NodeId) {
         if let Some(broker) = self.brokers.get_mut(&id) {
             broker.replicas += 1;
         }
     }
 
-    pub fn choose_target(
+    pub(crate) fn choose_target(
         &self,
         partition: &PartitionImage,
         from: NodeId,

@@ -2,11 +2,10 @@
 
 use super::pass::{SELECTED_MAX, SLICE_WORK_MAX};
 use super::survey::MOVES_PER_BROKER_MAX;
-use crate::config::{BrokerSettings, parse_properties};
-use crate::log::DiskSpace;
-use crate::meta::healing::{DirReport, HealthReport};
-use crate::meta::{Command, Controller, Image, IsrChange, MetadataRecord, Registration};
-use crate::types::{Millis, NodeId, Partition, TopicId, Uuid};
+use crate::healing::{DirReport, HealthReport};
+use crate::{Command, Controller, Image, IsrChange, MetadataRecord, Registration};
+use kq_base::types::{DiskSpace, Millis, NodeId, Partition, TopicId, Uuid};
+use kq_config::{BrokerSettings, parse_properties};
 use std::sync::Arc;
 
 const TOPIC: TopicId = Uuid([7; 16]);

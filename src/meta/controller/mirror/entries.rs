@@ -2,16 +2,16 @@
 
 use super::revocations::{Revocations, node_users, revocation_exemptions};
 use super::sync::{accepted, checked};
-use crate::collections::CollectMap;
-use crate::config::mirror::MirrorSettings;
-use crate::config::{excerpt, group_config};
-use crate::meta::controller::ControllerContext;
-use crate::meta::controller::configs::decide_configs;
-use crate::meta::controller::security::decide_security;
-use crate::meta::mirror::entries::{Base, Entries, EntryKey, EntryKind, Listing, Versions};
-use crate::meta::mirror::{Mirror, MirroredAcls, State};
-use crate::meta::{ConfigChange, MetadataRecord, Overrides, Refusal, ResourceType, SecurityChange};
-use crate::security::acl::Permission;
+use crate::controller::ControllerContext;
+use crate::controller::configs::decide_configs;
+use crate::controller::security::decide_security;
+use crate::mirror::entries::{Base, Entries, EntryKey, EntryKind, Listing, Versions};
+use crate::mirror::{Mirror, MirroredAcls, State};
+use crate::{ConfigChange, MetadataRecord, Overrides, Refusal, ResourceType, SecurityChange};
+use kq_base::collections::CollectMap;
+use kq_config::mirror::MirrorSettings;
+use kq_config::{excerpt, group_config};
+use kq_security::acl::Permission;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of entries that one decision changes, and their size.
@@ -43,7 +43,7 @@ impl Update {
 
 /// The records that take over a source's entries, and whether nothing is left for another decision. What this
 /// cluster cannot accept is noted in the listing's warning, and what it keeps in the listing's differences.
-pub(crate) fn decide_mirrored_entries(
+pub fn decide_mirrored_entries(
     cx: &mut ControllerContext,
     name: &str,
     kind: EntryKind,

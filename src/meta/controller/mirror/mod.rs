@@ -1,22 +1,20 @@
 //! The controller's decisions for mirrors. This file has an operator's changes to a mirror. Each tolerates being executed
 //! twice.
 
-pub(crate) mod entries;
+pub mod entries;
 mod reversal;
 mod revocations;
-pub(crate) mod settings;
-pub(crate) mod switch;
-pub(crate) mod sync;
+pub mod settings;
+pub mod switch;
+pub mod sync;
 
-use super::ControllerContext;
-use super::{Refusal, check_topic_name};
-use crate::config::mirror::{MirrorSettings, check_kept_credentials, check_token_url, source_security};
-use crate::config::{ConfigError, excerpt};
-use crate::error::ErrorCode;
-use crate::meta::MetadataRecord;
-use crate::meta::image::{Image, Overrides};
-use crate::meta::mirror::{Mirror, MirrorAction, MirrorChange, MirrorSource, MirroredTopic, Promotion, State};
-use crate::types::Millis;
+use super::{ControllerContext, Refusal, check_topic_name};
+use crate::MetadataRecord;
+use crate::image::{Image, Overrides};
+use crate::mirror::{Mirror, MirrorAction, MirrorChange, MirrorSource, MirroredTopic, Promotion, State};
+use kq_base::types::{ErrorCode, Millis};
+use kq_config::mirror::{MirrorSettings, check_kept_credentials, check_token_url, source_security};
+use kq_config::{ConfigError, excerpt};
 use reversal::{check_not_reversing, fence_topics, request_merge, reverse};
 
 const MIRRORS_MAX: usize = 100;
@@ -26,7 +24,7 @@ const SETTINGS_MAX: usize = 200;
 
 type Topics = Vec<(String, MirroredTopic)>;
 
-pub(crate) fn decide_mirror_change(
+pub fn decide_mirror_change(
     cx: &ControllerContext,
     wall_clock: Millis,
     change: MirrorChange,

@@ -3,12 +3,11 @@
 use super::entries::adopt_local_entries;
 use super::settings::is_local_setting;
 use super::{Topics, configure_mirror, create_mirror, position, refuse};
-use crate::config::{self, TopicSettings, excerpt};
-use crate::error::ErrorCode;
-use crate::meta::controller::ControllerContext;
-use crate::meta::mirror::{Mirror, MirrorAction, MirrorChange, MirroredTopic, State};
-use crate::meta::{Image, MetadataRecord, Refusal, ResourceType};
-use crate::types::{Millis, Offset, Partition, has_epoch_ranges_left};
+use crate::controller::ControllerContext;
+use crate::mirror::{Mirror, MirrorAction, MirrorChange, MirroredTopic, State};
+use crate::{Image, MetadataRecord, Refusal, ResourceType};
+use kq_base::types::{ErrorCode, Millis, Offset, Partition, has_epoch_ranges_left};
+use kq_config::{TopicSettings, excerpt};
 use std::collections::{BTreeMap, BTreeSet};
 
 const COORDINATOR_TOPICS: [&str; 3] = ["__consumer_offsets", "__share_group_state", "__transaction_state"];
@@ -113,7 +112,7 @@ pub(super) fn reverse(
         let at = position(topics, &change.name, topic)?;
         let own = &mut topics[at].1.own_settings;
         let is_new =
-            |name: &String| config::topic::find(name).is_some() && !is_local_setting(name) && !own.contains(name);
+            |name: &String| kq_config::topic::find(name).is_some() && !is_local_setting(name) && !own.contains(name);
         let new = setting.clone().filter(is_new);
         own.extend(new);
     }

@@ -1,10 +1,10 @@
 //! Which of this cluster's own ACLs and users a mirror deletes when its source does.
 
-use crate::config::security::Credentials;
-use crate::meta::SecurityChange;
-use crate::meta::controller::ControllerContext;
-use crate::meta::mirror::entries::{Base, EntryKey, EntryKind, Listing};
-use crate::security::acl::{Acl, Operation, Permission, ResourceKind, WILDCARD_PRINCIPAL};
+use crate::SecurityChange;
+use crate::controller::ControllerContext;
+use crate::mirror::entries::{Base, EntryKey, EntryKind, Listing};
+use kq_config::security::Credentials;
+use kq_security::acl::{Acl, Operation, Permission, ResourceKind, WILDCARD_PRINCIPAL};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The ACLs or users that a source had and has deleted.
@@ -15,7 +15,7 @@ pub(super) struct Revocations<'a> {
 }
 
 impl<'a> Revocations<'a> {
-    pub fn find(bases: &'a BTreeMap<EntryKey, Base>, listing: &Listing) -> Revocations<'a> {
+    pub(crate) fn find(bases: &'a BTreeMap<EntryKey, Base>, listing: &Listing) -> Revocations<'a> {
         let deleted =
             |kind: EntryKind| bases.keys().filter(move |key| key.kind == kind && !listing.entries.contains_key(*key));
         let acls = deleted(EntryKind::Acl).collect();
@@ -27,7 +27,7 @@ impl<'a> Revocations<'a> {
         Revocations { acls, users }
     }
 
-    pub fn contains(&self, key: &EntryKey) -> bool {
+    pub(crate) fn contains(&self, key: &EntryKey) -> bool {
         self.acls.contains(key) || self.users.contains(key.resource.as_str())
     }
 }
@@ -41,7 +41,7 @@ pub(super) struct Exemptions {
 }
 
 impl Exemptions {
-    pub fn contains(&self, key: &EntryKey) -> bool {
+    pub(crate) fn contains(&self, key: &EntryKey) -> bool {
         if self.of_other_mirrors.contains(key) {
             return true;
         }

@@ -4,18 +4,17 @@
 //! records them as temporary, and they are removed when the primary accepts writes again.
 
 use super::sync::SourceTopic;
-use crate::collections::CollectMap;
-use crate::config::describe_topic;
-use crate::config::guard_rails::{PROTECTION, check_retention, is_protected, keeps_fewer};
-use crate::config::key::declared;
-use crate::meta::controller::ControllerContext;
-use crate::meta::image::{Image, Overrides, ResourceType};
-use crate::meta::mirror::{Mirror, MirroredTopic, State};
-use crate::meta::{ConfigChange, MetadataRecord};
+use crate::controller::ControllerContext;
+use crate::image::{Image, Overrides, ResourceType};
+use crate::mirror::{Mirror, MirroredTopic, State};
+use crate::{ConfigChange, MetadataRecord};
+use kq_base::collections::CollectMap;
+use kq_config::guard_rails::{PROTECTION, check_retention, is_protected, keeps_fewer};
+use kq_config::{declared, describe_topic};
 use std::collections::BTreeSet;
 
 /// These are copied even if they come from the source's broker defaults, which would otherwise be replaced by kq's.
-pub(crate) const EFFECTIVE: [&str; 5] = [
+pub const EFFECTIVE: [&str; 5] = [
     declared!(Topic, "cleanup.policy"),
     declared!(Topic, "delete.retention.ms"),
     declared!(Topic, "min.compaction.lag.ms"),
@@ -47,7 +46,7 @@ const LOCAL_PREFIXES: [&str; 7] = [
 ];
 const MIN_ISR: &str = declared!(Topic, "min.insync.replicas");
 /// These decide where a log starts.
-pub(in crate::meta::controller) const RETENTION: [&str; 3] =
+pub(in crate::controller) const RETENTION: [&str; 3] =
     [declared!(Topic, "cleanup.policy"), declared!(Topic, "retention.bytes"), declared!(Topic, "retention.ms")];
 
 /// The `min.insync.replicas` that a copy has at least. It leaves a spare replica, so that a broker's restart stops no copy.
@@ -56,29 +55,29 @@ pub fn copied_min_isr(of_source: usize, replicas: usize) -> usize {
 }
 
 /// Whether a copy never has this topic setting replaced by its source's. The minimum ISR is only ever raised.
-pub(crate) fn is_local_setting(name: &str) -> bool {
+pub fn is_local_setting(name: &str) -> bool {
     LOCAL_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 impl MirroredTopic {
     /// Whether the source's deletions must not follow. An adopted topic may turn out to have its own retention.
-    pub(crate) fn keeps_own_retention(&self) -> bool {
+    pub fn keeps_own_retention(&self) -> bool {
         self.is_adopted || self.own_settings.iter().any(|name| RETENTION.contains(&name.as_str()) || name == PROTECTION)
     }
 
-    pub(crate) fn has_own_size_limit(&self) -> bool {
+    pub fn has_own_size_limit(&self) -> bool {
         self.own_settings.iter().any(|name| name == declared!(Topic, "retention.bytes"))
     }
 
     /// The source's skipped overrides and the own settings, sorted.
-    pub(crate) fn unfollowed_settings(&self) -> BTreeSet<&str> {
+    pub fn unfollowed_settings(&self) -> BTreeSet<&str> {
         self.skipped_settings.iter().chain(&self.own_settings).map(String::as_str).collect()
     }
 }
 
 impl Image {
     /// Whether setting an override makes it a mirrored topic's own, or deleting it makes it follow the source.
-    pub(crate) fn changes_setting_owner(&self, topic: &str, setting: &str, is_set: bool) -> bool {
+    pub fn changes_setting_owner(&self, topic: &str, setting: &str, is_set: bool) -> bool {
         let row = self.tables().mirrored_topics.get(topic).filter(|row| self.topic_by_id(row.id).is_some());
         row.is_some_and(|row| {
             let is_own = row.own_settings.iter().any(|name| name == setting);
@@ -90,7 +89,7 @@ impl Image {
 }
 
 /// The records that update which settings of a mirrored topic are its own, after a client's change.
-pub(in crate::meta::controller) fn own_setting_records(image: &Image, change: &ConfigChange) -> Vec<MetadataRecord> {
+pub(in crate::controller) fn own_setting_records(image: &Image, change: &ConfigChange) -> Vec<MetadataRecord> {
     let Some(mut row) = image.mirrored_row(&change.name) else { return Vec::new() };
     for (name, value) in &change.values {
         if image.changes_setting_owner(&change.name, name, value.is_some()) {

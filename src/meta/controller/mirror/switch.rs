@@ -5,17 +5,16 @@
 
 use super::sync::decide_mirror_rows;
 use super::{cancel_promotion, decide_mirror_change, refuse};
-use crate::collections::CollectMap;
-use crate::config::excerpt;
-use crate::error::ErrorCode;
-use crate::meta::controller::ControllerContext;
-use crate::meta::mirror::entries::EntryKey;
-use crate::meta::mirror::{Mirror, MirrorAction, MirrorChange, State};
-use crate::meta::{Image, MetadataRecord, Refusal};
-use crate::types::{Millis, TopicId};
+use crate::controller::ControllerContext;
+use crate::mirror::entries::EntryKey;
+use crate::mirror::{Mirror, MirrorAction, MirrorChange, State};
+use crate::{Image, MetadataRecord, Refusal};
+use kq_base::collections::CollectMap;
+use kq_base::types::{ErrorCode, Millis, TopicId};
+use kq_config::excerpt;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) enum SwitchStep {
+pub enum SwitchStep {
     Begin(Beginning),
     /// With the topics that the other cluster has fenced.
     Promote(BTreeSet<String>),
@@ -26,7 +25,7 @@ pub(crate) enum SwitchStep {
     RecordCutovers(Vec<(String, Millis)>),
 }
 
-pub(crate) struct Beginning {
+pub struct Beginning {
     pub command: String,
     pub is_goal: bool,
     /// For the primary: the topics and entries that are the standby's own.
@@ -35,7 +34,7 @@ pub(crate) struct Beginning {
     pub rebuilt_source: Option<String>,
 }
 
-pub(crate) fn decide_switch_step(
+pub fn decide_switch_step(
     cx: &ControllerContext,
     wall_clock: Millis,
     (name, epoch): (&str, i64),

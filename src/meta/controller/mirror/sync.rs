@@ -3,18 +3,18 @@
 
 use super::cancel_promotion;
 use super::settings::{end_reversal, follow_settings, followed_settings, raised_min_isr, standby_defaults};
-use crate::meta::controller::ControllerContext;
-use crate::meta::controller::configs::decide_configs;
-use crate::meta::controller::topics::{decide_more_partitions, decide_one_topic};
-use crate::meta::image::{Overrides, ResourceType, TopicImage};
-use crate::meta::kind::Kind;
-use crate::meta::mirror::{Mirror, MirroredTopic, State, is_recreated};
-use crate::meta::snapshot::full_partition_record;
-use crate::meta::{ConfigChange, MetadataRecord, MorePartitions, NewTopic, PartitionImage, Refusal, Reply};
-use crate::types::{Millis, Partition, TopicId, next_epoch_range};
+use crate::controller::ControllerContext;
+use crate::controller::configs::decide_configs;
+use crate::controller::topics::{decide_more_partitions, decide_one_topic};
+use crate::image::{Overrides, ResourceType, TopicImage};
+use crate::kind::Kind;
+use crate::mirror::{Mirror, MirroredTopic, State, is_recreated};
+use crate::snapshot::full_partition_record;
+use crate::{ConfigChange, MetadataRecord, MorePartitions, NewTopic, PartitionImage, Refusal, Reply};
+use kq_base::types::{Millis, Partition, TopicId, next_epoch_range};
 
 /// A topic as its source describes it.
-pub(crate) struct SourceTopic {
+pub struct SourceTopic {
     pub name: String,
     pub id: TopicId,
     pub partitions: i32,
@@ -29,7 +29,7 @@ pub(crate) struct SourceTopic {
 }
 
 /// The records that change a mirror and its existing topics as `change` does.
-pub(crate) fn decide_mirror_rows(
+pub fn decide_mirror_rows(
     cx: &ControllerContext,
     name: &str,
     change: impl FnOnce(&mut Mirror, &mut Vec<(String, MirroredTopic)>),
@@ -55,12 +55,7 @@ pub(crate) fn decide_mirror_rows(
     checked(records)
 }
 
-pub(crate) fn decide_promotion_refused(
-    cx: &ControllerContext,
-    name: &str,
-    promotion: i32,
-    why: &str,
-) -> Vec<MetadataRecord> {
+pub fn decide_promotion_refused(cx: &ControllerContext, name: &str, promotion: i32, why: &str) -> Vec<MetadataRecord> {
     decide_mirror_rows(cx, name, |mirror, topics| {
         if mirror.promotions == promotion && mirror.promotion.is_some() {
             cancel_promotion(mirror, topics, why);
@@ -69,7 +64,7 @@ pub(crate) fn decide_promotion_refused(
 }
 
 /// Creates the mirror's copy of a topic, or makes it follow the source's settings and partitions.
-pub(crate) fn decide_mirrored_topic(
+pub fn decide_mirrored_topic(
     cx: &mut ControllerContext,
     mirror: &str,
     factor: Option<i16>,

@@ -1,30 +1,30 @@
 //! Starts and ends a broker's demotion, which is manual (by an operator) or automatic (because of a fault).
 
 use super::{FaultHistory, Observer, Overview, is_lasting};
-use crate::meta::controller::ControllerContext;
-use crate::meta::{Image, MetadataRecord};
+use crate::controller::ControllerContext;
+use crate::{Image, MetadataRecord};
 
-use crate::event::Level;
-use crate::health::Problem;
-use crate::log_message::LogMessage;
+use kq_base::event::Level;
+use kq_base::monitoring::health::Problem;
+use kq_base::monitoring::log_message::LogMessage;
 
-use crate::meta::healing::{Demotion, DemotionField};
-use crate::meta::rows::TableRow;
-use crate::types::NodeId;
+use crate::healing::{Demotion, DemotionField};
+use crate::rows::TableRow;
+use kq_base::types::NodeId;
 
 /// Exponential back-off against flapping: each repeated demotion doubles the fault-free time that ends an automatic
 /// demotion, up to this many times.
 const DOUBLINGS_MAX: u32 = 5;
 
 /// The start or end of an automatic demotion: its metadata record and its log message.
-pub(in crate::meta::controller) struct DemotionChange {
+pub(in crate::controller) struct DemotionChange {
     pub record: MetadataRecord,
     pub level: Level,
     pub message: String,
 }
 
 /// The records that demote a broker manually, or end both its manual and its automatic demotion.
-pub(in crate::meta::controller) fn manual_demotion_records(
+pub(in crate::controller) fn manual_demotion_records(
     image: &Image,
     id: NodeId,
     is_demoted: bool,
@@ -40,11 +40,7 @@ pub(in crate::meta::controller) fn manual_demotion_records(
 
 /// The record that flags an automatically demoted broker as a slow follower, or clears the flag when that demotion has
 /// ended. `None` if nothing changes.
-pub(in crate::meta::controller) fn slow_flag_record(
-    image: &Image,
-    id: NodeId,
-    is_slow: bool,
-) -> Option<MetadataRecord> {
+pub(in crate::controller) fn slow_flag_record(image: &Image, id: NodeId, is_slow: bool) -> Option<MetadataRecord> {
     let demotion_state = image.tables().demotions.get(&id)?;
     let wanted = demotion_state.cause.is_some() && (demotion_state.is_slow || is_slow);
     (wanted != demotion_state.is_slow).then(|| Demotion::record(id, DemotionField::Slow(wanted)))
@@ -53,7 +49,7 @@ pub(in crate::meta::controller) fn slow_flag_record(
 impl Observer {
     /// The health problems: one for each demoted broker (only a warning unless its fault may persist), a warning for
     /// each other slow broker, and the broken links that need an operator's decision.
-    pub fn problems(&self, cx: &ControllerContext) -> Vec<Problem> {
+    pub(crate) fn problems(&self, cx: &ControllerContext) -> Vec<Problem> {
         let Overview { links, waits } = self.overview(cx);
         let demoted_brokers = cx.image().tables().demotions.iter().filter(|(id, _)| cx.image().broker(**id).is_some());
         let problems = demoted_brokers.map(|(&node, demotion_state)| {

@@ -5,11 +5,11 @@
 //! peers. The controller demotes a broker only if it is an end of all unexplained links, which is a vertex cover of
 //! size one. A larger cover is ambiguous, so the operator has to choose.
 
-use crate::collections::{CollectSet, SmallMap};
-use crate::health::Problem;
-use crate::meta::controller::ControllerContext;
-use crate::meta::healing::HealthReport;
-use crate::types::NodeId;
+use crate::controller::ControllerContext;
+use crate::healing::HealthReport;
+use kq_base::collections::{CollectSet, SmallMap};
+use kq_base::monitoring::health::Problem;
+use kq_base::types::NodeId;
 use std::collections::BTreeSet;
 
 /// Maximum number of links or brokers that one message lists.
@@ -46,7 +46,7 @@ pub(super) struct Links {
 
 impl Links {
     /// `reports` are those of the running brokers, by ID.
-    pub fn new(cx: &ControllerContext, reports: &[(NodeId, &HealthReport)]) -> Links {
+    pub(crate) fn new(cx: &ControllerContext, reports: &[(NodeId, &HealthReport)]) -> Links {
         let mut links = Links::default();
         let is_running = |id: &&NodeId| reports.binary_search_by_key(*id, |(id, _)| *id).is_ok();
         for &(id, report) in reports {
@@ -82,7 +82,7 @@ impl Links {
     }
 
     /// The peers that cannot reach a broker, if they are most of those that try and the fault is its own.
-    pub fn failing_majority(&self, id: NodeId) -> Option<&[NodeId]> {
+    pub(crate) fn failing_majority(&self, id: NodeId) -> Option<&[NodeId]> {
         let Attempts { failed, succeeded } = self.attempts.get(&id)?;
         // A single peer that reaches no broker is more likely at fault itself.
         let is_credible = failed.len() > 1 || failed.iter().any(|peer| self.connected.contains(peer));
@@ -91,20 +91,20 @@ impl Links {
     }
 
     /// Whether a peer reaches a broker, and none fails to.
-    pub fn is_reached_by_all(&self, id: NodeId) -> bool {
+    pub(crate) fn is_reached_by_all(&self, id: NodeId) -> bool {
         self.attempts.get(&id).is_some_and(|attempts| attempts.failed.is_empty())
     }
 
-    pub fn is_common(&self, id: NodeId) -> bool {
+    pub(crate) fn is_common(&self, id: NodeId) -> bool {
         self.common.contains(&id)
     }
 
-    pub fn has_unexplained(&self) -> bool {
+    pub(crate) fn has_unexplained(&self) -> bool {
         !self.unexplained.is_empty()
     }
 
     /// The broker whose demotion would explain the remaining links.
-    pub fn culprit(&self) -> Option<NodeId> {
+    pub(crate) fn culprit(&self) -> Option<NodeId> {
         match *self.common.as_slice() {
             _ if self.unexplained.is_empty() => None,
             [only] => Some(only),
@@ -121,7 +121,7 @@ impl Links {
     }
 
     /// Whether a demoted broker is the one that explains a link, and must therefore stay demoted.
-    pub fn needs_demotion(&self, cx: &ControllerContext, id: NodeId) -> bool {
+    pub(crate) fn needs_demotion(&self, cx: &ControllerContext, id: NodeId) -> bool {
         let claim = |id: NodeId| {
             let demotion_state = cx.image().tables().demotions.get(&id)?;
             Some((demotion_state.is_manual, self.broken.get(&id).map_or(0, BTreeSet::len), id))
@@ -130,7 +130,7 @@ impl Links {
     }
 
     /// Describes the broken links of a broker.
-    pub fn cause(&self, id: NodeId) -> String {
+    pub(crate) fn cause(&self, id: NodeId) -> String {
         let peers: Vec<NodeId> = self.broken.get(&id).into_iter().flatten().copied().collect();
         match *peers.as_slice() {
             [peer] if !self.fails(id, peer) => format!("the link from broker {peer} to it was broken"),
@@ -140,7 +140,7 @@ impl Links {
     }
 
     /// Names the unexplained links, and two sets of brokers of which either would explain them.
-    pub fn problem(&self, cx: &ControllerContext) -> Option<Problem> {
+    pub(crate) fn problem(&self, cx: &ControllerContext) -> Option<Problem> {
         let &(node, _) = self.unexplained.first()?;
         let by_rack = |&(a, b): &Link| {
             let rack = |id: NodeId| cx.image().broker(id).and_then(|broker| broker.rack.as_deref());
@@ -157,7 +157,7 @@ impl Links {
     }
 
     /// Names the links whose demoted end has to keep leading.
-    pub fn problem_after_demotion(&self, cx: &ControllerContext) -> Option<Problem> {
+    pub(crate) fn problem_after_demotion(&self, cx: &ControllerContext) -> Option<Problem> {
         let &(node, _) = self.still_needed.first()?;
         let names = first_few(self.still_needed.iter().map(|(a, b)| format!("{a}-{b}")));
         let cause = format!(

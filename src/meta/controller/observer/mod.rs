@@ -8,13 +8,13 @@ mod throughput;
 
 pub(super) use demotion::{manual_demotion_records, slow_flag_record};
 
-use crate::collections::SmallMap;
-use crate::config::{BrokerSettings, excerpt};
-use crate::flow::Tuning;
-use crate::meta::controller::ControllerContext;
-use crate::meta::healing::HealthReport;
-use crate::types::{Millis, NodeId};
+use crate::controller::ControllerContext;
+use crate::healing::HealthReport;
 use demotion::DemotionChange;
+use kq_base::collections::SmallMap;
+use kq_base::types::{Millis, NodeId};
+use kq_config::{BrokerSettings, excerpt};
+use kq_flow::Tuning;
 use links::{Links, first_few};
 use slowness::LongWaits;
 
@@ -76,13 +76,20 @@ pub(super) struct Review {
 }
 
 impl Observer {
-    pub fn new(cx: &ControllerContext, now: Millis) -> Observer {
+    pub(crate) fn new(cx: &ControllerContext, now: Millis) -> Observer {
         Observer { first_review_at: now.saturating_add(report_interval_ms(cx)), ..Observer::default() }
     }
 
     /// Stores a broker's report, and returns whether a review is due. A report without replica sizes keeps the previous
     /// ones.
-    pub fn receive(&mut self, now: Millis, id: NodeId, epoch: i64, mut report: HealthReport, tuning: &Tuning) -> bool {
+    pub(crate) fn receive(
+        &mut self,
+        now: Millis,
+        id: NodeId,
+        epoch: i64,
+        mut report: HealthReport,
+        tuning: &Tuning,
+    ) -> bool {
         let previous = self.reports.remove(&id).filter(|previous| previous.epoch == epoch);
         if previous.is_none() {
             self.throughput.retain(|other| other != id);
@@ -102,7 +109,13 @@ impl Observer {
     }
 
     /// Begins a review of the registered brokers, and forgets the others. `brokers` is sorted.
-    pub fn begin_review(&mut self, now: Millis, settings: &BrokerSettings, brokers: &[NodeId], overview: &Overview) {
+    pub(crate) fn begin_review(
+        &mut self,
+        now: Millis,
+        settings: &BrokerSettings,
+        brokers: &[NodeId],
+        overview: &Overview,
+    ) {
         self.next_review_at = now.saturating_add(settings.cluster.broker_heartbeat_interval_ms.max(1) / 2);
         let is_registered = |id: NodeId| brokers.binary_search(&id).is_ok();
         self.reports.retain(|id, _| is_registered(*id));
@@ -111,14 +124,14 @@ impl Observer {
         self.unexplained_since = overview.links.has_unexplained().then_some(self.unexplained_since.unwrap_or(now));
     }
 
-    pub fn overview(&self, cx: &ControllerContext) -> Overview {
+    pub(crate) fn overview(&self, cx: &ControllerContext) -> Overview {
         let reports: Vec<_> = self.sound_reports(cx).collect();
         Overview { links: Links::new(cx, &reports), waits: LongWaits::new(self, cx, &reports) }
     }
 
     /// Checks one broker for faults. Call [`Observer::conclude`] before the next broker's review, which depends on the
     /// result.
-    pub fn review(&self, cx: &ControllerContext, overview: &Overview, id: NodeId) -> Review {
+    pub(crate) fn review(&self, cx: &ControllerContext, overview: &Overview, id: NodeId) -> Review {
         let mut history = self.histories.get(&id).copied().unwrap_or_default();
         let unreachable = self.judge_reachability(cx, &overview.links, id, &mut history);
         let broken_link = judge_links(cx, &overview.links, id, &mut history);
@@ -134,37 +147,42 @@ impl Observer {
         Review { id, history, demotion_change, is_slow }
     }
 
-    pub fn conclude(&mut self, review: &Review) {
+    pub(crate) fn conclude(&mut self, review: &Review) {
         self.histories.insert(review.id, review.history);
     }
 
     /// Forgets a broker's past faults.
-    pub fn forget(&mut self, id: NodeId) {
+    pub(crate) fn forget(&mut self, id: NodeId) {
         self.histories.remove(&id);
     }
 
-    pub fn is_unreachable(&self, id: NodeId) -> bool {
+    pub(crate) fn is_unreachable(&self, id: NodeId) -> bool {
         self.histories.get(&id).is_some_and(|history| history.is_unreachable)
     }
 
-    pub fn has_reported_after(&self, id: NodeId, time: Millis) -> bool {
+    pub(crate) fn has_reported_after(&self, id: NodeId, time: Millis) -> bool {
         self.reports.get(&id).is_some_and(|received| received.at > time)
     }
 
     /// A broker's latest report; `None` if it is stale.
-    pub fn report(&self, cx: &ControllerContext, id: NodeId) -> Option<&HealthReport> {
+    pub(crate) fn report(&self, cx: &ControllerContext, id: NodeId) -> Option<&HealthReport> {
         let cluster = &cx.settings().cluster;
         // A standalone node sends no heartbeats, and reports whenever storage does.
         self.report_within(cx, id, if cluster.is_cluster() { cluster.broker_session_timeout_ms } else { Millis::MAX })
     }
 
-    pub fn report_within(&self, cx: &ControllerContext, id: NodeId, age_max_ms: Millis) -> Option<&HealthReport> {
+    pub(crate) fn report_within(
+        &self,
+        cx: &ControllerContext,
+        id: NodeId,
+        age_max_ms: Millis,
+    ) -> Option<&HealthReport> {
         let received = self.reports.get(&id)?;
         let is_current = cx.image().broker(id)?.epoch == received.epoch;
         (is_current && cx.now().saturating_sub(received.at) <= age_max_ms).then_some(&received.report)
     }
 
-    pub fn is_suspected_unreachable(&self, id: NodeId) -> bool {
+    pub(crate) fn is_suspected_unreachable(&self, id: NodeId) -> bool {
         self.histories.get(&id).is_some_and(|history| history.suspected_since.is_some())
     }
 

@@ -8,12 +8,12 @@
 //! report, and thus only between brokers that share partitions with that leader.
 
 use super::{FaultHistory, Observer};
-use crate::collections::SmallMap;
-use crate::config::excerpt;
-use crate::health::Problem;
-use crate::meta::controller::ControllerContext;
-use crate::meta::healing::HealthReport;
-use crate::types::{Millis, NodeId};
+use crate::controller::ControllerContext;
+use crate::healing::HealthReport;
+use kq_base::collections::SmallMap;
+use kq_base::monitoring::health::Problem;
+use kq_base::types::{Millis, NodeId};
+use kq_config::excerpt;
 use std::collections::BTreeSet;
 
 /// The leaders' reported commit waits, tallied by follower.
@@ -32,7 +32,7 @@ struct FollowerWaits {
 }
 
 impl LongWaits {
-    pub fn new(observer: &Observer, cx: &ControllerContext, reports: &[(NodeId, &HealthReport)]) -> LongWaits {
+    pub(crate) fn new(observer: &Observer, cx: &ControllerContext, reports: &[(NodeId, &HealthReport)]) -> LongWaits {
         let mut all = LongWaits::default();
         for &(leader, report) in reports {
             let shortest_ms = observer.follower_delays(cx, report).map(|(_, ms)| ms).min();

@@ -11,22 +11,21 @@
 //! stays eligible if records were flushed before acknowledgement and its log directories are all present.
 
 use super::context::ControllerContext;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::log_message::LogMessage;
-use crate::meta::controller::command::{Heartbeat, Refusal, Registration, Reply};
-use crate::meta::controller::dirs::directories_failed;
-use crate::meta::controller::elect::{self, PartitionChangeBuilder};
-use crate::meta::controller::features::check_feature_support;
-use crate::meta::controller::guard_rails::pin_retention;
-use crate::meta::controller::replication_policy::{ReplicationPolicy, update_reloaded_defaults};
-use crate::meta::controller::sessions::ExpiredSession;
-use crate::meta::controller::topic_usage::usage_gaps_of;
-use crate::meta::image::{BrokerImage, Image, PartitionImage, TopicImage};
-use crate::meta::topic_usage::LOST_USAGE_FEATURE;
-use crate::meta::{MetadataRecord, NO_LEADER, directory};
-use crate::planted::Flaw;
-use crate::types::{NodeId, Partition, Uuid};
+use crate::controller::command::{Heartbeat, Refusal, Registration, Reply};
+use crate::controller::dirs::directories_failed;
+use crate::controller::elect::{self, PartitionChangeBuilder};
+use crate::controller::features::check_feature_support;
+use crate::controller::guard_rails::pin_retention;
+use crate::controller::replication_policy::{ReplicationPolicy, update_reloaded_defaults};
+use crate::controller::sessions::ExpiredSession;
+use crate::controller::topic_usage::usage_gaps_of;
+use crate::image::{BrokerImage, Image, PartitionImage, TopicImage};
+use crate::topic_usage::LOST_USAGE_FEATURE;
+use crate::{MetadataRecord, NO_LEADER, directory};
+use kq_base::event::Level;
+use kq_base::monitoring::log_message::LogMessage;
+use kq_base::simulation::Flaw;
+use kq_base::types::{ErrorCode, NodeId, Partition, Uuid};
 use std::collections::BTreeSet;
 
 /// Why a broker is removed from leaderships and ISRs.

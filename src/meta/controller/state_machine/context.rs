@@ -5,29 +5,28 @@
 //! [`apply`](ControllerContext::apply). The fields are visible only in this folder, so no other decision can move the
 //! clock, end a session, or put a record in the image without the records that it implies.
 
-use crate::config::BrokerSettings;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::flow::Tuning;
-use crate::meta::commit_set::FinalEnds;
-use crate::meta::controller::command::Refusal;
-use crate::meta::controller::commit_sets::VoterSupport;
-use crate::meta::controller::elect::{BuiltChange, Cleanness, Elections};
-use crate::meta::controller::handover::{StopOffers, end_of_handover};
-use crate::meta::controller::history::history_records;
-use crate::meta::controller::observer::Observer;
-use crate::meta::controller::seeds::Seeds;
-use crate::meta::controller::sessions::BrokerSessions;
-use crate::meta::controller::topic_usage::usage_records;
-use crate::meta::controller::uncommitted::UncommittedMetadata;
-use crate::meta::healing::HealthReport;
-use crate::meta::{BrokerImage, Image, MetadataRecord, directory};
-use crate::placement::UsableBroker;
-use crate::types::{Millis, NodeId, Uuid};
+use crate::commit_set::FinalEnds;
+use crate::controller::command::Refusal;
+use crate::controller::commit_sets::VoterSupport;
+use crate::controller::elect::{BuiltChange, Cleanness, Elections};
+use crate::controller::handover::{StopOffers, end_of_handover};
+use crate::controller::history::history_records;
+use crate::controller::observer::Observer;
+use crate::controller::seeds::Seeds;
+use crate::controller::sessions::BrokerSessions;
+use crate::controller::topic_usage::usage_records;
+use crate::controller::uncommitted::UncommittedMetadata;
+use crate::healing::HealthReport;
+use crate::{BrokerImage, Image, MetadataRecord, directory};
+use kq_base::event::Level;
+use kq_base::types::{ErrorCode, Millis, NodeId, Uuid};
+use kq_config::BrokerSettings;
+use kq_flow::Tuning;
+use kq_placement::UsableBroker;
 use std::sync::Arc;
 
 #[derive(Debug)]
-pub(crate) struct ControllerContext {
+pub struct ControllerContext {
     pub(super) node: NodeId,
     pub(super) settings: Arc<BrokerSettings>,
     pub(super) tuning: Tuning,
@@ -73,76 +72,72 @@ impl ControllerContext {
 
 /// What a decision may read.
 impl ControllerContext {
-    pub(in crate::meta::controller) fn node(&self) -> NodeId {
+    pub(in crate::controller) fn node(&self) -> NodeId {
         self.node
     }
 
-    pub(in crate::meta::controller) fn settings(&self) -> &Arc<BrokerSettings> {
+    pub(in crate::controller) fn settings(&self) -> &Arc<BrokerSettings> {
         &self.settings
     }
 
-    pub(in crate::meta::controller) fn tuning(&self) -> &Tuning {
+    pub(in crate::controller) fn tuning(&self) -> &Tuning {
         &self.tuning
     }
 
     /// The time of the last command or tick.
-    pub(in crate::meta::controller) fn now(&self) -> Millis {
+    pub(in crate::controller) fn now(&self) -> Millis {
         self.now
     }
 
-    pub(in crate::meta::controller) fn voter_support(&self) -> VoterSupport {
+    pub(in crate::controller) fn voter_support(&self) -> VoterSupport {
         self.voter_support
     }
 
-    pub(in crate::meta::controller) fn sessions(&self) -> &BrokerSessions {
+    pub(in crate::controller) fn sessions(&self) -> &BrokerSessions {
         &self.sessions
     }
 
-    pub(in crate::meta::controller) fn elections(&self) -> &Elections {
+    pub(in crate::controller) fn elections(&self) -> &Elections {
         &self.elections
     }
 
-    pub(in crate::meta::controller) fn observer(&self) -> &Observer {
+    pub(in crate::controller) fn observer(&self) -> &Observer {
         &self.observer
     }
 
-    pub(in crate::meta::controller) fn seeds(&self) -> &Seeds {
+    pub(in crate::controller) fn seeds(&self) -> &Seeds {
         &self.seeds
     }
 
     /// The metadata, including the records that are not committed yet.
-    pub(crate) fn image(&self) -> &Image {
+    pub fn image(&self) -> &Image {
         self.metadata.image()
     }
 
     /// Whether a broker may lead and be in sync. While no broker is registered, the local node counts as the only
     /// broker.
-    pub(in crate::meta::controller) fn is_active_broker(&self, id: NodeId) -> bool {
+    pub(in crate::controller) fn is_active_broker(&self, id: NodeId) -> bool {
         match self.image().broker(id) {
             Some(broker) => broker.is_active(),
             None => id == self.node && self.image().brokers().next().is_none(),
         }
     }
 
-    pub(in crate::meta::controller) fn is_registered(&self, id: NodeId) -> bool {
+    pub(in crate::controller) fn is_registered(&self, id: NodeId) -> bool {
         self.image().broker(id).is_some() || self.is_active_broker(id)
     }
 
     /// Whether a broker's log directory is online, as far as the controller knows.
-    pub(in crate::meta::controller) fn is_directory_online(&self, id: NodeId, dir: Uuid) -> bool {
+    pub(in crate::controller) fn is_directory_online(&self, id: NodeId, dir: Uuid) -> bool {
         self.image().broker(id).is_none_or(|broker| directory::is_online(dir, &broker.log_dirs))
     }
 
     /// Whether a replica may lead and be in sync.
-    pub(in crate::meta::controller) fn may_serve(&self, id: NodeId, dir: Uuid) -> bool {
+    pub(in crate::controller) fn may_serve(&self, id: NodeId, dir: Uuid) -> bool {
         self.is_active_broker(id) && self.is_directory_online(id, dir)
     }
 
-    pub(in crate::meta::controller) fn check_broker_epoch(
-        &self,
-        id: NodeId,
-        epoch: i64,
-    ) -> Result<&BrokerImage, Refusal> {
+    pub(in crate::controller) fn check_broker_epoch(&self, id: NodeId, epoch: i64) -> Result<&BrokerImage, Refusal> {
         let stale = |message: String| Err(Refusal::new(ErrorCode::StaleBrokerEpoch, message));
         match self.image().broker(id) {
             Some(broker) if broker.epoch == epoch => Ok(broker),
@@ -154,7 +149,7 @@ impl ControllerContext {
     }
 
     /// A broker's latest health report, unless it is stale.
-    pub(in crate::meta::controller) fn report(&self, id: NodeId) -> Option<&HealthReport> {
+    pub(in crate::controller) fn report(&self, id: NodeId) -> Option<&HealthReport> {
         self.observer.report(self, id)
     }
 }
@@ -163,7 +158,7 @@ impl ControllerContext {
 impl ControllerContext {
     /// Applies records to the image and adds them to the next batch. Each is followed by the records that it implies for
     /// the topic's history, the topic's usage and a pending handover, so that no decision has to remember those.
-    pub(in crate::meta::controller) fn apply(&mut self, records: Vec<MetadataRecord>) {
+    pub(in crate::controller) fn apply(&mut self, records: Vec<MetadataRecord>) {
         for record in records {
             let history = [history_records(self, &record), usage_records(self, &record)].concat();
             let handover = end_of_handover(self.image(), &record);
@@ -174,11 +169,7 @@ impl ControllerContext {
     }
 
     /// Returns the records of a change. An unclean election is logged and counted.
-    pub(in crate::meta::controller) fn accept_change(
-        &mut self,
-        topic: &str,
-        change: BuiltChange,
-    ) -> Vec<MetadataRecord> {
+    pub(in crate::controller) fn accept_change(&mut self, topic: &str, change: BuiltChange) -> Vec<MetadataRecord> {
         if let (Some(record), Cleanness::Unclean) = (&change.record, change.cleanness) {
             let message = format!(
                 "unclean election: broker {} is the new leader of {topic}-{}; any acknowledged records that it does \
@@ -191,17 +182,17 @@ impl ControllerContext {
         change.into_records(self.image())
     }
 
-    pub(in crate::meta::controller) fn log(&mut self, level: Level, message: String) {
+    pub(in crate::controller) fn log(&mut self, level: Level, message: String) {
         self.log_messages.push((level, message));
     }
 
     /// Draws an id that no topic has.
-    pub(in crate::meta::controller) fn new_id(&mut self) -> Uuid {
+    pub(in crate::controller) fn new_id(&mut self) -> Uuid {
         self.seeds.new_id(self.metadata.image())
     }
 
     /// Draws the replicas of new partitions from `brokers`, leader first.
-    pub(in crate::meta::controller) fn place_replicas(
+    pub(in crate::controller) fn place_replicas(
         &mut self,
         brokers: Vec<UsableBroker>,
         partitions: usize,
@@ -211,27 +202,27 @@ impl ControllerContext {
     }
 
     /// Keeps a broker's offers until its heartbeat asks for a controlled shutdown.
-    pub(in crate::meta::controller) fn keep_stop_offers(&mut self, id: NodeId, offers: StopOffers) {
+    pub(in crate::controller) fn keep_stop_offers(&mut self, id: NodeId, offers: StopOffers) {
         self.sessions.set_stop_offers(id, offers);
     }
 
     /// Keeps a broker's final log ends for the elections that compare logs.
-    pub(in crate::meta::controller) fn keep_final_ends(&mut self, id: NodeId, ends: FinalEnds) {
+    pub(in crate::controller) fn keep_final_ends(&mut self, id: NodeId, ends: FinalEnds) {
         self.elections.set_final_ends(id, ends);
     }
 
     /// Has the next tick attempt unclean elections, because a setting may allow them now.
-    pub(in crate::meta::controller) fn retry_unclean_elections(&mut self) {
+    pub(in crate::controller) fn retry_unclean_elections(&mut self) {
         self.elections.retry_unclean(self.now);
     }
 
     #[cfg(test)]
-    pub(in crate::meta::controller) fn advance_clock(&mut self, ms: Millis) {
+    pub(in crate::controller) fn advance_clock(&mut self, ms: Millis) {
         self.now += ms;
     }
 
     #[cfg(test)]
-    pub(in crate::meta::controller) fn take_pending_records(&mut self) -> Vec<MetadataRecord> {
+    pub(in crate::controller) fn take_pending_records(&mut self) -> Vec<MetadataRecord> {
         self.metadata.take_pending_records()
     }
 }

@@ -1,16 +1,15 @@
 //! Demotes and promotes brokers, as the observer or an operator asks, and moves leaderships and ISR memberships to match.
 
 use super::context::ControllerContext;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::log_message::LogMessage;
-use crate::meta::controller::command::Refusal;
-use crate::meta::controller::elect::current_ranks;
-use crate::meta::controller::observer::{manual_demotion_records, slow_flag_record};
-use crate::types::NodeId;
+use crate::controller::command::Refusal;
+use crate::controller::elect::current_ranks;
+use crate::controller::observer::{manual_demotion_records, slow_flag_record};
+use kq_base::event::Level;
+use kq_base::monitoring::log_message::LogMessage;
+use kq_base::types::{ErrorCode, NodeId};
 
 /// Demotes a broker for an operator, or ends both its manual and its automatic demotion. The records join the next batch.
-pub(crate) fn set_demoted(cx: &mut ControllerContext, id: NodeId, is_demoted: bool) -> Result<(), Refusal> {
+pub fn set_demoted(cx: &mut ControllerContext, id: NodeId, is_demoted: bool) -> Result<(), Refusal> {
     if cx.image().broker(id).is_none() {
         let message = format!("Broker ID {id} is not currently registered");
         return Err(Refusal::new(ErrorCode::BrokerIdNotRegistered, message));

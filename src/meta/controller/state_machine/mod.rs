@@ -7,8 +7,8 @@ mod brokers;
 mod context;
 mod health;
 
-pub(crate) use context::ControllerContext;
-pub(crate) use health::set_demoted;
+pub use context::ControllerContext;
+pub use health::set_demoted;
 
 use super::bootstrap::Bootstrap;
 use super::command::{Command, CommittedBatch, Refusal, Reply};
@@ -19,14 +19,14 @@ use super::observer::Observer;
 use super::producer_ids::{self, LOST_PRODUCER_IDS};
 use super::token_expiry::TokenExpiry;
 use super::{alter, configs, dirs, features, handover, history, reassignment, security, topic_usage, topics};
-use crate::config::{BrokerSettings, CommitRule};
-use crate::event::{DisconnectReason, Level};
-use crate::flow::Tuning;
-use crate::health::Problem;
-use crate::meta::commit_set::default_rule_record;
-use crate::meta::healing::HealthReport;
-use crate::meta::{Image, MetadataRecord, NO_LEADER, SecurityChange};
-use crate::types::{Millis, NodeId, Offset, TopicId, Uuid};
+use crate::commit_set::default_rule_record;
+use crate::healing::HealthReport;
+use crate::{Image, MetadataRecord, NO_LEADER, SecurityChange};
+use kq_base::event::{DisconnectReason, Level};
+use kq_base::monitoring::health::Problem;
+use kq_base::types::{Millis, NodeId, Offset, TopicId, Uuid};
+use kq_config::{BrokerSettings, CommitRule};
+use kq_flow::Tuning;
 use std::sync::Arc;
 
 /// The controller state machine.
@@ -51,7 +51,7 @@ impl Controller {
         }
     }
 
-    pub(crate) fn bootstrap_mut(&mut self) -> &mut Bootstrap {
+    pub fn bootstrap_mut(&mut self) -> &mut Bootstrap {
         &mut self.bootstrap
     }
 
@@ -65,11 +65,11 @@ impl Controller {
         self.healer.wake(&self.cx, self.cx.now);
     }
 
-    pub(crate) fn set_tuning(&mut self, tuning: Tuning) {
+    pub fn set_tuning(&mut self, tuning: Tuning) {
         self.cx.tuning = tuning;
     }
 
-    pub(crate) fn set_voter_support(&mut self, support: VoterSupport) {
+    pub fn set_voter_support(&mut self, support: VoterSupport) {
         self.cx.voter_support = support;
     }
 
@@ -92,19 +92,19 @@ impl Controller {
     }
 
     /// Records whether this node was still starting when it became the controller.
-    pub(crate) fn set_elected_at_startup(&mut self, is_starting: bool) {
+    pub fn set_elected_at_startup(&mut self, is_starting: bool) {
         self.cx.sessions.set_elected_at_startup(is_starting);
     }
 
     /// Records the cluster id: the one that the operator has named, or else a random one.
-    pub(crate) fn record_cluster_id(&mut self, named: Option<Uuid>) {
+    pub fn record_cluster_id(&mut self, named: Option<Uuid>) {
         let cx = &mut self.cx;
         let id = named.unwrap_or_else(|| cx.new_id());
         cx.apply(vec![MetadataRecord::cluster_id(id)]);
     }
 
     /// Gives a cluster that has never had a broker or a topic the commit rule of new clusters.
-    pub(crate) fn apply_initial_commit_rule(&mut self) {
+    pub fn apply_initial_commit_rule(&mut self) {
         let image = self.cx.image();
         let is_new = image.last_broker_epoch() == 0 && image.topic_count() == 0;
         if is_new && image.default_commit_rule() != CommitRule::AllButOne {
@@ -150,7 +150,7 @@ impl Controller {
     }
 
     /// As [`Controller::submit`], for a decision that no [`Command`] describes.
-    pub(crate) fn submit_decision(
+    pub fn submit_decision(
         &mut self,
         now: Millis,
         token: u64,
@@ -160,7 +160,7 @@ impl Controller {
     }
 
     /// As [`Controller::submit_decision`], for an operator's request to self-healing.
-    pub(crate) fn submit_healing(
+    pub fn submit_healing(
         &mut self,
         now: Millis,
         token: u64,
@@ -177,7 +177,7 @@ impl Controller {
 
     /// Writes the parts of a broker's report that belong in the metadata, before the heartbeat that carries the report.
     /// The offers, commit sets and final log ends are taken out of `report`.
-    pub(crate) fn record_report(
+    pub fn record_report(
         &mut self,
         now: Millis,
         id: NodeId,
@@ -201,7 +201,7 @@ impl Controller {
     }
 
     /// Passes a broker's report to the observer, and reviews the brokers if that is due.
-    pub(crate) fn on_health_report(&mut self, now: Millis, id: NodeId, epoch: i64, report: HealthReport) {
+    pub fn on_health_report(&mut self, now: Millis, id: NodeId, epoch: i64, report: HealthReport) {
         let cx = &mut self.cx;
         if !self.is_active || cx.check_broker_epoch(id, epoch).is_err() {
             return;
@@ -249,29 +249,29 @@ impl Controller {
     }
 
     /// Deletes delegation tokens that have expired by `wall_clock`.
-    pub(crate) fn remove_expired_tokens(&mut self, now: Millis, wall_clock: Millis) {
+    pub fn remove_expired_tokens(&mut self, now: Millis, wall_clock: Millis) {
         self.token_expiry.remove_expired(&mut self.cx, now, wall_clock);
     }
 
     /// When [`Controller::remove_expired_tokens`] is due next.
-    pub(crate) fn token_deadline(&self) -> Option<Millis> {
+    pub fn token_deadline(&self) -> Option<Millis> {
         self.token_expiry.deadline().filter(|_| self.is_active)
     }
 
     /// Returns the next batch to propose, unless one is in flight. A batch may hold only replies, in which case
     /// [`Controller::commit_batch`] can be called immediately.
-    pub(crate) fn next_batch(&mut self) -> Option<&[MetadataRecord]> {
+    pub fn next_batch(&mut self) -> Option<&[MetadataRecord]> {
         self.cx.metadata.next_batch()
     }
 
     /// Records that the batch in flight has been proposed to the log.
-    pub(crate) fn begin_commit_wait(&mut self, now: Millis) {
+    pub fn begin_commit_wait(&mut self, now: Millis) {
         self.cx.metadata.begin_commit_wait(now, &self.cx.settings);
     }
 
     /// Extends the sessions and the delay of self-healing by the time for which the commit was overdue. The time before
     /// that counts, so that a busy or slow controller still fences a dead broker.
-    pub(crate) fn end_commit_wait(&mut self, now: Millis) {
+    pub fn end_commit_wait(&mut self, now: Millis) {
         if let Some(overdue_ms) = self.cx.metadata.end_commit_wait(now) {
             self.cx.now = now;
             self.cx.sessions.extend(now, overdue_ms);
@@ -280,7 +280,7 @@ impl Controller {
     }
 
     /// Marks the batch in flight as committed. A broker that has replayed the log up to `end` has seen it.
-    pub(crate) fn commit_batch(&mut self, end: Offset) -> Option<CommittedBatch> {
+    pub fn commit_batch(&mut self, end: Offset) -> Option<CommittedBatch> {
         let (records, replies) = self.cx.metadata.commit()?;
         for record in &records {
             self.cx.sessions.on_record_committed(record, end);
@@ -305,21 +305,21 @@ impl Controller {
     }
 
     /// Whether the heartbeats of all other brokers have stopped, which suggests that this node is cut off.
-    pub(crate) fn is_isolated(&self, now: Millis) -> bool {
+    pub fn is_isolated(&self, now: Millis) -> bool {
         self.cx.sessions.is_isolated(&self.cx, now)
     }
 
     /// Whether another broker has made contact since this controller took over.
-    pub(crate) fn has_had_contact(&self) -> bool {
+    pub fn has_had_contact(&self) -> bool {
         self.cx.sessions.has_contact_besides(self.cx.node)
     }
 
-    pub(crate) fn healing_status(&self) -> HealingStatus {
+    pub fn healing_status(&self) -> HealingStatus {
         self.healer.status(&self.cx)
     }
 
     /// The demoted brokers, the brokers that elections wait for, and the replicas that self-healing moves or waits to move.
-    pub(crate) fn problems(&self) -> Vec<Problem> {
+    pub fn problems(&self) -> Vec<Problem> {
         let cx = &self.cx;
         let mut problems = cx.observer.problems(cx);
         if self.is_active {
@@ -336,7 +336,7 @@ impl Controller {
         problems
     }
 
-    pub(crate) fn check_healing_invariants(&self) {
+    pub fn check_healing_invariants(&self) {
         self.healer.check_invariants(&self.cx);
     }
 }

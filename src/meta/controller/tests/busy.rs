@@ -1,10 +1,10 @@
 //! Long waits demote a broker only if they are for its own disk, and a peer stores as much without long waits.
 
 use super::handovers::{BROKER_EPOCH, BROKERS, cluster};
-use crate::meta::Controller;
-use crate::meta::controller::set_demoted;
-use crate::meta::healing::{DirReport, HealthReport};
-use crate::types::{Millis, NodeId};
+use crate::Controller;
+use crate::controller::set_demoted;
+use crate::healing::{DirReport, HealthReport};
+use kq_base::types::{Millis, NodeId};
 
 /// In bytes per second.
 const HIGH_RATE: u64 = 100_000_000;

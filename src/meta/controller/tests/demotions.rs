@@ -1,10 +1,10 @@
 //! What the controller does about the health reports of three brokers, with default settings.
 
-use crate::config::BrokerSettings;
-use crate::meta::controller::set_demoted;
-use crate::meta::healing::{DirReport, HealthReport};
-use crate::meta::{Controller, Image, MetadataRecord, Registration};
-use crate::types::{Millis, NodeId, Uuid};
+use crate::controller::set_demoted;
+use crate::healing::{DirReport, HealthReport};
+use crate::{Controller, Image, MetadataRecord, Registration};
+use kq_base::types::{Millis, NodeId, Uuid};
+use kq_config::BrokerSettings;
 use std::sync::Arc;
 
 const TOPIC: Uuid = Uuid([7; 16]);

@@ -1,11 +1,11 @@
 //! Feature levels: those of a new cluster, and brokers of release 0.2.0.
 
-use crate::error::ErrorCode;
-use crate::meta::feature::{Feature, GROUP, METADATA, SHARE, STREAMS};
-use crate::meta::{
+use crate::feature::{Feature, GROUP, METADATA, SHARE, STREAMS};
+use crate::{
     Command, Controller, DryRun, FeatureUpdate, FirstUse, Image, InitialFeatures, LevelChange, MetadataRecord,
     Registration, Reply,
 };
+use kq_base::types::ErrorCode;
 use std::sync::Arc;
 
 fn released_broker() -> Registration {

@@ -1,15 +1,17 @@
 //! Rule 34: a planned change of leader waits until the leader offers the partition.
 
-use crate::config::BrokerSettings;
-use crate::meta::controller::handover::on_offers;
-use crate::meta::controller::set_demoted;
-use crate::meta::handover::{Offer, OfferKind};
-use crate::meta::healing::{DirReport, HealthReport};
-use crate::meta::image::PartitionImage;
-use crate::meta::{Command, Controller, Election, FactorChange, Heartbeat, Image};
-use crate::meta::{IsrChange, MetadataRecord, Reassignment, Registration};
-use crate::removal::ReplicaHistory;
-use crate::types::{Epoch, NodeId, Uuid};
+use crate::controller::handover::on_offers;
+use crate::controller::set_demoted;
+use crate::handover::{Offer, OfferKind};
+use crate::healing::{DirReport, HealthReport};
+use crate::image::PartitionImage;
+use crate::{
+    Command, Controller, Election, FactorChange, Heartbeat, Image, IsrChange, MetadataRecord, Reassignment,
+    Registration,
+};
+use kq_base::types::{Epoch, NodeId, Uuid};
+use kq_config::BrokerSettings;
+use kq_log::removal::ReplicaHistory;
 use std::sync::Arc;
 
 pub(super) const BROKERS: [NodeId; 4] = [1, 2, 3, 4];

@@ -1,11 +1,11 @@
 //! Feature levels, partition limits and config size limits.
 
 use super::check;
-use crate::config::BrokerSettings;
-use crate::error::ErrorCode;
-use crate::meta::image::{Image, ResourceType};
-use crate::meta::{Command, ConfigChange, Controller, Reply};
+use crate::image::{Image, ResourceType};
+use crate::{Command, ConfigChange, Controller, Reply};
 use expect_test::expect;
+use kq_base::types::ErrorCode;
+use kq_config::BrokerSettings;
 use std::sync::Arc;
 
 #[test]

@@ -17,9 +17,9 @@ mod unclean;
 
 use super::Controller;
 use super::handover::on_offers;
-use crate::meta::handover::{Offer, OfferKind};
-use crate::types::TopicId;
+use crate::handover::{Offer, OfferKind};
 use expect_test::Expect;
+use kq_base::types::TopicId;
 
 fn check(script: &str, expected: Expect) {
     expected.assert_eq(&script_runner::ScriptRunner::default().run_script(script));

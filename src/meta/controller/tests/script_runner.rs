@@ -1,19 +1,19 @@
 //! Runs a script of commands against a controller and prints the resulting records and replies.
 
-use crate::config::{BrokerSettings, parse_properties};
-use crate::error::ErrorCode;
-use crate::event::DisconnectReason;
-use crate::meta::commit_set::{COMMIT_SETS_FEATURE, FinalEnd, FinalEnds, commit_set_record};
-use crate::meta::controller::commit_sets::on_commit_sets;
-use crate::meta::directory::LOST;
-use crate::meta::record::PartitionChangeRecord;
-use crate::meta::*;
-use crate::types::{Millis, NodeId, Uuid};
+use crate::commit_set::{COMMIT_SETS_FEATURE, FinalEnd, FinalEnds, commit_set_record};
+use crate::controller::command::OngoingReassignment;
+use crate::controller::commit_sets::on_commit_sets;
+use crate::directory::LOST;
+use crate::record::PartitionChangeRecord;
+use crate::*;
+use kq_base::event::DisconnectReason;
+use kq_base::types::{ErrorCode, Millis, NodeId, Uuid};
+use kq_config::{BrokerSettings, parse_properties};
 use std::fmt::Write as _;
 use std::sync::Arc;
 
 /// A controller and the image of its committed records.
-pub struct ScriptRunner {
+pub(crate) struct ScriptRunner {
     now: Millis,
     controller: Controller,
     image: Image,
@@ -63,7 +63,7 @@ impl Default for ScriptRunner {
 
 impl ScriptRunner {
     /// Runs the commands, separated by `;`, and returns the transcript.
-    pub fn run_script(mut self, script: &str) -> String {
+    pub(crate) fn run_script(mut self, script: &str) -> String {
         for line in script.split(';').map(str::trim).filter(|line| !line.is_empty()) {
             writeln!(self.out, "> {line}").expect("memory");
             let words: Vec<&str> = line.split_whitespace().collect();

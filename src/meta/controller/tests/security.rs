@@ -1,19 +1,19 @@
 //! Security metadata: its records, its limits, and the initial users.
 
-use crate::config::BrokerSettings;
-use crate::config::listener::SecurityProtocol;
-use crate::config::security::{InitialUser, Mechanism, Secret};
-use crate::error::ErrorCode;
-use crate::meta::controller::backup::decide_restore_configs;
-use crate::meta::controller::security::security_features;
-use crate::meta::record::ConfigRecord;
-use crate::meta::{
+use crate::controller::backup::decide_restore_configs;
+use crate::controller::security::security_features;
+use crate::record::ConfigRecord;
+use crate::{
     Controller, Image, MetadataRecord, Registration, Reply, ResourceType, SecurityChange, decode_records,
     encode_records,
 };
-use crate::security::acl::{Acl, Operation, PatternType, Permission, ResourceKind};
-use crate::security::quota_config::{QuotaEntity, QuotaKind};
-use crate::security::sasl::scram::{ScramCredential, salted_password};
+use kq_base::types::ErrorCode;
+use kq_config::BrokerSettings;
+use kq_config::listener::SecurityProtocol;
+use kq_config::security::{InitialUser, Mechanism, Secret};
+use kq_security::acl::{Acl, Operation, PatternType, Permission, ResourceKind};
+use kq_security::quota_config::{QuotaEntity, QuotaKind};
+use kq_security::sasl::scram::{ScramCredential, salted_password};
 use std::sync::Arc;
 
 const MECHANISM: Mechanism = Mechanism::ScramSha256;
@@ -151,7 +151,7 @@ fn a_stored_registration_of_an_earlier_release_delays_nothing() {
 fn a_restore_sets_the_waits_of_share_groups() {
     let mut source = Image::default();
     let mut backup = Image::default();
-    for name in crate::config::share_waits::NAMES {
+    for name in kq_config::share_waits::NAMES {
         source.apply(&MetadataRecord::config(ResourceType::Group, "g", name.to_owned(), Some("1".to_owned())));
     }
     for record in &source.backup_records(&BrokerSettings::default()) {

@@ -2,12 +2,12 @@
 
 use super::tree::{Node, Tree};
 use super::{Cluster, started};
-use crate::event::{ZkEvent, ZkOp, ZkRequest};
-use crate::meta::zookeeper::continuity::{Discontinuity, recovered_index};
-use crate::meta::zookeeper::recovery::{MetadataCopy, Outcome};
-use crate::meta::zookeeper::{CopyRecord, Position, znodes};
-use crate::meta::{Image, MetadataRecord, decode_records, encode_records};
-use crate::types::{NodeId, Uuid};
+use crate::zookeeper::continuity::{Discontinuity, recovered_index};
+use crate::zookeeper::recovery::{MetadataCopy, Outcome};
+use crate::zookeeper::{CopyRecord, Position, znodes};
+use crate::{Image, MetadataRecord, decode_records, encode_records};
+use kq_base::event::{ZkEvent, ZkOp, ZkRequest};
+use kq_base::types::{NodeId, Uuid};
 use std::collections::BTreeMap;
 
 type Backup = BTreeMap<String, Node>;

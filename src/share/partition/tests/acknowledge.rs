@@ -71,7 +71,7 @@ fn a_renewal_restarts_the_lock_and_writes_nothing() {
 
 #[test]
 fn an_uncounted_member_uses_an_attempt_only_by_releasing() {
-    let member = format!("{}a", crate::share::UNCOUNTED_MEMBER_PREFIX);
+    let member = format!("{}a", crate::UNCOUNTED_MEMBER_PREFIX);
     let mut f = Fixture::new(1, 1);
     for count in 1..=5 {
         assert_eq!(f.fetch(&member, 1), [(0, 0, count)]);

@@ -1,7 +1,7 @@
 //! Which offsets a fetch acquires.
 
 use super::*;
-use crate::share::partition::acquire::SPAN_EXCESS_OFFSETS_MAX;
+use crate::partition::acquire::SPAN_EXCESS_OFFSETS_MAX;
 
 #[test]
 fn batch_optimized_mode_ends_at_a_batch_boundary() {

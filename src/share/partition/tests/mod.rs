@@ -8,9 +8,9 @@ mod writes;
 
 use super::AcknowledgeType::{Accept, Gap, Reject, Release, Renew};
 use super::*;
-use crate::error::ErrorCode;
-use crate::share::RecordState::{Acquired, Archived, Archiving, Available};
-use crate::share::StateBatch;
+use crate::RecordState::{Acquired, Archived, Archiving, Available};
+use crate::StateBatch;
+use kq_base::types::ErrorCode;
 use std::sync::Arc;
 
 const ACCEPTED: RecordState = RecordState::Acknowledged;

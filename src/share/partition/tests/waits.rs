@@ -1,7 +1,7 @@
 //! Back-off, the group's delay, key order, and the window that they share.
 
 use super::*;
-use crate::share::state::combine;
+use crate::state::combine;
 
 const OFF: WaitSettings = WaitSettings { backoff_ms: 0, backoff_max_ms: 0, delay_ms: 0, orders_by_key: false };
 const BACKOFF: WaitSettings = WaitSettings { backoff_ms: 1_000, backoff_max_ms: 3_000, ..OFF };

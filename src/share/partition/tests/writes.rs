@@ -1,7 +1,7 @@
 //! Loading, state writes and dead letters.
 
 use super::*;
-use crate::share::partition::dead_letters::DEAD_LETTER_RANGES_IN_FLIGHT_MAX;
+use crate::partition::dead_letters::DEAD_LETTER_RANGES_IN_FLIGHT_MAX;
 
 #[test]
 fn a_reset_offset_is_stored_before_delivery() {

@@ -1,7 +1,7 @@
 //! Expected state of each group: assignments by generation, and committed offsets.
 
 use super::offsets::Offsets;
-use kq::types::Millis;
+use kq_base::types::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 

@@ -9,7 +9,7 @@ pub mod transactions;
 use super::exemptions::Exemption;
 use crate::coverage::{self, Counter, work};
 use crate::known_failures;
-use kq::types::{Millis, Offset, TopicId};
+use kq_base::types::{Millis, Offset, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Topic id and partition index.

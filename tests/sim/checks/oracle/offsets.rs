@@ -2,7 +2,7 @@
 //! offset, or through expiry.
 
 use super::groups::TopicPartition;
-use kq::types::{Millis, Offset};
+use kq_base::types::{Millis, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// `offsets.retention.minutes` of a slow run, in milliseconds.

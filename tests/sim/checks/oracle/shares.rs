@@ -6,9 +6,8 @@ pub mod waits;
 
 use super::{Oracle, PartitionId};
 
-use kq::error::ErrorCode;
-use kq::share::partition::AcknowledgeType;
-use kq::types::{Epoch, Millis, Offset, Partition, TopicId};
+use kq_base::types::{Epoch, ErrorCode, Millis, Offset, Partition, TopicId};
+use kq_share::partition::AcknowledgeType;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 

@@ -4,7 +4,7 @@
 //! whether an overlap is legal. Instead, one of the two members must be fenced: the overlap is a violation once the
 //! coordinator has accepted a later heartbeat from both.
 
-use kq::types::Millis;
+use kq_base::types::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Subtopology and partition.

@@ -3,8 +3,8 @@
 //!
 //! The order of different transactions is not checked, because concurrent ones interleave their offsets.
 
-use kq::txn::Protocol;
-use kq::types::{Offset, ProducerId};
+use kq_base::types::{Offset, ProducerId};
+use kq_txn::Protocol;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 

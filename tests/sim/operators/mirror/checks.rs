@@ -11,8 +11,8 @@ use crate::world::Cluster;
 use crate::world::storage::Content;
 use kq::api::alter_mirror::MirrorAction;
 use kq::api::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
-use kq::record::{BatchHeader, Marker, batches, decode};
-use kq::types::{Millis, Offset, ProducerId};
+use kq_base::record::{BatchHeader, Marker, batches, decode};
+use kq_base::types::{Millis, Offset, ProducerId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What must be equal at an offset of both clusters. Compaction keeps all of it.
@@ -29,7 +29,7 @@ struct Stored {
 
 fn records_of(header: &BatchHeader, batch: &[u8]) -> Vec<(Offset, Stored)> {
     let decoded = decode(batch, usize::MAX).expect("whole batches");
-    let stored = |record: kq::record::Record<'_>| Stored {
+    let stored = |record: kq_base::record::Record<'_>| Stored {
         timestamp: record.timestamp,
         key: record.key.map(<[u8]>::to_vec),
         value: record.value.map(<[u8]>::to_vec),

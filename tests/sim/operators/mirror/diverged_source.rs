@@ -13,7 +13,7 @@ use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
 use crate::world::host::StopKind;
 use kq::api::describe_mirrors::{DescribeMirrorsRequest, DescribeMirrorsResponse};
-use kq::types::Offset;
+use kq_base::types::Offset;
 
 pub fn run(scenario: Scenario) -> Result<(), String> {
     let mut unsynced = topic(&scenario, "topic-0", Purpose::Records, 1, Cleanup::Delete);

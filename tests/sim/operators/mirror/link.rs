@@ -4,8 +4,8 @@
 use crate::world::host::DATA_PORT;
 use crate::world::net::{Direction, Initiator, Packet};
 use crate::world::{CLIENT_LOCATIONS, Cluster};
-use kq::engine::Input;
-use kq::mirror::{ResponseCheck, SourceEvent, SourceId, SourceRequest, check_response};
+use kq::mirror::check_response;
+use kq_step::{Input, ResponseCheck, SourceEvent, SourceId, SourceRequest};
 use std::collections::{BTreeMap, VecDeque};
 
 struct Connection {
@@ -78,7 +78,6 @@ impl Link {
                     source.close_from_outside(connection.conn);
                 }
             }
-            other => panic!("the simulator cannot perform {other:?}"),
         }
     }
 

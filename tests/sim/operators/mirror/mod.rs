@@ -16,8 +16,8 @@ use crate::workloads::transactions::{TIMEOUT_MS, TxnWriter};
 use crate::world::client_conn::AnyClient;
 use crate::world::{Cluster, SETTLE_MS_MAX};
 use kq::api::alter_mirror::MirrorAction;
-use kq::txn::Protocol;
-use kq::types::{Millis, Offset, Uuid};
+use kq_base::types::{Millis, Offset, Uuid};
+use kq_txn::Protocol;
 use link::Link;
 
 /// Minimum time of copying under faults, in milliseconds. The maximum is three times this.

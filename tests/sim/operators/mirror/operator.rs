@@ -13,9 +13,9 @@ use kq::api::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse}
 use kq::api::metadata::{MetadataRequest, MetadataResponse};
 use kq::api::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTopic, OffsetFetchResponse};
 use kq::api::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
-use kq::record::{Builder, Codec};
-use kq::types::{Epoch, Millis, Offset};
-use kq::wire::{Message, Records};
+use kq_base::record::{Builder, Codec};
+use kq_base::types::{Epoch, Millis, Offset};
+use kq_base::wire::{Message, Records};
 use std::collections::BTreeSet;
 
 pub const NAME: &str = "old";

@@ -8,8 +8,8 @@ use crate::world::net::{Direction, Initiator, Packet};
 use crate::world::{CLIENT_LOCATIONS, Cluster};
 use kq::api::delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse};
 use kq::api::describe_backup::{DescribeBackupRequest, DescribeBackupResponse};
-use kq::remote::{manifest_key, partition_prefix, topic_prefix};
-use kq::types::{Millis, Offset};
+use kq_base::types::{Millis, Offset};
+use kq_remote::{manifest_key, partition_prefix, topic_prefix};
 use std::collections::BTreeMap;
 use std::ops::Range;
 

@@ -14,8 +14,8 @@ use crate::world::{Cluster, SETTLE_MS_MAX};
 use disasters::{Disaster, SHORT_RETENTION};
 use kq::api::list_backups::{ListBackupsRequest, ListBackupsResponse};
 use kq::api::restore_backup::{RestorableTopic, RestoreBackupRequest, RestoreBackupResponse};
-use kq::remote::TOPICS_PREFIX;
-use kq::types::{Offset, TopicId, Uuid};
+use kq_base::types::{Offset, TopicId, Uuid};
+use kq_remote::TOPICS_PREFIX;
 use std::collections::BTreeMap;
 
 /// Does what `kq restore` does, and retries after every error.

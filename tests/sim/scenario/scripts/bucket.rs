@@ -5,8 +5,8 @@ use crate::faults::Condition;
 use crate::scenario::Scenario;
 use crate::world::host::StopKind;
 use crate::world::{Cluster, FOREVER_MS, SETTLE_MS_MAX};
-use kq::remote::manifest_key;
-use kq::types::Offset;
+use kq_base::types::Offset;
+use kq_remote::manifest_key;
 
 /// More records than two segments hold.
 const RECORDS: Offset = 150;

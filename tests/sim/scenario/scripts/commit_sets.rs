@@ -12,7 +12,7 @@ use crate::workloads::topic;
 use crate::world::client_conn::AnyClient;
 use crate::world::host::StopKind;
 use crate::world::{Cluster, FOREVER_MS};
-use kq::types::{Millis, Offset};
+use kq_base::types::{Millis, Offset};
 
 /// The member that lags stays in the ISR, and only the script changes leaders.
 const SETTINGS: &str =

@@ -8,7 +8,7 @@ use crate::workloads::transactions::{TIMEOUT_MS, TxnWriter};
 use crate::world::client_conn::AnyClient;
 use crate::world::host::StopKind;
 use crate::world::{Cluster, FOREVER_MS};
-use kq::txn::Protocol;
+use kq_txn::Protocol;
 
 /// The leader of a queue restarts while released records wait for their back-off, and others for their key.
 pub fn waiting_queue(mut scenario: Scenario) -> Result<(), String> {

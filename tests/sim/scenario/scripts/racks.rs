@@ -11,7 +11,7 @@ use crate::workloads::topic;
 use crate::world::client_conn::AnyClient;
 use crate::world::host::{Role, StopKind};
 use crate::world::{Cluster, FOREVER_MS};
-use kq::types::{Millis, NodeId};
+use kq_base::types::{Millis, NodeId};
 
 const RACKS: usize = 3;
 const BROKERS_PER_RACK: std::ops::Range<usize> = 4..11;

@@ -5,9 +5,9 @@ use crate::faults::DelicateState;
 use crate::rng::Rng;
 use crate::scenario::Scenario;
 use crate::world::host::Host;
-use kq::log::checkpoint::{RECOVERY_POINTS, read_offsets};
-use kq::record::{HEADER_BYTES, batches};
-use kq::types::Offset;
+use kq_base::record::{HEADER_BYTES, batches};
+use kq_base::types::Offset;
+use kq_log::checkpoint::{RECOVERY_POINTS, read_offsets};
 use std::ops::Range;
 
 const TOPIC: &str = "topic-0";

@@ -12,8 +12,8 @@ use crate::workloads::producer::Producer;
 use crate::world::client_conn::AnyClient;
 use crate::world::host::StopKind;
 use crate::world::{Cluster, FOREVER_MS};
-use kq::engine::Flaw;
-use kq::types::{NodeId, Offset};
+use kq_base::simulation::Flaw;
+use kq_base::types::{NodeId, Offset};
 
 /// A fetch that is held back neither times out nor changes the ISR.
 const LONG_TIMEOUTS: &str = "replica.lag.time.max.ms=10000\nreplica.socket.timeout.ms=10000\n\

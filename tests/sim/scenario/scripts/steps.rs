@@ -4,8 +4,8 @@ use crate::checks::oracle::PartitionId;
 use crate::faults::Condition;
 use crate::world::client_conn::{AnyClient, Stage};
 use crate::world::{CLIENT_LOCATIONS, Cluster, FOREVER_MS, SETTLE_MS_MAX};
-use kq::log::Disk;
-use kq::types::{Millis, NodeId, Offset};
+use kq_base::types::{Millis, NodeId, Offset};
+use kq_log::Disk;
 
 /// Longer than a fetch and its response take, with the leader's wait for records and a follower's retry.
 const FETCH_MS: Millis = 100;

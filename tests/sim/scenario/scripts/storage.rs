@@ -5,9 +5,9 @@ use crate::faults::Condition;
 use crate::scenario::Scenario;
 use crate::world::host::StopKind;
 use crate::world::{Cluster, FOREVER_MS};
-use kq::log::Disk;
-use kq::log::checkpoint::{RECOVERY_POINTS, read_offsets};
-use kq::types::Millis;
+use kq_base::types::Millis;
+use kq_log::Disk;
+use kq_log::checkpoint::{RECOVERY_POINTS, read_offsets};
 
 /// The number of power cuts in a run.
 const POWER_CUTS: usize = 4;

@@ -5,9 +5,9 @@ use crate::faults::Condition;
 use crate::scenario::Scenario;
 use crate::world::host::{DATA_PORT, StopKind};
 use crate::world::{Cluster, FOREVER_MS};
-use kq::event::{ZkRequest, ZkResponse};
-use kq::meta::zookeeper::recovery::{MetadataCopy, Outcome, rejoin};
-use kq::types::{Millis, NodeId};
+use kq_base::event::{ZkRequest, ZkResponse};
+use kq_base::types::{Millis, NodeId};
+use kq_meta::zookeeper::recovery::{MetadataCopy, Outcome, rejoin};
 use std::cmp::Reverse;
 
 /// Long enough for every broker to read the last entry and sync its copy.

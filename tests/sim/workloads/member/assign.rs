@@ -3,7 +3,7 @@
 
 use super::Style;
 use crate::checks::oracle::groups::TopicPartition;
-use kq::wire::consumer_protocol::ConsumerProtocolSubscription;
+use kq_base::wire::consumer_protocol::ConsumerProtocolSubscription;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A member, as listed in the leader's JoinGroup response.

@@ -8,9 +8,8 @@ use kq::api::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 use kq::api::join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};
 use kq::api::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
 use kq::api::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse};
-use kq::error::ErrorCode;
-use kq::types::Millis;
-use kq::wire::consumer_protocol::{
+use kq_base::types::{ErrorCode, Millis};
+use kq_base::wire::consumer_protocol::{
     AssignedPartitions, ConsumerProtocolAssignment, ConsumerProtocolSubscription, OwnedPartitions, PROTOCOL_TYPE,
 };
 use std::collections::{BTreeMap, BTreeSet};

@@ -8,8 +8,7 @@ use crate::workloads::client::{Cx, read};
 use kq::api::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
-use kq::error::ErrorCode;
-use kq::types::Millis;
+use kq_base::types::{ErrorCode, Millis};
 use std::collections::BTreeSet;
 
 /// `group.consumer.session.timeout.ms` of a run. Slow runs multiply it by their pace.

@@ -8,8 +8,7 @@ use crate::workloads::client::{Cx, read};
 use kq::api::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
 };
-use kq::error::ErrorCode;
-use kq::types::Offset;
+use kq_base::types::{ErrorCode, Offset};
 use std::collections::BTreeSet;
 
 /// Last OffsetCommit version with topic names. The id of a deleted topic is no longer known.

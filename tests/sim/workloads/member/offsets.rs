@@ -11,8 +11,7 @@ use kq::api::offset_commit::{
 use kq::api::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics, OffsetFetchResponse,
 };
-use kq::error::ErrorCode;
-use kq::types::{Offset, TopicId};
+use kq_base::types::{ErrorCode, Offset, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The metadata string committed with an offset.

@@ -8,8 +8,7 @@ use kq::api::describe_share_group_offsets::{
 use kq::api::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
-use kq::error::ErrorCode;
-use kq::types::Millis;
+use kq_base::types::{ErrorCode, Millis};
 
 const ALTER_VERSION: i16 = 1;
 const DESCRIBE_VERSION: i16 = 1;

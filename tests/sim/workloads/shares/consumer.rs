@@ -8,11 +8,10 @@ use kq::api::share_acknowledge::{
     self, AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest, ShareAcknowledgeResponse,
 };
 use kq::api::share_fetch::{self, FetchPartition, FetchTopic, PartitionData, ShareFetchRequest, ShareFetchResponse};
-use kq::error::ErrorCode;
-use kq::record::{batches, check, decode};
-use kq::share::partition::AcknowledgeType;
-use kq::share::session::{FINAL_EPOCH, INITIAL_EPOCH};
-use kq::types::{Millis, Offset, Partition, TopicId};
+use kq_base::record::{batches, check, decode};
+use kq_base::types::{ErrorCode, Millis, Offset, Partition, TopicId};
+use kq_share::partition::AcknowledgeType;
+use kq_share::session::{FINAL_EPOCH, INITIAL_EPOCH};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// `ShareAcquireMode` in which `MaxRecords` is strict (KIP-1206).

@@ -4,7 +4,7 @@
 use super::GROUP;
 use crate::workloads::client::{Client, Cx, Purpose, read};
 use kq::api::share_group_heartbeat::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 
 const VERSION: i16 = 1;
 const JOIN_EPOCH: i32 = 0;

@@ -22,8 +22,8 @@ use crate::scenario::Part;
 use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
 use crate::world::storage::Content;
-use kq::record::decode;
-use kq::types::{Millis, Offset, Partition, TopicId};
+use kq_base::record::decode;
+use kq_base::types::{Millis, Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub const GROUP: &str = "workers";

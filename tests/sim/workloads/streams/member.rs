@@ -7,8 +7,7 @@ use crate::workloads::client::{Client, Cx, read};
 use kq::api::streams_group_heartbeat::{
     StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, Subtopology, TaskIds, TopicInfo, Topology,
 };
-use kq::error::ErrorCode;
-use kq::types::Millis;
+use kq_base::types::{ErrorCode, Millis};
 
 const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;

@@ -9,7 +9,7 @@ use crate::checks::oracle::streams::Thread;
 use crate::scenario::Part;
 use crate::world::client_conn::AnyClient;
 use crate::world::{Cluster, SETTLE_MS_MAX};
-use kq::types::Millis;
+use kq_base::types::Millis;
 use std::collections::BTreeSet;
 
 pub const GROUP: &str = "application";

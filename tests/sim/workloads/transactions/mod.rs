@@ -14,8 +14,8 @@ use crate::checks::invariants::outcomes;
 use crate::scenario::Part;
 use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
-use kq::txn::Protocol;
-use kq::types::{Millis, Offset};
+use kq_base::types::{Millis, Offset};
+use kq_txn::Protocol;
 use reader::Audit;
 
 /// The topic for whose first partition the writers commit offsets.

@@ -5,8 +5,7 @@ use crate::workloads::client::{Client, Cx, read};
 use kq::api::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
 };
-use kq::error::ErrorCode;
-use kq::types::Millis;
+use kq_base::types::{ErrorCode, Millis};
 
 const FETCH_VERSION: i16 = 8;
 

@@ -2,9 +2,9 @@
 
 use crate::checks::oracle::transactions::{ProducerEpoch, TopicPartition};
 use crate::workloads::client::Cx;
-use kq::record::{Builder, Codec};
-use kq::txn::Protocol;
-use kq::types::Millis;
+use kq_base::record::{Builder, Codec};
+use kq_base::types::Millis;
+use kq_txn::Protocol;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of distinct keys. It is small, so that compaction finds records to remove.

@@ -7,9 +7,8 @@ use crate::workloads::client::{Client, Cx, read};
 use crate::world::client_conn::Target;
 use kq::api::fetch::{AbortedTransaction, FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData};
 use kq::api::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic};
-use kq::error::ErrorCode;
-use kq::record::{Marker, batches, check, decode};
-use kq::types::{Offset, TopicId};
+use kq_base::record::{Marker, batches, check, decode};
+use kq_base::types::{ErrorCode, Offset, TopicId};
 use std::collections::{BTreeSet, VecDeque};
 
 const FETCH_VERSION: i16 = 13;

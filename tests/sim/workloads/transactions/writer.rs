@@ -20,10 +20,9 @@ use kq::api::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic, TxnOffsetCommitResponse,
 };
 use kq::client::{Verdict, verdict};
-use kq::error::ErrorCode;
-use kq::txn::Protocol;
-use kq::types::{Millis, Offset};
-use kq::wire::{Records, Str};
+use kq_base::types::{ErrorCode, Millis, Offset};
+use kq_base::wire::{Records, Str};
+use kq_txn::Protocol;
 use std::collections::{BTreeMap, VecDeque};
 
 const INIT_VERSION: i16 = 5;

@@ -1,7 +1,7 @@
 //! A node's remote jobs. Each request of a job becomes an event, and the job is polled again when the response arrives.
 
-use kq::engine::{RemoteJob, RemoteResult};
-use kq::remote::{ObjectStore, ObjectVersion, PutMode, StoreFuture, StoreResult, Upload};
+use kq_remote::{ObjectStore, ObjectVersion, PutMode, StoreFuture, StoreResult, Upload};
+use kq_step::{RemoteJob, RemoteResult};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::ops::Range;

@@ -2,7 +2,7 @@
 
 use super::jobs::{Request, Response};
 use crate::checks::oracle::PartitionId;
-use kq::remote::{
+use kq_remote::{
     Manifest, ObjectVersion, PutMode, StoreError, StoreErrorKind, StoreResult, TOPICS_PREFIX, manifest_key,
 };
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,11 +2,11 @@
 //!
 //! The input is a byte of options and a batch, whose length and checksum are repaired.
 
-use kq::record::compress::compress;
-use kq::record::crc::crc32c;
-use kq::record::inspect::ValidationRules;
-use kq::record::records::{recompress, validate};
-use kq::record::{BatchHeader, Codec, HEADER_BYTES, Marker, Record, check_produced, decode};
+use kq_base::record::compress::compress;
+use kq_base::record::crc::crc32c;
+use kq_base::record::inspect::ValidationRules;
+use kq_base::record::records::{recompress, validate};
+use kq_base::record::{BatchHeader, Codec, HEADER_BYTES, Marker, Record, check_produced, decode};
 
 /// Compress the payload with the header's codec first, because few mutations of compressed bytes decompress.
 const COMPRESS: u8 = 0x80;

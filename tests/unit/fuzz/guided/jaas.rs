@@ -4,8 +4,8 @@
 //! The input has two parts: a text, which every parser gets, and a certificate's subject.
 
 use super::split;
-use kq::config::jaas::{LoginModule, parse_entry, parse_file};
-use kq::config::security::PrincipalRules;
+use kq_config::jaas::{LoginModule, parse_entry, parse_file};
+use kq_config::security::PrincipalRules;
 
 pub fn check(input: &[u8]) -> bool {
     let parts = split(input);

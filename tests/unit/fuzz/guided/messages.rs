@@ -2,9 +2,9 @@
 //!
 //! The input is a byte of options and a message set, whose checksums are repaired.
 
-use kq::record::compress::compress;
-use kq::record::legacy::{ProducedMessages, checksum, convert_fetched};
-use kq::record::{Codec, batches, check_produced, decode};
+use kq_base::record::compress::compress;
+use kq_base::record::legacy::{ProducedMessages, checksum, convert_fetched};
+use kq_base::record::{Codec, batches, check_produced, decode};
 
 /// Put the messages into a wrapper with this codec, because few mutations of compressed bytes decompress.
 const CODEC_MASK: u8 = 0x03;

@@ -3,9 +3,9 @@
 //!
 //! The input is the content of a file.
 
-use kq::config::security::ClientSecurity;
-use kq::config::text::{Legacy, decode};
-use kq::config::{BrokerSettings, ClientSettings, Entry, TopicSettings, parse_properties, parse_toml};
+use kq_config::security::ClientSecurity;
+use kq_config::text::{Legacy, decode};
+use kq_config::{BrokerSettings, ClientSettings, Entry, TopicSettings, parse_properties, parse_toml};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 

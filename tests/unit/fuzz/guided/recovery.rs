@@ -5,13 +5,13 @@
 
 use super::batches::seal;
 use super::split;
-use kq::event::LogName;
-use kq::log::memory::MemoryDisk;
-use kq::log::{AppendBatch, Disk, DiskFile, Log, LogConfig, Opening};
-use kq::record::batch::{self, batches};
-use kq::record::crc::crc32c;
-use kq::record::{Builder, Codec};
-use kq::types::{Offset, Uuid};
+use kq_base::event::LogName;
+use kq_base::record::batch::{self, batches};
+use kq_base::record::crc::crc32c;
+use kq_base::record::{Builder, Codec};
+use kq_base::types::{Offset, Uuid};
+use kq_log::memory::MemoryDisk;
+use kq_log::{AppendBatch, Disk, DiskFile, Log, LogConfig, Opening};
 use std::sync::Arc;
 
 const FILES: [&str; 8] = [

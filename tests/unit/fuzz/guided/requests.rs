@@ -11,14 +11,15 @@ use kq::api::create_topics::{CreatableTopic, CreateTopics, CreateTopicsRequest, 
 use kq::api::sasl_authenticate::SaslAuthenticate;
 use kq::api::sasl_handshake::SaslHandshake;
 use kq::api::{self, Api, Visitor};
-use kq::config::BrokerSettings;
-use kq::engine::{Effect, Engine, Input};
-use kq::event::Peer;
-use kq::log::memory::MemoryDisk;
-use kq::storage::{LogDir, Pass, StorageManager};
-use kq::types::{ConnId, Millis, Uuid};
-use kq::wire::header::{RequestHeader, decode_response};
-use kq::wire::{Chunk, Message, Reader, WireError, Writer};
+use kq::engine::Engine;
+use kq_base::event::Peer;
+use kq_base::types::{ConnId, Millis, Uuid};
+use kq_base::wire::header::{RequestHeader, decode_response};
+use kq_base::wire::{Chunk, Message, Reader, WireError, Writer};
+use kq_config::BrokerSettings;
+use kq_log::memory::MemoryDisk;
+use kq_step::{Effect, Input};
+use kq_storage::{LogDir, Pass, StorageManager};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, LazyLock};
 

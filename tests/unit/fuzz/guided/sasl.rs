@@ -4,9 +4,9 @@
 
 use super::{contains, split};
 use kq::client::{Login, LoginStep};
-use kq::config::security::Mechanism;
-use kq::security::sasl::scram::{ITERATIONS_MIN, ScramCredential};
-use kq::security::sasl::{CredentialForms, Decoys, Entropy, Server, Step, Users, ValidToken};
+use kq_config::security::Mechanism;
+use kq_security::sasl::scram::{ITERATIONS_MIN, ScramCredential};
+use kq_security::sasl::{CredentialForms, Decoys, Entropy, Server, Step, Users, ValidToken};
 
 /// The parts go to a [`Login`] instead of a [`Server`]. The lowest two bits select the mechanism.
 const CLIENT: u8 = 0x80;

@@ -12,7 +12,7 @@ use kq::api::describe_user_scram_credentials::{DescribeUserScramCredentials, Des
 use kq::api::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigs, IncrementalAlterConfigsRequest,
 };
-use kq::security::acl::{ANY, Operation, ResourceKind};
+use kq_security::acl::{ANY, Operation, ResourceKind};
 
 #[test]
 fn every_broker_changes_and_lists_acls() {

@@ -15,10 +15,10 @@ pub use sasl::Validator;
 use crate::trio::world::{World, call};
 use kq::api::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
 use kq::api::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
-use kq::engine::ConnectionFact;
-use kq::security::acl::{Operation, PatternType, Permission, ResourceKind};
-use kq::types::{ConnId, NodeId};
-use kq::wire::Message;
+use kq_base::types::{ConnId, NodeId};
+use kq_base::wire::Message;
+use kq_security::acl::{Operation, PatternType, Permission, ResourceKind};
+use kq_step::ConnectionFact;
 
 /// Properties that turn the authorizer on. `admin` and the nodes are super users.
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\

@@ -1,13 +1,15 @@
 //! ACLs apply to the versions that Kafka 4 removed (KIP-896), on the controller and through a forwarding broker.
 
 use super::{AUTHORIZER, allow, call, connect_as, create_topic, new_topic, start};
-use kq::api::list_offsets::ListOffsets;
-use kq::api::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
-use kq::api::offset_commit::OffsetCommit;
-use kq::api::offset_commit::{OffsetCommitRequest, OffsetCommitRequestTopic};
-use kq::api::{create_acls::*, create_topics::*, delete_acls::*, delete_topics::*, describe_configs::*};
-use kq::security::acl::ResourceKind::Topic;
-use kq::security::acl::{Operation, PatternType, Permission};
+use kq::api::create_acls::*;
+use kq::api::create_topics::*;
+use kq::api::delete_acls::*;
+use kq::api::delete_topics::*;
+use kq::api::describe_configs::*;
+use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use kq::api::offset_commit::{OffsetCommit, OffsetCommitRequest, OffsetCommitRequestTopic};
+use kq_security::acl::ResourceKind::Topic;
+use kq_security::acl::{Operation, PatternType, Permission};
 
 const TOPIC_DENIED: i16 = 29;
 const GROUP_DENIED: i16 = 30;
@@ -93,7 +95,7 @@ fn a_partly_denied_request_keeps_the_fields_of_its_version() {
     let request = DescribeConfigsRequest { resources: names.map(resource).into(), ..Default::default() };
     let results = call::<DescribeConfigs>(&mut world, alice, 0, &request).results;
     assert_eq!(results[0].error_code, TOPIC_DENIED);
-    assert_eq!(results[1].configs[0].config_source, kq::config::Source::Default as i8);
+    assert_eq!(results[1].configs[0].config_source, kq_config::Source::Default as i8);
 
     let topic =
         OffsetCommitRequestTopic { name: "a".into(), partitions: vec![Default::default()], ..Default::default() };

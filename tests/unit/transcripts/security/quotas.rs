@@ -9,14 +9,12 @@ use kq::api::create_topics::{CreatableReplicaAssignment, CreatableTopic, CreateT
 use kq::api::delete_topics::{DeleteTopics, DeleteTopicsRequest};
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
-use kq::engine::{ConnectionFact, Effect, Input};
-use kq::error::ErrorCode;
-use kq::record::BatchHeader;
-use kq::record::builder::Builder;
-use kq::record::compress::Codec;
-use kq::types::ConnId;
-use kq::types::Offset;
-use kq::wire::Records;
+use kq_base::record::BatchHeader;
+use kq_base::record::builder::Builder;
+use kq_base::record::compress::Codec;
+use kq_base::types::{ConnId, ErrorCode, Offset};
+use kq_base::wire::Records;
+use kq_step::{ConnectionFact, Effect, Input};
 use std::net::IpAddr;
 
 /// Sets a quota for a named or the default entity, and waits until every node has it.

@@ -1,18 +1,28 @@
 //! The rights that topics, groups, transactional ids and configs require, in requests that are only partly allowed.
 
 use super::{AUTHORIZER, World, add_acl, allow, call, connect_as, count_logged, create_topic, new_topic, start};
-use kq::api::{
-    add_partitions_to_txn::*, consumer_group_describe::*, consumer_group_heartbeat::*, create_topics::*,
-    delete_topics::*, describe_groups::*, describe_topic_partitions::*, fetch::*, find_coordinator::*,
-    incremental_alter_configs::*, init_producer_id::*, list_groups::*, metadata::*, offset_commit::*, offset_fetch::*,
-    produce::*,
-};
-use kq::record::{Builder, Codec};
-use kq::security::acl::Operation::{self, Create, Delete, Describe, Read, Write};
-use kq::security::acl::ResourceKind::{self, Group, Topic, TransactionalId};
-use kq::security::acl::{CLUSTER_NAME, Permission};
-use kq::types::{ConnId, Uuid};
-use kq::wire::Records;
+use kq::api::add_partitions_to_txn::*;
+use kq::api::consumer_group_describe::*;
+use kq::api::consumer_group_heartbeat::*;
+use kq::api::create_topics::*;
+use kq::api::delete_topics::*;
+use kq::api::describe_groups::*;
+use kq::api::describe_topic_partitions::*;
+use kq::api::fetch::*;
+use kq::api::find_coordinator::*;
+use kq::api::incremental_alter_configs::*;
+use kq::api::init_producer_id::*;
+use kq::api::list_groups::*;
+use kq::api::metadata::*;
+use kq::api::offset_commit::*;
+use kq::api::offset_fetch::*;
+use kq::api::produce::*;
+use kq_base::record::{Builder, Codec};
+use kq_base::types::{ConnId, Uuid};
+use kq_base::wire::Records;
+use kq_security::acl::Operation::{self, Create, Delete, Describe, Read, Write};
+use kq_security::acl::ResourceKind::{self, Group, Topic, TransactionalId};
+use kq_security::acl::{CLUSTER_NAME, Permission};
 
 const UNKNOWN_TOPIC: i16 = 3;
 const TOPIC_DENIED: i16 = 29;

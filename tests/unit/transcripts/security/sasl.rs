@@ -11,12 +11,12 @@ use kq::api::metadata::{Metadata, MetadataRequest};
 use kq::api::sasl_authenticate::{SaslAuthenticate, SaslAuthenticateRequest, SaslAuthenticateResponse};
 use kq::api::sasl_handshake::{SaslHandshake, SaslHandshakeRequest, SaslHandshakeResponse};
 use kq::client::{Login, LoginError, LoginStep};
-use kq::config::security::Mechanism::{self, OAuthBearer, Plain, ScramSha256, ScramSha512};
-use kq::engine::{Effect, Input};
-use kq::event::Peer;
-use kq::security::sasl::{Client, TokenValidator, ValidToken};
-use kq::types::{ConnId, Millis};
-use kq::wire::{Chunk, Message};
+use kq_base::event::Peer;
+use kq_base::types::{ConnId, Millis};
+use kq_base::wire::{Chunk, Message};
+use kq_config::security::Mechanism::{self, OAuthBearer, Plain, ScramSha256, ScramSha512};
+use kq_security::sasl::{Client, TokenValidator, ValidToken};
+use kq_step::{Effect, Input};
 
 /// Makes the client listener SASL_PLAINTEXT. Every password ends in `-secret`.
 pub(super) const SASL: &str = "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT\n\

@@ -1,13 +1,16 @@
 //! The rights to topics that share groups require, in requests that are only partly allowed.
 
 use super::{AUTHORIZER, World, allow, call, connect_as, create_topic, start};
-use kq::api::{
-    alter_share_group_offsets::*, delete_share_group_offsets::*, describe_share_group_offsets::*, find_coordinator::*,
-    share_fetch::*, share_group_describe::*, share_group_heartbeat::*,
-};
-use kq::security::acl::Operation::{Delete, Read};
-use kq::security::acl::ResourceKind::{Group, Topic};
-use kq::types::{ConnId, TopicId};
+use kq::api::alter_share_group_offsets::*;
+use kq::api::delete_share_group_offsets::*;
+use kq::api::describe_share_group_offsets::*;
+use kq::api::find_coordinator::*;
+use kq::api::share_fetch::*;
+use kq::api::share_group_describe::*;
+use kq::api::share_group_heartbeat::*;
+use kq_base::types::{ConnId, TopicId};
+use kq_security::acl::Operation::{Delete, Read};
+use kq_security::acl::ResourceKind::{Group, Topic};
 
 const TOPIC_DENIED: i16 = 29;
 const TOPICS: [&str; 3] = ["a", "hidden", "z"];

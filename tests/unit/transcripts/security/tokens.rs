@@ -14,9 +14,9 @@ use kq::api::describe_delegation_token::{DescribeDelegationToken, DescribeDelega
 use kq::api::expire_delegation_token::{ExpireDelegationToken, ExpireDelegationTokenRequest};
 use kq::api::renew_delegation_token::{RenewDelegationToken, RenewDelegationTokenRequest};
 use kq::client::{Login, LoginError};
-use kq::config::security::Mechanism::{Plain, ScramSha256};
-use kq::security::sasl::scram::token_extensions;
-use kq::types::{ConnId, Millis};
+use kq_base::types::{ConnId, Millis};
+use kq_config::security::Mechanism::{Plain, ScramSha256};
+use kq_security::sasl::scram::token_extensions;
 
 const TOKENS: &str = "delegation.token.secret.key=hunter2\n\
                       delegation.token.expiry.time.ms=10000\n\

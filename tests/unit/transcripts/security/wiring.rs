@@ -13,14 +13,13 @@ use kq::api::metadata::{Metadata, MetadataRequest};
 use kq::api::observe_quorum::ObserveQuorumRequest;
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::api::quorum_message::QuorumMessageRequest;
-use kq::engine::{ConnectionFact, Effect, Input};
-use kq::error::ErrorCode;
-use kq::event::Peer;
-use kq::record::builder::Builder;
-use kq::record::compress::Codec;
-use kq::security::acl::{CLUSTER_NAME, Operation, Permission, ResourceKind};
-use kq::types::{ConnId, NodeId};
-use kq::wire::Records;
+use kq_base::event::Peer;
+use kq_base::record::builder::Builder;
+use kq_base::record::compress::Codec;
+use kq_base::types::{ConnId, ErrorCode, NodeId};
+use kq_base::wire::Records;
+use kq_security::acl::{CLUSTER_NAME, Operation, Permission, ResourceKind};
+use kq_step::{ConnectionFact, Effect, Input};
 
 const IDS: [NodeId; 3] = [1, 2, 3];
 

@@ -2,7 +2,7 @@
 
 use super::world::Hold;
 use super::*;
-use kq::engine::Channel;
+use kq_step::Channel;
 
 /// The smallest window of unsynced bytes, with default settings.
 const FLOOR_BYTES: usize = 100 * (8 << 10);
@@ -146,7 +146,7 @@ fn a_draining_broker_acknowledges_only_committed_records_until_the_drain_lapses(
     };
     assert_eq!(send_ahead(world, "a"), [0]);
 
-    world.step(leader, kq::engine::Input::Drain);
+    world.step(leader, kq_step::Input::Drain);
     assert!(send_ahead(world, "b").is_empty());
     assert_eq!(world.node(leader).status().undrained_records(), 1);
     world.release();

@@ -3,8 +3,8 @@
 use super::monitoring::scrape;
 use super::world::Hold;
 use super::{LONG_SESSIONS, cluster_with};
-use kq::engine::{Channel, Input, ScrubEvent};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_step::{Channel, Input, ScrubEvent};
 
 /// The time after which a call between brokers fails.
 const RESPONSE_TIMEOUT_MS: i64 = 10_000;

@@ -2,7 +2,7 @@
 
 use super::world::Hold;
 use super::*;
-use kq::engine::Channel;
+use kq_step::Channel;
 
 #[test]
 fn a_repeated_deletion_spares_a_new_topic_of_the_same_name() {

@@ -1,13 +1,13 @@
 //! The production log manager on an in-memory disk. Jobs run as soon as they are created.
 
-use kq::config::BrokerSettings;
-use kq::engine::{Effect, Input};
-use kq::event::Tombstones;
-use kq::log::DiskFile;
-use kq::log::memory::MemoryDisk;
-use kq::storage::{LogDir, Pass, StorageManager};
-use kq::types::{LogId, META_LOG, Millis};
-use kq::wire::Chunk;
+use kq_base::event::Tombstones;
+use kq_base::types::{LogId, META_LOG, Millis};
+use kq_base::wire::Chunk;
+use kq_config::BrokerSettings;
+use kq_log::DiskFile;
+use kq_log::memory::MemoryDisk;
+use kq_step::{Effect, Input};
+use kq_storage::{LogDir, Pass, StorageManager};
 use std::collections::{BTreeMap, VecDeque};
 
 #[derive(Default)]

@@ -2,10 +2,9 @@
 
 use super::monitoring::scrape;
 use super::{IDS, World, cluster, cluster_with};
-use kq::engine::Input;
-use kq::error::ErrorCode;
-use kq::health::CertificateExpiry;
-use kq::types::Millis;
+use kq_base::monitoring::health::CertificateExpiry;
+use kq_base::types::{ErrorCode, Millis};
+use kq_step::Input;
 
 const DAY_MS: Millis = 86_400_000;
 

@@ -1,9 +1,9 @@
 //! Full disks in a cluster: a broker without space gives up leadership, leaves the ISR, and rejoins automatically.
 
 use super::*;
-use kq::engine::Input;
-use kq::health::DirHealth;
-use kq::log::DiskSpace;
+use kq_base::monitoring::health::DirHealth;
+use kq_base::types::DiskSpace;
+use kq_step::Input;
 
 /// Returns a cluster whose topic `t` has three replicas and one record, and the topic's leader.
 fn written() -> (World, NodeId) {

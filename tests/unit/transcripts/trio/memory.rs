@@ -3,10 +3,10 @@
 use super::world::call;
 use super::*;
 use kq::api::init_producer_id::InitProducerId;
-use kq::engine::Input;
-use kq::health::DirHealth;
-use kq::log::DiskSpace;
-use kq::memory::MemoryLimit;
+use kq_base::limits::MemoryLimit;
+use kq_base::monitoring::health::DirHealth;
+use kq_base::types::DiskSpace;
+use kq_step::Input;
 
 const MINUTE_MS: Millis = 60_000;
 

@@ -23,14 +23,20 @@ mod topic_usage;
 mod transactions;
 pub mod world;
 
-use kq::api::{create_topics::*, fetch::*, find_coordinator::*, init_producer_id::*, metadata::*, offset_commit::*};
-use kq::api::{delete_topics::*, offset_fetch::*, produce::*};
-use kq::error::ErrorCode;
-use kq::record::builder::Builder;
-use kq::record::compress::Codec;
-use kq::record::{batch, records};
-use kq::types::*;
-use kq::wire::{Message, Records};
+use kq::api::create_topics::*;
+use kq::api::delete_topics::*;
+use kq::api::fetch::*;
+use kq::api::find_coordinator::*;
+use kq::api::init_producer_id::*;
+use kq::api::metadata::*;
+use kq::api::offset_commit::*;
+use kq::api::offset_fetch::*;
+use kq::api::produce::*;
+use kq_base::record::builder::Builder;
+use kq_base::record::compress::Codec;
+use kq_base::record::{batch, records};
+use kq_base::types::{ErrorCode, *};
+use kq_base::wire::{Message, Records};
 use world::World;
 
 const IDS: [NodeId; 3] = [1, 2, 3];

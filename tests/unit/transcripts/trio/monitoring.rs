@@ -3,9 +3,8 @@
 use super::{IDS, World, cluster};
 use kq::api::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
 use kq::engine::MetricsCursor;
-use kq::error::ErrorCode;
-use kq::metrics::{Metric, Sink};
-use kq::types::NodeId;
+use kq_base::monitoring::metrics::{Metric, Sink};
+use kq_base::types::{ErrorCode, NodeId};
 use std::collections::BTreeMap;
 
 /// Values by series, written as the name followed by the label values.

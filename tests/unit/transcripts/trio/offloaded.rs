@@ -4,11 +4,11 @@ use super::world::{Hold, call};
 use super::*;
 use kq::api::delete_records::{DeleteRecords, DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use kq::api::{Api, verify_fetch_response};
-use kq::engine::{Channel, Effect, Input};
-use kq::event::Peer;
-use kq::record::HEADER_BYTES;
-use kq::wire::Writer;
-use kq::wire::header::encode_response;
+use kq_base::event::Peer;
+use kq_base::record::HEADER_BYTES;
+use kq_base::wire::Writer;
+use kq_base::wire::header::encode_response;
+use kq_step::{Channel, Effect, Input};
 
 const VALUE: &[u8] = b"the value";
 

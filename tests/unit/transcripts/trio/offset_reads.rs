@@ -2,7 +2,7 @@
 
 use super::world::{Hold, call};
 use super::*;
-use kq::engine::Channel;
+use kq_step::Channel;
 
 /// Returns the coordinator of the group `g`, which has committed offset 7, and the other brokers.
 fn committed() -> (World, NodeId, Vec<NodeId>) {

@@ -5,8 +5,8 @@ use super::*;
 use kq::api::delete_records::*;
 use kq::api::list_offsets::*;
 use kq::api::offset_for_leader_epoch::*;
-use kq::engine::{Input, ScrubEvent};
-use kq::event::Tombstones;
+use kq_base::event::Tombstones;
+use kq_step::{Input, ScrubEvent};
 
 impl World {
     /// The latest offset, requested with a current leader epoch. -1 skips the epoch check.

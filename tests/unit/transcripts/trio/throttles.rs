@@ -1,7 +1,9 @@
 //! Leader and follower replication throttles during a reassignment (KIP-73, KIP-455).
 
 use super::*;
-use kq::api::{alter_partition_reassignments::*, describe_configs::*, incremental_alter_configs::*};
+use kq::api::alter_partition_reassignments::*;
+use kq::api::describe_configs::*;
+use kq::api::incremental_alter_configs::*;
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;

@@ -1,7 +1,7 @@
 //! The record of when topics were last used.
 
 use super::world::{Hold, World};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 
 /// A standalone node sends no regular heartbeat that would carry the second use later.
 #[test]

@@ -4,12 +4,12 @@ use super::disk::Disk;
 use crate::node::{node_config, parse_settings};
 use kq::api::produce::summarize;
 use kq::api::{Api, verify_fetch_response};
-use kq::engine::{Channel, ConnectionFact, Effect, Engine, Input, TelemetryPush};
-use kq::event::*;
-use kq::mirror::SourceRequest;
-use kq::types::*;
-use kq::wire::header::{RequestHeader, decode_response};
-use kq::wire::{Message, Reader, Writer};
+use kq::engine::Engine;
+use kq_base::event::*;
+use kq_base::types::*;
+use kq_base::wire::header::{RequestHeader, decode_response};
+use kq_base::wire::{Message, Reader, Writer};
+use kq_step::{Channel, ConnectionFact, Effect, Input, SourceRequest, TelemetryPush};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The listener for clients and brokers, and the one for controllers.
@@ -80,7 +80,7 @@ pub struct World {
     /// Additional broker properties for the next start of a node.
     pub properties: String,
     /// For the next start of a node.
-    pub memory_limit: kq::memory::MemoryLimit,
+    pub memory_limit: kq_base::limits::MemoryLimit,
     pub log_lines: Vec<String>,
     /// The user of new control connections to a node with an authorizer. The other channels connect as `node`.
     pub control_user: &'static str,

@@ -1,18 +1,18 @@
 //! Explains a broker's access decisions, by running kqd's authorizer on the ACLs and settings that the cluster lists.
 
 use super::list_acls;
-use crate::client::admin::configs::{Documented, Entity, Setting, describe_configs};
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
-use kq::collections::CollectSet;
-use kq::config::security::AuthorizerSettings;
-use kq::error::ErrorCode;
-use kq::security::acl::{Acl, AclFilter, CLUSTER_NAME, Operation, ResourceKind, WILDCARD};
-use kq::security::authorizer::{Acls, Decision};
+use crate::admin::configs::{Documented, Entity, Setting, describe_configs};
+use crate::connection::{Kafka, To};
+use kq_base::collections::CollectSet;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_config::security::AuthorizerSettings;
+use kq_security::acl::{Acl, AclFilter, CLUSTER_NAME, Operation, ResourceKind, WILDCARD};
+use kq_security::authorizer::{Acls, Decision};
 use std::collections::BTreeSet;
 
-const SUPER_USERS: &str = kq::declared!(Broker, "super.users");
-const ALLOW_IF_NO_ACL: &str = kq::declared!(Broker, "allow.everyone.if.no.acl.found");
+const SUPER_USERS: &str = kq_config::declared!(Broker, "super.users");
+const ALLOW_IF_NO_ACL: &str = kq_config::declared!(Broker, "allow.everyone.if.no.acl.found");
 /// The authorizers of Apache Kafka, which all decide as kqd's does.
 const KNOWN_AUTHORIZERS: [&str; 3] = [
     "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -80,7 +80,7 @@ impl Policy {
             settings: AuthorizerSettings { super_users: super_users.collect_set(), allow_if_no_acl },
             unreadable: [SUPER_USERS, ALLOW_IF_NO_ACL].into_iter().filter(|name| value(name).is_none()).collect(),
             obstacle: listed.as_ref().err().map_or_else(|| "the broker hides it".to_owned(), ToString::to_string),
-            custom_authorizer: value(kq::declared!(Broker, "authorizer.class.name"))
+            custom_authorizer: value(kq_config::declared!(Broker, "authorizer.class.name"))
                 .filter(|class| !class.is_empty() && !KNOWN_AUTHORIZERS.contains(&class.as_str())),
         }
     }
@@ -95,7 +95,7 @@ impl Policy {
     }
 
     /// `None` if the super users are unknown.
-    pub fn is_super_user(&self, principal: &str) -> Option<bool> {
+    pub(crate) fn is_super_user(&self, principal: &str) -> Option<bool> {
         (!self.unreadable.contains(&SUPER_USERS)).then(|| self.settings.super_users.contains(principal))
     }
 
@@ -121,7 +121,7 @@ impl Policy {
     }
 
     /// The decision without its reason.
-    pub fn allows(&self, request: Request<'_>) -> bool {
+    pub(crate) fn allows(&self, request: Request<'_>) -> bool {
         self.acls.as_ref().is_none_or(|acls| decide(acls, &self.settings, request).is_allowed())
     }
 
@@ -188,7 +188,7 @@ fn decide<'a>(acls: &'a Acls, settings: &AuthorizerSettings, request: Request<'_
 }
 
 /// The settings of the broker with the lowest id.
-pub fn broker_settings(kafka: &mut Kafka) -> Result<Vec<Setting>, Failure> {
+pub(crate) fn broker_settings(kafka: &mut Kafka) -> Result<Vec<Setting>, Failure> {
     kafka.refresh::<&str>(&[])?;
     let first = kafka.cluster.brokers.keys().next().copied();
     let id = first.ok_or_else(|| Failure::new("BROKER_NOT_AVAILABLE", "the cluster lists no broker"))?;
@@ -198,7 +198,7 @@ pub fn broker_settings(kafka: &mut Kafka) -> Result<Vec<Setting>, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::security::acl::{PatternType, Permission};
+    use kq_security::acl::{PatternType, Permission};
 
     #[test]
     fn unreadable_settings_are_named_where_they_could_reverse_the_decision() {

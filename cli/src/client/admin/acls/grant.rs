@@ -1,9 +1,9 @@
 //! Turns principals, resources and operations, as users state them, into ACLs.
 
-use crate::failure::Failure;
-use kq::collections::CollectSet;
-use kq::config::excerpt;
-use kq::security::acl::{Acl, Operation, PatternType, Permission, ResourceKind, WILDCARD};
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::Failure;
+use kq_config::excerpt;
+use kq_security::acl::{Acl, Operation, PatternType, Permission, ResourceKind, WILDCARD};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
@@ -142,7 +142,7 @@ pub fn require_resource(resources: &[(ResourceKind, String)]) -> Result<(), Fail
 }
 
 /// Whether a principal has the only type that brokers assign without a plugin.
-pub fn is_user(principal: &str) -> bool {
+pub(crate) fn is_user(principal: &str) -> bool {
     principal.starts_with("User:")
 }
 
@@ -208,7 +208,7 @@ pub fn parse_operation(text: &str) -> Result<Operation, String> {
 }
 
 /// One of Kafka's constants as it is written in flags.
-pub fn lower_case(name: &str) -> String {
+pub(crate) fn lower_case(name: &str) -> String {
     name.to_lowercase().replace('_', "-")
 }
 

@@ -5,16 +5,16 @@ pub mod grant;
 
 use super::configs::Bootstrap;
 use super::security_changes::{await_all_nodes, missing_result, with_controller};
-use crate::client::connection::{Kafka, To, check};
-use crate::failure::Failure;
+use crate::connection::{Kafka, To, check};
 use kq::api::create_acls::{AclCreation, CreateAcls, CreateAclsRequest};
 use kq::api::delete_acls::{DeleteAcls, DeleteAclsFilter, DeleteAclsRequest};
 use kq::api::describe_acls::{DescribeAcls, DescribeAclsRequest};
-use kq::config::excerpt;
-use kq::security::acl::{ANY, Acl, AclFilter, MATCH, Operation, PatternFilter, PatternType, Permission, ResourceKind};
+use kq_cli_base::failure::Failure;
+use kq_config::excerpt;
+use kq_security::acl::{ANY, Acl, AclFilter, MATCH, Operation, PatternFilter, PatternType, Permission, ResourceKind};
 
 /// Maximum number of ACLs or filters in one request. A controller makes at most 10,000 changes per request.
-pub const ITEMS_PER_REQUEST_MAX: usize = 1000;
+pub(crate) const ITEMS_PER_REQUEST_MAX: usize = 1000;
 
 /// Checks that a client can have this principal. Apache Kafka can be extended with other types than `User`, so
 /// there the result is a warning.

@@ -3,17 +3,16 @@
 use super::share::describe_share_groups;
 use super::streams::{Topology, describe_streams_groups};
 use super::{GroupState, OffsetKind};
-use crate::client::connection::coordinator::{GroupError, GroupResults};
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
+use crate::connection::coordinator::{GroupError, GroupResults};
+use crate::connection::{Kafka, To};
 use kq::api::consumer_group_describe::{
     self as consumer, ConsumerGroupDescribe, ConsumerGroupDescribeRequest, DescribedGroup,
 };
 use kq::api::describe_groups::{self as classic, DescribeGroups, DescribeGroupsRequest};
-use kq::collections::{CollectSet, SharedSort};
-use kq::error::ErrorCode;
-use kq::types::NodeId;
-use kq::wire::consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, PROTOCOL_TYPE};
+use kq_base::collections::{CollectSet, SharedSort};
+use kq_base::types::{ErrorCode, NodeId};
+use kq_base::wire::consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, PROTOCOL_TYPE};
+use kq_cli_base::failure::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// First DescribeGroups version that returns an error for an unknown group (KIP-1043).

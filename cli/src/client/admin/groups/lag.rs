@@ -3,9 +3,9 @@
 use super::lag_time::LagTime;
 use super::positions::{GroupOffsets, PartitionLag};
 use super::{GroupDescription, GroupState};
-use crate::client::connection::{Kafka, TopicPartition};
-use kq::error::ErrorCode;
-use kq::wire::consumer_protocol::PROTOCOL_TYPE;
+use crate::connection::{Kafka, TopicPartition};
+use kq_base::types::ErrorCode;
+use kq_base::wire::consumer_protocol::PROTOCOL_TYPE;
 use std::collections::BTreeMap;
 
 /// Lag totals over some of a group's partitions.

@@ -3,22 +3,21 @@
 //! kqd's partition leaders report it. Other brokers do not, so that record is fetched from them.
 
 use super::positions::{GroupOffsets, PartitionLag};
-use crate::client::admin::configs::{Documented, Entity, describe_configs};
-use crate::client::admin::guard_rails::values;
-use crate::client::admin::topics::describe::sizes;
-use crate::client::connection::{Kafka, To, TopicPartition, check};
-use crate::client::records::consumer::fetcher::{Fetched, Fetcher, Next};
-use crate::client::records::consumer::limits::{Limits, OutOfRange};
-use crate::client::records::consumer::offset_resolver::OffsetResolver;
-use crate::client::records::consumer::range::Point;
-use crate::failure::Failure;
-use crate::report::Silent;
-use crate::time::now_ms;
+use crate::admin::configs::{Documented, Entity, describe_configs};
+use crate::admin::guard_rails::values;
+use crate::admin::topics::describe::sizes;
+use crate::connection::{Kafka, To, TopicPartition, check};
+use crate::records::consumer::fetcher::{Fetched, Fetcher, Next};
+use crate::records::consumer::limits::{Limits, OutOfRange};
+use crate::records::consumer::offset_resolver::OffsetResolver;
+use crate::records::consumer::range::Point;
 use kq::api::describe_lag_times::{DescribeLagTimes, DescribeLagTimesRequest, LagPosition, POSITIONS_MAX};
-use kq::collections::{CollectMap, CollectSet};
-use kq::config::excerpt;
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::collections::{CollectMap, CollectSet};
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Silent;
+use kq_cli_base::time::now_ms;
+use kq_config::excerpt;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -170,11 +169,13 @@ fn read_times(
     let stable_ends = OffsetResolver::new(kafka, 1).offsets(&keys, Point::End)?;
     let configs = describe_configs(kafka, &[Entity::Topic(topic.to_owned())], Documented::No)?.remove(0);
     let configs = values(&configs.unwrap_or_default());
-    let deletes = configs.get(kq::declared!(Topic, "cleanup.policy")).is_some_and(|policy| policy.contains("delete"));
+    let deletes =
+        configs.get(kq_config::declared!(Topic, "cleanup.policy")).is_some_and(|policy| policy.contains("delete"));
     let limit =
         |name: &str| configs.get(name)?.parse::<u64>().ok().filter(|_| deletes).map(|limit| limit.max(1) as f64);
-    let sizes =
-        limit(kq::declared!(Topic, "retention.bytes")).and_then(|_| sizes(kafka, &keys).ok()).unwrap_or_default();
+    let sizes = limit(kq_config::declared!(Topic, "retention.bytes"))
+        .and_then(|_| sizes(kafka, &keys).ok())
+        .unwrap_or_default();
     let sizes: BTreeMap<TopicPartition, i64> = sizes.into_iter().map(|size| (size.key, size.bytes)).collect_map();
 
     let limits = Limits {
@@ -203,12 +204,12 @@ fn read_times(
             let time = found.get(&key.1).map(|timestamp| {
                 let age_ms = (*timestamp >= 0).then(|| (now_ms() - timestamp).max(0));
                 let by_time = age_ms
-                    .zip(limit(kq::declared!(Topic, "retention.ms")))
+                    .zip(limit(kq_config::declared!(Topic, "retention.ms")))
                     .map_or(0.0, |(age, limit)| age as f64 / limit);
                 let share = (unread.end - unread.start) as f64 / (unread.end - starts[key]) as f64;
                 let by_size = sizes
                     .get(key)
-                    .zip(limit(kq::declared!(Topic, "retention.bytes")))
+                    .zip(limit(kq_config::declared!(Topic, "retention.bytes")))
                     .map_or(0.0, |(size, limit)| *size as f64 * share / limit);
 
                 LagTime {

@@ -12,16 +12,14 @@ pub mod streams;
 pub use describe::{GroupDescription, Member};
 pub use offsets::OffsetKind;
 
-use crate::client::admin::state_enum::state_enum;
-use crate::client::connection::coordinator::{GroupError, GroupResults, explain};
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
-use kq::api::delete_groups::DeleteGroups;
-use kq::api::delete_groups::DeleteGroupsRequest;
+use crate::connection::coordinator::{GroupError, GroupResults, explain};
+use crate::connection::{Kafka, To};
+use crate::state_enum;
+use kq::api::delete_groups::{DeleteGroups, DeleteGroupsRequest};
 use kq::api::list_groups::{ListGroups, ListGroupsRequest};
-use kq::collections::SharedSort;
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::collections::SharedSort;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeMap;
 
 state_enum! {
@@ -40,7 +38,7 @@ state_enum! {
 
 impl GroupState {
     /// Whether the members of a classic group are joining it or waiting for their assignments.
-    pub fn is_rebalancing(&self) -> bool {
+    pub(crate) fn is_rebalancing(&self) -> bool {
         matches!(self, GroupState::PreparingRebalance | GroupState::CompletingRebalance)
     }
 }

@@ -1,10 +1,9 @@
 //! Fetches and deletes a group's offsets as an admin client.
 
 use super::share::share_offsets_of;
-use crate::client::connection::coordinator::{GroupError, GroupResults};
-use crate::client::connection::{Kafka, OFFSET_FETCH_VERSION_MAX, To, TopicPartition};
-use crate::client::records::commits::{Committed, NO_METADATA, Offsets, call_coordinator};
-use crate::failure::Failure;
+use crate::connection::coordinator::{GroupError, GroupResults};
+use crate::connection::{Kafka, OFFSET_FETCH_VERSION_MAX, To, TopicPartition};
+use crate::records::commits::{Committed, NO_METADATA, Offsets, call_coordinator};
 use kq::api::offset_delete::{
     OffsetDelete, OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
@@ -12,8 +11,8 @@ use kq::api::offset_fetch::{
     OffsetFetch, OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse, OffsetFetchResponsePartition,
     OffsetFetchResponsePartitions,
 };
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeMap;
 
 /// First OffsetFetch version that accepts multiple groups (KIP-709).
@@ -167,7 +166,7 @@ fn batched(p: &OffsetFetchResponsePartitions<'_>) -> Option<(i32, Committed)> {
 }
 
 /// A partition without a committed offset is reported with offset -1.
-pub fn committed_offset(
+pub(crate) fn committed_offset(
     index: i32,
     code: i16,
     offset: i64,

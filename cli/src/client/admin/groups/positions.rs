@@ -5,12 +5,12 @@ use super::lag_time::LagTime;
 use super::offsets::fetch_committed;
 use super::share::share_offsets;
 use super::{GroupDescription, Member, list_groups};
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::records::commits::{Committed, Offsets};
-use crate::client::records::offsets::{EARLIEST, LATEST, list_offsets};
-use crate::failure::Failure;
-use kq::collections::{CollectMap, CollectSet, SharedSort};
-use kq::meta::check_topic_name;
+use crate::connection::{Kafka, TopicPartition};
+use crate::records::commits::{Committed, Offsets};
+use crate::records::offsets::{EARLIEST, LATEST, list_offsets};
+use kq_base::collections::{CollectMap, CollectSet, SharedSort};
+use kq_cli_base::failure::Failure;
+use kq_meta::check_topic_name;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -201,7 +201,7 @@ pub fn assigned_or_committed(
 ///
 /// # Errors
 /// If a leader does not respond.
-pub fn log_end_offsets(
+pub(crate) fn log_end_offsets(
     kafka: &mut Kafka,
     partitions: &BTreeSet<TopicPartition>,
 ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {

@@ -1,8 +1,8 @@
 //! Partition selection with `--topic T:0,1`.
 
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::records::offsets::select_partitions;
-use crate::failure::Failure;
+use crate::connection::{Kafka, TopicPartition};
+use crate::records::offsets::select_partitions;
+use kq_cli_base::failure::Failure;
 use std::str::FromStr;
 
 /// A topic, or some of its partitions.
@@ -38,12 +38,12 @@ impl TopicSelection {
 }
 
 /// Whether the selection includes this partition. An empty selection matches every partition.
-pub fn is_selected(selected: &[TopicSelection], partition: &TopicPartition) -> bool {
+pub(crate) fn is_selected(selected: &[TopicSelection], partition: &TopicPartition) -> bool {
     selected.is_empty() || selected.iter().any(|selected| selected.has(partition))
 }
 
 /// Filters `partitions` by the selection.
-pub fn filter_selected(
+pub(crate) fn filter_selected(
     selected: &[TopicSelection],
     partitions: impl Iterator<Item = TopicPartition>,
 ) -> Vec<TopicPartition> {
@@ -54,7 +54,7 @@ pub fn filter_selected(
 ///
 /// # Errors
 /// If a topic or partition does not exist.
-pub fn existing(kafka: &mut Kafka, selected: &[TopicSelection]) -> Result<Vec<TopicPartition>, Failure> {
+pub(crate) fn existing(kafka: &mut Kafka, selected: &[TopicSelection]) -> Result<Vec<TopicPartition>, Failure> {
     let topics: Vec<&str> = selected.iter().map(|selected| selected.topic.as_str()).collect();
     kafka.require_topics(&topics)?;
     let mut partitions = Vec::new();

@@ -2,10 +2,9 @@
 
 use super::describe::{SHARE, sorted, sorted_by_id};
 use super::{GroupDescription, GroupState, Member, check, none_found};
-use crate::client::connection::coordinator::{GroupError, GroupResults, explain};
-use crate::client::connection::{Kafka, To, TopicPartition};
-use crate::client::records::commits::{Committed, Offsets, call_coordinator};
-use crate::failure::Failure;
+use crate::connection::coordinator::{GroupError, GroupResults, explain};
+use crate::connection::{Kafka, To, TopicPartition};
+use crate::records::commits::{Committed, Offsets, call_coordinator};
 use kq::api::alter_share_group_offsets::{
     AlterShareGroupOffsets, AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition,
     AlterShareGroupOffsetsRequestTopic,
@@ -19,9 +18,9 @@ use kq::api::describe_share_group_offsets::{
 };
 use kq::api::import_share_state::{ImportShareState, ImportShareStateRequest, ImportedSharePartition};
 use kq::api::share_group_describe::{self, DescribedGroup, ShareGroupDescribe, ShareGroupDescribeRequest};
-use kq::collections::{CollectMap, CollectSet};
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::collections::{CollectMap, CollectSet};
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The stored state of a share group's partitions.
@@ -40,7 +39,7 @@ pub struct ShareOffsets {
 ///
 /// # Errors
 /// If a coordinator is unreachable. Other errors are returned per group.
-pub fn share_offsets(
+pub(crate) fn share_offsets(
     kafka: &mut Kafka,
     groups: &[String],
 ) -> Result<BTreeMap<String, Result<ShareOffsets, Failure>>, Failure> {

@@ -3,13 +3,12 @@
 use super::describe::{sorted, sorted_by_id};
 use super::positions::GroupOffsets;
 use super::{GroupDescription, GroupState, Member, check, none_found};
-use crate::client::connection::coordinator::{GroupError, GroupResults};
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
+use crate::connection::coordinator::{GroupError, GroupResults};
+use crate::connection::{Kafka, To};
 use kq::api::streams_group_describe::{self as wire, StreamsGroupDescribe, StreamsGroupDescribeRequest};
-use kq::collections::{CollectMap, CollectSet};
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::collections::{CollectMap, CollectSet};
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of topics that a notice names.

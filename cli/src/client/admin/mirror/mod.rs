@@ -4,16 +4,16 @@ pub mod state;
 
 use super::configs::{Bootstrap, ValidateOnly};
 use super::security_changes::with_controller;
-use crate::client::connection::{Kafka, To, check};
-use crate::failure::Failure;
-use crate::pattern::Regex;
-use crate::wait::Wait;
+use crate::connection::{Kafka, To, check};
 use kq::api::alter_mirror::{AlterMirror, AlterMirrorRequest, MirrorAction, MirrorSetting, MirrorSkip};
 use kq::api::describe_mirrors::{DescribeMirrors, DescribeMirrorsRequest};
-use kq::collections::SharedSort;
-use kq::config::security::Secret;
-use kq::config::{excerpt, java_regex};
-use kq::error::ErrorCode;
+use kq_base::collections::SharedSort;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::pattern::Regex;
+use kq_cli_base::wait::Wait;
+use kq_config::security::Secret;
+use kq_config::{excerpt, java_regex};
 use state::{Mirror, MirrorState};
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -22,7 +22,7 @@ use std::time::Duration;
 /// Failure code for a cluster whose brokers do not have mirrors.
 pub const NO_MIRRORS: &str = "MIRRORS_NOT_SUPPORTED";
 /// The interval at which a command polls the controller while it waits.
-pub const POLL_INTERVAL: Duration = Duration::from_millis(100);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The arguments of an action. Each action uses only some of them.
 #[derive(Default)]
@@ -61,18 +61,26 @@ impl FromStr for Skip {
 }
 
 /// The topics or the groups that a mirror's settings select.
-pub struct Selection {
+pub(crate) struct Selection {
     include: Option<Regex>,
     exclude: Option<Regex>,
 }
 
 impl Selection {
-    pub fn of_topics(settings: &BTreeMap<String, String>) -> Result<Selection, Failure> {
-        Selection::new(settings, kq::declared!(Mirror, "topics.include"), kq::declared!(Mirror, "topics.exclude"))
+    pub(crate) fn of_topics(settings: &BTreeMap<String, String>) -> Result<Selection, Failure> {
+        Selection::new(
+            settings,
+            kq_config::declared!(Mirror, "topics.include"),
+            kq_config::declared!(Mirror, "topics.exclude"),
+        )
     }
 
-    pub fn of_groups(settings: &BTreeMap<String, String>) -> Result<Selection, Failure> {
-        Selection::new(settings, kq::declared!(Mirror, "groups.include"), kq::declared!(Mirror, "groups.exclude"))
+    pub(crate) fn of_groups(settings: &BTreeMap<String, String>) -> Result<Selection, Failure> {
+        Selection::new(
+            settings,
+            kq_config::declared!(Mirror, "groups.include"),
+            kq_config::declared!(Mirror, "groups.exclude"),
+        )
     }
 
     fn new(settings: &BTreeMap<String, String>, include: &str, exclude: &str) -> Result<Selection, Failure> {
@@ -84,7 +92,7 @@ impl Selection {
         Ok(Selection { include: compile(include, ".*")?, exclude: compile(exclude, "")? })
     }
 
-    pub fn contains(&self, name: &str) -> bool {
+    pub(crate) fn contains(&self, name: &str) -> bool {
         let matches = |pattern: &Option<Regex>| pattern.as_ref().is_some_and(|pattern| pattern.is_match(name));
         matches(&self.include) && !matches(&self.exclude)
     }
@@ -198,7 +206,7 @@ fn require_mirrors(kafka: &mut Kafka) -> Result<(), Failure> {
 }
 
 /// The value of one of a mirror's boolean settings.
-pub fn flag(settings: &BTreeMap<String, String>, name: &str, default: bool) -> bool {
+pub(crate) fn flag(settings: &BTreeMap<String, String>, name: &str, default: bool) -> bool {
     settings.get(name).map_or(default, |value| value.trim().eq_ignore_ascii_case("true"))
 }
 

@@ -1,11 +1,11 @@
 //! The state of a mirror, as the controller describes it. `None` stands for an offset or an age that is not known yet.
 
-use crate::client::admin::state_enum::state_enum;
-use crate::failure::Failure;
+use crate::state_enum;
 use kq::api::describe_mirrors::{DescribedMirror, DescribedMirrorPartition, DescribedMirrorTopic};
-use kq::collections::{CollectMap, CollectSet, SharedSort};
-use kq::config::excerpt;
-use kq::error::ErrorCode;
+use kq_base::collections::{CollectMap, CollectSet, SharedSort};
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_config::excerpt;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// After this long without a response, the source may have any number of new records.
@@ -155,9 +155,11 @@ impl Mirror {
             topics,
         };
         // A rate limit spaces out the fetches from a source that is well.
-        let is_throttled =
-            mirror.settings.get(kq::declared!(Mirror, "max.bytes.per.second")).is_some_and(|rate| rate.trim() != "0")
-                && mirror.topic_sync_age_ms.is_some_and(|age| age <= SILENCE_MS_MAX);
+        let is_throttled = mirror
+            .settings
+            .get(kq_config::declared!(Mirror, "max.bytes.per.second"))
+            .is_some_and(|rate| rate.trim() != "0")
+            && mirror.topic_sync_age_ms.is_some_and(|age| age <= SILENCE_MS_MAX);
         mirror.topics.iter_mut().for_each(|topic| topic.mark_stale(is_throttled));
         mirror
     }
@@ -183,7 +185,7 @@ impl Mirror {
 
     /// The source's bootstrap servers.
     pub fn source(&self) -> &str {
-        self.settings.get(kq::declared!(Mirror, "bootstrap.servers")).map_or("", String::as_str)
+        self.settings.get(kq_config::declared!(Mirror, "bootstrap.servers")).map_or("", String::as_str)
     }
 
     /// Returns the named topics, or all if `names` is empty.

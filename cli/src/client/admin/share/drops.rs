@@ -1,13 +1,13 @@
 //! Reports the records that a share group has passed unprocessed and without a dead letter.
 
-use crate::client::admin::groups::positions::GroupOffsets;
-use crate::client::connection::{Kafka, To, TopicPartition, check};
-use crate::client::records::offsets::{EARLIEST, list_offsets};
-use crate::failure::Failure;
-use crate::time::{format_time, now_ms};
+use crate::admin::groups::positions::GroupOffsets;
+use crate::connection::{Kafka, To, TopicPartition, check};
+use crate::records::offsets::{EARLIEST, list_offsets};
 use kq::api::describe_share_drops::{DescribeShareDrops, DescribeShareDropsRequest};
-use kq::config::excerpt;
-use kq::types::NodeId;
+use kq_base::types::NodeId;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::{format_time, now_ms};
+use kq_config::excerpt;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -2,23 +2,23 @@
 
 use super::wait_settings::{BACKOFF, can_wait, has_key_order, has_waits};
 use super::waits;
-use crate::client::admin::configs::{Documented, Entity, ResourceKind, describe_configs};
-use crate::client::admin::groups::share::share_offsets_of;
-use crate::client::connection::{Kafka, Settings};
-use crate::client::records::offsets::{LATEST, list_offsets};
-use crate::client::records::share::RecordId;
-use crate::failure::Failure;
-use crate::shell::quoted;
-use kq::collections::CollectMap;
-use kq::error::ErrorCode;
+use crate::admin::configs::{Documented, Entity, ResourceKind, describe_configs};
+use crate::admin::groups::share::share_offsets_of;
+use crate::connection::{Kafka, Settings};
+use crate::records::offsets::{LATEST, list_offsets};
+use crate::records::share::RecordId;
+use kq_base::collections::CollectMap;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::shell::quoted;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-pub const DEAD_LETTER_TOPIC: &str = kq::declared!(Group, "errors.deadletterqueue.topic.name");
-pub const DEAD_LETTERS_ENABLE: &str = kq::declared!(Topic, "errors.deadletterqueue.group.enable");
-const AUTO_CREATE: &str = kq::declared!(Broker, "errors.deadletterqueue.auto.create.topics.enable");
-pub(super) const DELIVERY_LIMIT: &str = kq::declared!(Group, "share.delivery.count.limit");
-const RECORD_LOCKS: &str = kq::declared!(Group, "share.partition.max.record.locks");
+pub(crate) const DEAD_LETTER_TOPIC: &str = kq_config::declared!(Group, "errors.deadletterqueue.topic.name");
+pub(crate) const DEAD_LETTERS_ENABLE: &str = kq_config::declared!(Topic, "errors.deadletterqueue.group.enable");
+const AUTO_CREATE: &str = kq_config::declared!(Broker, "errors.deadletterqueue.auto.create.topics.enable");
+pub(super) const DELIVERY_LIMIT: &str = kq_config::declared!(Group, "share.delivery.count.limit");
+const RECORD_LOCKS: &str = kq_config::declared!(Group, "share.partition.max.record.locks");
 /// Kafka's default, used if the group's configs cannot be read.
 const RECORD_LOCKS_DEFAULT: i64 = 2_000;
 /// The lowest delivery limit that a broker allows.
@@ -42,7 +42,7 @@ impl Configs {
     }
 
     /// The value of a numeric config, if it is above 0.
-    pub fn positive(&self, name: &str) -> Option<i64> {
+    pub(crate) fn positive(&self, name: &str) -> Option<i64> {
         self.get(name)?.parse::<i64>().ok().filter(|value| *value > 0)
     }
 
@@ -52,7 +52,7 @@ impl Configs {
     }
 
     pub fn is_compacted(&self) -> bool {
-        self.get(kq::declared!(Topic, "cleanup.policy")).is_some_and(|policy| policy.contains("compact"))
+        self.get(kq_config::declared!(Topic, "cleanup.policy")).is_some_and(|policy| policy.contains("compact"))
     }
 
     pub(super) fn is_true(&self, name: &str) -> bool {
@@ -93,7 +93,7 @@ impl ShareGroup {
     }
 
     /// Whether the broker drops a record that is released after this delivery. `None` if the limit is unknown.
-    pub fn is_last_delivery(&mut self, delivery_count: i16) -> Option<bool> {
+    pub(crate) fn is_last_delivery(&mut self, delivery_count: i16) -> Option<bool> {
         if delivery_count < DELIVERY_LIMIT_MIN {
             return Some(false);
         }
@@ -102,12 +102,12 @@ impl ShareGroup {
     }
 
     /// Whether the broker is known to make a released record wait.
-    pub fn has_backoff(&mut self) -> bool {
+    pub(crate) fn has_backoff(&mut self) -> bool {
         self.configs().is_some_and(|configs| configs.positive(BACKOFF).is_some()) && self.broker_has_waits()
     }
 
     /// Whether the broker is known to deliver the records of a key one at a time.
-    pub(crate) fn orders_by_key(&mut self) -> bool {
+    pub fn orders_by_key(&mut self) -> bool {
         self.configs().is_some_and(has_key_order) && self.broker_has_waits()
     }
 
@@ -162,7 +162,7 @@ impl ShareGroup {
     }
 
     /// Describes the release of a record, as in `released after delivery 2: WHY`.
-    pub fn describe_release(&mut self, delivery_count: i16, why: &str) -> String {
+    pub(crate) fn describe_release(&mut self, delivery_count: i16, why: &str) -> String {
         match self.is_last_delivery(delivery_count) {
             Some(false) => format!("released after delivery {delivery_count}: {why}"),
             Some(true) => format!("dropped after delivery {delivery_count}: {why}{}", self.destination()),
@@ -171,14 +171,14 @@ impl ShareGroup {
     }
 
     /// Describes the rejection of a record.
-    pub fn describe_rejection(&mut self, why: &str) -> String {
+    pub(crate) fn describe_rejection(&mut self, why: &str) -> String {
         let has_dead_letters = self.configs().is_some_and(|configs| configs.get(DEAD_LETTER_TOPIC).is_some());
         format!("rejected{}: {why}{}", if has_dead_letters { "" } else { " and dropped" }, self.destination())
     }
 
     /// Whether the partition has stopped for this record: it holds the start offset back, more records wait, and half
     /// of those that the broker can deliver beyond it are complete. An outage does not look like that.
-    pub fn is_blocked_by(&mut self, topic: &str, record: RecordId) -> bool {
+    pub(crate) fn is_blocked_by(&mut self, topic: &str, record: RecordId) -> bool {
         let locks = self.configs().and_then(|configs| configs.get(RECORD_LOCKS)?.parse::<i64>().ok());
         let locks = locks.unwrap_or(RECORD_LOCKS_DEFAULT);
         match self.progress_beyond(topic, record) {
@@ -260,7 +260,7 @@ impl ShareGroup {
     }
 }
 
-pub fn creates_dead_letter_topics(kafka: &mut Kafka) -> Result<bool, Failure> {
+pub(crate) fn creates_dead_letter_topics(kafka: &mut Kafka) -> Result<bool, Failure> {
     kafka.refresh::<&str>(&[])?;
     let Some(broker) = kafka.cluster.brokers.keys().next().map(ToString::to_string) else { return Ok(false) };
     Ok(Configs::read(kafka, ResourceKind::Broker, &broker)?.is_true(AUTO_CREATE))

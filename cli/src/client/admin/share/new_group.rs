@@ -2,25 +2,25 @@
 
 use super::group::{Configs, DEAD_LETTER_TOPIC, DEAD_LETTERS_ENABLE};
 use super::wait_settings::claim_settings;
-use crate::client::admin::configs::{
+use crate::admin::configs::{
     Change, Documented, Entity, ResourceKind, Setting, ValidateOnly, alter_configs, describe_configs,
 };
-use crate::client::admin::groups::share::share_offsets_of;
-use crate::client::admin::topics::create::{NewTopics, create};
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
-use crate::report::Reporter;
-use crate::shell::quoted;
+use crate::admin::groups::share::share_offsets_of;
+use crate::admin::topics::create::{NewTopics, create};
+use crate::connection::Kafka;
 use aws_lc_rs::digest::{SHA256, digest};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_cli_base::shell::quoted;
 
-const ISOLATION_LEVEL: &str = kq::declared!(Group, "share.isolation.level");
+const ISOLATION_LEVEL: &str = kq_config::declared!(Group, "share.isolation.level");
 const READ_COMMITTED: &str = "read_committed";
-const COPY_RECORD: &str = kq::declared!(Group, "errors.deadletterqueue.copy.record.enable");
-const PREFIX: &str = kq::declared!(Broker, "errors.deadletterqueue.topic.name.prefix");
+const COPY_RECORD: &str = kq_config::declared!(Group, "errors.deadletterqueue.copy.record.enable");
+const PREFIX: &str = kq_config::declared!(Broker, "errors.deadletterqueue.topic.name.prefix");
 const PREFIX_DEFAULT: &str = "dlq.";
-const MIN_ISR: &str = kq::declared!(Topic, "min.insync.replicas");
-const MESSAGE_BYTES_MAX: &str = kq::declared!(Topic, "max.message.bytes");
+const MIN_ISR: &str = kq_config::declared!(Topic, "min.insync.replicas");
+const MESSAGE_BYTES_MAX: &str = kq_config::declared!(Topic, "max.message.bytes");
 /// The broker copies a record from a batch of up to this size when decompressed, and does not compress the copy.
 const COPIED_BYTES_MAX: i64 = 16 << 20;
 /// Room for the headers of a dead letter.
@@ -107,9 +107,9 @@ fn create_dead_letter_topic(kafka: &mut Kafka, group: &str, source: &str) -> Res
     let min_isr = number(MIN_ISR).map(|minimum| minimum.to_string());
     let mut configs = vec![
         (DEAD_LETTERS_ENABLE, "true"),
-        (kq::declared!(Topic, "cleanup.policy"), "delete"),
-        (kq::declared!(Topic, "retention.ms"), "-1"),
-        (kq::declared!(Topic, "retention.bytes"), "-1"),
+        (kq_config::declared!(Topic, "cleanup.policy"), "delete"),
+        (kq_config::declared!(Topic, "retention.ms"), "-1"),
+        (kq_config::declared!(Topic, "retention.bytes"), "-1"),
         (MESSAGE_BYTES_MAX, bytes_max.as_str()),
     ];
     configs.extend(min_isr.as_deref().map(|minimum| (MIN_ISR, minimum)));
@@ -130,8 +130,8 @@ fn create_dead_letter_topic(kafka: &mut Kafka, group: &str, source: &str) -> Res
         Some(failure) if failure.is(ErrorCode::TopicAlreadyExists) => {
             let found = Configs::read(kafka, ResourceKind::Topic, &name)?;
             let is_unlimited = |name: &str| found.get(name) == Some("-1");
-            let keeps_all = is_unlimited(kq::declared!(Topic, "retention.ms"))
-                && is_unlimited(kq::declared!(Topic, "retention.bytes"));
+            let keeps_all = is_unlimited(kq_config::declared!(Topic, "retention.ms"))
+                && is_unlimited(kq_config::declared!(Topic, "retention.bytes"));
             if found.is_true(DEAD_LETTERS_ENABLE) && !found.is_compacted() && keeps_all {
                 Ok(name)
             } else {

@@ -1,19 +1,19 @@
 //! A share group's start position and isolation level, which are group configs and not client settings.
 
 use super::wait_settings::claim_settings;
-use crate::client::admin::configs::{Change, Documented, Entity, ValidateOnly, alter_configs, describe_configs};
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
-use crate::report::Reporter;
-use crate::shell::quoted;
+use crate::admin::configs::{Change, Documented, Entity, ValidateOnly, alter_configs, describe_configs};
+use crate::connection::Kafka;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_cli_base::shell::quoted;
 
-const RESET: &str = kq::declared!(Group, "share.auto.offset.reset");
+const RESET: &str = kq_config::declared!(Group, "share.auto.offset.reset");
 const EARLIEST: &str = "earliest";
 
 /// Client settings that a share group ignores, with the group configs that replace them.
 const REPLACED: [(&str, &str); 2] = [
-    (kq::declared!(Client, "auto.offset.reset"), RESET),
-    (kq::declared!(Client, "isolation.level"), kq::declared!(Group, "share.isolation.level")),
+    (kq_config::declared!(Client, "auto.offset.reset"), RESET),
+    (kq_config::declared!(Client, "isolation.level"), kq_config::declared!(Group, "share.isolation.level")),
 ];
 
 /// Warns about client settings without effect, and applies `--from-beginning`.

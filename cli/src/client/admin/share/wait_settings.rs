@@ -1,37 +1,47 @@
 //! Sets a share group's back-off, delay and key order, and checks them against its topics.
 
 use super::group::{Configs, DELIVERY_LIMIT, LOOKUP_TIMEOUT};
-use crate::client::admin::configs::{
+use crate::admin::configs::{
     Alteration, Change, Documented, Entity, ResourceKind, ValidateOnly, alter_configs, describe_configs,
 };
-use crate::client::admin::groups::list_groups;
-use crate::client::admin::groups::share::share_offsets_of;
-use crate::client::admin::owners::{WORKER_FLAGS, alter_claims, list_claims};
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
-use crate::loss::{Loss, LossKind};
-use crate::report::Reporter;
-use crate::shell::quoted;
+use crate::admin::groups::list_groups;
+use crate::admin::groups::share::share_offsets_of;
+use crate::admin::owners::{WORKER_FLAGS, alter_claims, list_claims};
+use crate::connection::{Kafka, To};
 use kq::api::describe_share_waits::DescribeShareWaits;
-use kq::collections::{CollectMap, CollectSet};
-use kq::config::{excerpt, share_wait_expiry, share_wait_warnings};
-use kq::error::ErrorCode;
-use kq::meta::owners::{Claim, OwnedKind};
+use kq_base::collections::{CollectMap, CollectSet};
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::{Loss, LossKind};
+use kq_cli_base::report::Reporter;
+use kq_cli_base::shell::quoted;
+use kq_cli_base::time::parse_duration;
+use kq_config::{excerpt, share_wait_expiry, share_wait_warnings};
+use kq_meta::owners::{Claim, OwnedKind};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-pub(super) const BACKOFF: &str = kq::declared!(Group, "share.retry.backoff.ms");
-const BACKOFF_MAX: &str = kq::declared!(Group, "share.retry.backoff.max.ms");
-pub(super) const DELAY: &str = kq::declared!(Group, "share.delivery.delay.ms");
-const ORDERING: &str = kq::declared!(Group, "share.ordering");
-const TIMESTAMP_TYPE: &str = kq::declared!(Topic, "message.timestamp.type");
+pub(super) const BACKOFF: &str = kq_config::declared!(Group, "share.retry.backoff.ms");
+const BACKOFF_MAX: &str = kq_config::declared!(Group, "share.retry.backoff.max.ms");
+pub(super) const DELAY: &str = kq_config::declared!(Group, "share.delivery.delay.ms");
+const ORDERING: &str = kq_config::declared!(Group, "share.ordering");
+const TIMESTAMP_TYPE: &str = kq_config::declared!(Topic, "message.timestamp.type");
 
 /// The settings that a member wants its group to have. `None` leaves one as it is.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct WaitOptions {
+    /// Set the group's share.retry.backoff.ms: a failed record waits this long on the broker, and twice as long each
+    /// further time, while other records flow. If the broker lacks the setting, kq pauses as without this flag
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Share group")]
     pub retry_backoff: Option<Duration>,
+    /// Set the group's share.retry.backoff.max.ms, at which that wait stops doubling
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Share group")]
     pub retry_backoff_max: Option<Duration>,
+    /// Set the group's share.delivery.delay.ms: each record is delivered this long after it was written
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Share group")]
     pub delay: Option<Duration>,
+    /// Set the group's share.ordering. With key, records with the same key are delivered one at a time and in order
+    #[arg(long, value_name = "ORDER", value_parser = ["none", "key"], help_heading = "Share group")]
     pub ordering: Option<String>,
 }
 
@@ -182,9 +192,9 @@ pub(super) fn has_key_order(configs: &Configs) -> bool {
 pub fn check_wait_settings(kafka: &mut Kafka, reporter: &dyn Reporter, entity: &Entity, values: &[(&str, &str)]) {
     let affects_waits = values.iter().any(|(name, _)| {
         [
-            kq::declared!(Topic, "retention.ms"),
-            kq::declared!(Topic, "retention.bytes"),
-            kq::declared!(Topic, "cleanup.policy"),
+            kq_config::declared!(Topic, "retention.ms"),
+            kq_config::declared!(Topic, "retention.bytes"),
+            kq_config::declared!(Topic, "cleanup.policy"),
             TIMESTAMP_TYPE,
         ]
         .contains(name)
@@ -203,9 +213,9 @@ pub fn loss_of_waits(kafka: &mut Kafka, entity: &Entity, changes: &[Alteration])
     let values: Vec<_> =
         changes.iter().filter_map(|(_, name, value)| Some((name.as_str(), value.as_deref()?))).collect();
     let values = values.as_slice();
-    let changes_expiry = values
-        .iter()
-        .any(|(name, _)| [kq::declared!(Topic, "retention.ms"), kq::declared!(Topic, "cleanup.policy")].contains(name));
+    let changes_expiry = values.iter().any(|(name, _)| {
+        [kq_config::declared!(Topic, "retention.ms"), kq_config::declared!(Topic, "cleanup.policy")].contains(name)
+    });
     match entity {
         Entity::Group(group) if changes_waits(values) => {
             expiry_loss(kafka, |kafka| new_expiries(kafka, group, values, |kafka| topics_of(kafka, group)))
@@ -353,7 +363,7 @@ pub(super) fn topic_warnings(kafka: &mut Kafka, configs: &Configs, topic: &str) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::Silent;
+    use kq_cli_base::report::Silent;
 
     #[test]
     fn a_denial_names_the_flag_the_right_and_the_command() {

@@ -2,17 +2,17 @@
 
 use super::group::Configs;
 use super::wait_settings::{DELAY, can_wait, has_waits, topic_warnings};
-use crate::client::admin::configs::ResourceKind;
-use crate::client::admin::groups::positions::{GroupOffsets, PartitionLag};
-use crate::client::connection::{Kafka, To, TopicPartition, check};
-use crate::client::records::consumer::reader::Reader;
-use crate::client::records::offsets::{OffsetAndTimestamp, list_offsets, select_partitions};
-use crate::failure::Failure;
-use crate::time::{format_time, now_ms};
+use crate::admin::configs::ResourceKind;
+use crate::admin::groups::positions::{GroupOffsets, PartitionLag};
+use crate::connection::{Kafka, To, TopicPartition, check};
+use crate::records::consumer::reader::Reader;
+use crate::records::offsets::{OffsetAndTimestamp, list_offsets, select_partitions};
 use kq::api::describe_share_waits::{DescribeShareWaits, DescribeShareWaitsRequest};
-use kq::collections::{CollectSet, SharedSort};
-use kq::config::excerpt;
-use kq::types::NodeId;
+use kq_base::collections::{CollectSet, SharedSort};
+use kq_base::types::NodeId;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::{format_time, now_ms};
+use kq_config::excerpt;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

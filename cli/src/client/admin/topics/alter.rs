@@ -1,12 +1,12 @@
 //! Changes a topic's settings and partition count.
 
 use super::controller::{TopicResult, change_topics, first_error, outcomes};
-use crate::client::admin::configs::{Alteration, Entity, ValidateOnly, alter_configs};
-use crate::client::connection::{Kafka, Outcomes, To};
-use crate::failure::Failure;
+use crate::admin::configs::{Alteration, Entity, ValidateOnly, alter_configs};
+use crate::connection::{Kafka, Outcomes, To};
 use kq::api::create_partitions::{CreatePartitions, CreatePartitionsRequest, CreatePartitionsTopic};
-use kq::collections::CollectSet;
-use kq::meta::Refusal;
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::Failure;
+use kq_meta::Refusal;
 use std::collections::BTreeSet;
 
 /// Applies the config changes, then raises the partition count to `partitions` or by `add_partitions`.
@@ -57,7 +57,7 @@ pub fn create_partitions(
 ///
 /// # Errors
 /// See [`Kafka::call`].
-pub fn create_many_partitions(
+pub(crate) fn create_many_partitions(
     kafka: &mut Kafka,
     topics: &[CreatePartitionsTopic<'_>],
     validate_only: bool,

@@ -1,12 +1,12 @@
 //! Sends a change of topics to the controller, and retries while the controller changes.
 
-use crate::client::admin::security_changes::missing_result;
-use crate::client::connection::{Kafka, Outcomes, check};
-use crate::failure::Failure;
+use crate::admin::security_changes::missing_result;
+use crate::connection::{Kafka, Outcomes, check};
 use kq::client::{Verdict, verdict};
-use kq::collections::CollectMap;
-use kq::error::ErrorCode;
-use kq::meta::Refusal;
+use kq_base::collections::CollectMap;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_meta::Refusal;
 use std::collections::BTreeMap;
 
 /// The controller's result for one topic.
@@ -19,12 +19,12 @@ pub(super) struct TopicResult<T = ()> {
 }
 
 impl<T> TopicResult<T> {
-    pub fn new(name: &str, code: i16, message: Option<&str>, details: T) -> Self {
+    pub(crate) fn new(name: &str, code: i16, message: Option<&str>, details: T) -> Self {
         let message = message.unwrap_or_default().to_owned();
         TopicResult { name: name.to_owned(), code: ErrorCode::from_code(code), message, details }
     }
 
-    pub fn is_missing(&self) -> bool {
+    pub(crate) fn is_missing(&self) -> bool {
         matches!(self.code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
     }
 }

@@ -3,16 +3,15 @@
 use super::controller::{TopicResult, change_topics, first_error, outcomes};
 use super::min_isr::{MIN_ISR, registered_brokers, spare_replica_warning};
 use super::select::sort_as_named;
-use crate::client::connection::{Kafka, Outcomes, To};
-use crate::failure::Failure;
-use crate::report::{Reporter, Silent};
+use crate::connection::{Kafka, Outcomes, To};
 use kq::api::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopics, CreateTopicsRequest,
 };
-use kq::collections::CollectMap;
-use kq::error::ErrorCode;
-use kq::meta::Refusal;
-use kq::types::TopicId;
+use kq_base::collections::CollectMap;
+use kq_base::types::{ErrorCode, TopicId};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::{Reporter, Silent};
+use kq_meta::Refusal;
 use std::collections::BTreeMap;
 
 /// Topics to create, all with the same layout and settings.
@@ -196,7 +195,7 @@ pub fn create_topic_and_warn(
 ///
 /// # Errors
 /// See [`Kafka::call`].
-pub fn create_many_topics(
+pub(crate) fn create_many_topics(
     kafka: &mut Kafka,
     topics: &[CreatableTopic<'_>],
     validate_only: bool,

@@ -5,14 +5,13 @@
 
 use super::controller::{TopicResult, change_topics, first_error, outcomes};
 use super::select::sort_as_named;
-use crate::client::admin::guard_rails::broker_values;
-use crate::client::connection::{DISCONNECTED, Kafka, Outcomes, To};
-use crate::failure::Failure;
+use crate::admin::guard_rails::broker_values;
+use crate::connection::{DISCONNECTED, Kafka, Outcomes, To};
 use kq::api::delete_topics::{DeleteTopicState, DeleteTopics, DeleteTopicsRequest};
-use kq::collections::CollectMap;
-use kq::error::ErrorCode;
-use kq::meta::Refusal;
-use kq::types::TopicId;
+use kq_base::collections::CollectMap;
+use kq_base::types::{ErrorCode, TopicId};
+use kq_cli_base::failure::Failure;
+use kq_meta::Refusal;
 use std::collections::BTreeMap;
 
 /// The outcome of a request to delete a topic.
@@ -79,7 +78,7 @@ pub fn delete_topics(kafka: &mut Kafka, names: &[String]) -> Result<Option<Refus
 ///
 /// # Errors
 /// See [`Kafka::call`].
-pub fn delete_topics_by_id(kafka: &mut Kafka, topics: &[(&str, TopicId)]) -> Result<Outcomes, Failure> {
+pub(crate) fn delete_topics_by_id(kafka: &mut Kafka, topics: &[(&str, TopicId)]) -> Result<Outcomes, Failure> {
     let ids: BTreeMap<&str, TopicId> = topics.iter().copied().filter(|(_, id)| !id.is_zero()).collect_map();
     let names = || topics.iter().map(|(name, _)| *name);
     let mut results = change_topics(kafka, names().map(str::to_owned).collect(), |kafka, pending| {
@@ -149,6 +148,6 @@ pub fn delete_failure(code: ErrorCode, topic: &str) -> Failure {
 /// Whether the first broker has `delete.topic.enable=false`. Returns false if its settings cannot be read.
 pub fn is_deletion_disabled(kafka: &mut Kafka) -> bool {
     broker_values(kafka)
-        .get(kq::declared!(Broker, "delete.topic.enable"))
+        .get(kq_config::declared!(Broker, "delete.topic.enable"))
         .is_some_and(|value| value.eq_ignore_ascii_case("false"))
 }

@@ -2,15 +2,15 @@
 
 use super::lookup::split;
 use super::select::full_match_regex;
-use crate::client::admin::configs::{Documented, Entity, Setting, Source, describe_configs, describe_named_configs};
-use crate::client::admin::eligible::Eligible;
-use crate::client::admin::moves::{Reassignment, Reassignments, is_under_min_isr, is_under_replicated};
-use crate::client::connection::{Kafka, To, TopicPartition};
-use crate::client::records::offsets::{EARLIEST, LATEST, list_offsets};
-use crate::failure::Failure;
+use crate::admin::configs::{Documented, Entity, Setting, Source, describe_configs, describe_named_configs};
+use crate::admin::eligible::Eligible;
+use crate::admin::moves::{Reassignment, Reassignments, is_under_min_isr, is_under_replicated};
+use crate::connection::{Kafka, To, TopicPartition};
+use crate::records::offsets::{EARLIEST, LATEST, list_offsets};
 use kq::api::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirs, DescribeLogDirsRequest};
 use kq::client::{Partition, Topic};
-use kq::collections::SharedSort;
+use kq_base::collections::SharedSort;
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeMap;
 
 const ALL_BUT_ONE: &str = "all-but-one";
@@ -35,19 +35,19 @@ impl TopicDescription {
     /// The value of `flush.replicas` that applies now. Other settings or small ISRs can rule out `all-but-one`.
     pub fn commit_rule(&self) -> Option<&'static str> {
         let value = |name: &str| self.setting(name)?.value.as_deref();
-        let min_isr: usize = value(kq::declared!(Topic, "min.insync.replicas"))?.parse().ok()?;
-        let is_on_disk = value(kq::declared!(Topic, "flush.messages")) == Some("1");
+        let min_isr: usize = value(kq_config::declared!(Topic, "min.insync.replicas"))?.parse().ok()?;
+        let is_on_disk = value(kq_config::declared!(Topic, "flush.messages")) == Some("1");
         let spares_one = self.flush_replicas.as_ref().filter(|_| is_on_disk)? == ALL_BUT_ONE
             && min_isr >= 2
             && self.topic.partitions.iter().any(|partition| partition.isr.len() > min_isr)
-            && value(kq::declared!(Topic, "unclean.leader.election.enable")) != Some("true");
+            && value(kq_config::declared!(Topic, "unclean.leader.election.enable")) != Some("true");
         Some(if spares_one { ALL_BUT_ONE } else { "all" })
     }
 
     /// Describes what acks=all guarantees for this topic. A broker whose default is `flush.messages=1` uses group
     /// commit.
     pub fn durability(&self) -> Option<String> {
-        let flush = self.setting(kq::declared!(Topic, "flush.messages"))?;
+        let flush = self.setting(kq_config::declared!(Topic, "flush.messages"))?;
         Some(match (flush.value.as_deref(), flush.default.as_deref()) {
             _ if self.commit_rule() == Some(ALL_BUT_ONE) => {
                 "acks=all: on disk on all in-sync replicas but one".to_string()
@@ -153,7 +153,7 @@ fn flush_replicas(kafka: &mut Kafka, topics: &[Entity]) -> Result<Vec<Option<Str
     if !kafka.is_kqd() {
         return Ok(Vec::new());
     }
-    let name = kq::declared!(Topic, "flush.replicas");
+    let name = kq_config::declared!(Topic, "flush.replicas");
     let all = describe_named_configs(kafka, To::Any, topics, Some(name), Documented::No)?;
     Ok(all.into_iter().map(|settings| settings.ok()?.pop()?.value).collect())
 }
@@ -171,7 +171,7 @@ pub fn partition_rows(
             lines.push(PartitionRow {
                 partition: partition.clone(),
                 min_isr: d
-                    .setting(kq::declared!(Topic, "min.insync.replicas"))
+                    .setting(kq_config::declared!(Topic, "min.insync.replicas"))
                     .and_then(|setting| setting.value.as_ref()?.parse().ok()),
                 eligible: eligible.get(&topic_partition).cloned().unwrap_or_default(),
                 moving: moves.get(&topic_partition).cloned(),

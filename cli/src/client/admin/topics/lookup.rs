@@ -1,9 +1,9 @@
 //! Separates the results of an offset lookup into offsets and failures.
 
-use crate::client::connection::TopicPartition;
-use crate::client::records::offsets::OffsetAndTimestamp;
-use crate::failure::Failure;
-use kq::error::ErrorCode;
+use crate::connection::TopicPartition;
+use crate::records::offsets::OffsetAndTimestamp;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeMap;
 
 /// Returns the successful lookups and appends the errors to `failures`.

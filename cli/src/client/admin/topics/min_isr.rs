@@ -1,10 +1,10 @@
 //! Checks that `min.insync.replicas` leaves a topic a spare replica.
 
-use crate::client::admin::brokers;
-use crate::client::connection::Kafka;
-use kq::placement::redundancy::{cannot_spare_replica, spare_replica_hint};
+use crate::admin::brokers;
+use crate::connection::Kafka;
+use kq_placement::redundancy::{cannot_spare_replica, spare_replica_hint};
 
-pub const MIN_ISR: &str = kq::declared!(Topic, "min.insync.replicas");
+pub const MIN_ISR: &str = kq_config::declared!(Topic, "min.insync.replicas");
 
 /// The number of brokers, including those that are down if the user may list them.
 pub fn registered_brokers(kafka: &mut Kafka) -> usize {

@@ -1,10 +1,10 @@
 //! Selects topics by regex, and orders results like the selection.
 
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
-use crate::loss::{Loss, LossKind};
-use crate::pattern::{Regex, compile};
-use kq::collections::CollectMap;
+use crate::connection::Kafka;
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::{Loss, LossKind};
+use kq_cli_base::pattern::{Regex, compile};
 use std::collections::BTreeMap;
 
 /// Compiles a regex that must match the entire name.
@@ -22,7 +22,7 @@ pub fn matching(kafka: &mut Kafka, pattern: &str) -> Result<Vec<String>, Failure
 }
 
 /// Sorts rows into the order of their topics in `names`.
-pub fn sort_as_named<T>(rows: &mut [T], names: &[String], topic: impl Fn(&T) -> &String) {
+pub(crate) fn sort_as_named<T>(rows: &mut [T], names: &[String], topic: impl Fn(&T) -> &String) {
     // In reverse, so that the first position of a repeated name counts.
     let positions: BTreeMap<&String, usize> = names.iter().enumerate().rev().map(|(at, name)| (name, at)).collect_map();
     rows.sort_by_cached_key(|row| positions.get(topic(row)).copied());

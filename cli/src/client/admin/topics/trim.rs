@@ -1,15 +1,15 @@
 //! Deletes a topic's oldest records, or predicts the result for a dry run.
 
 use super::lookup::split;
-use crate::client::admin::configs::{Documented, Entity, describe_configs};
-use crate::client::admin::guard_rails::{protection_failure, protections, values};
-use crate::client::connection::{Kafka, To, TopicPartition};
-use crate::client::records::consumer::range::Point;
-use crate::client::records::offsets::{EARLIEST, LATEST, call_leaders, list_offsets};
-use crate::failure::Failure;
+use crate::admin::configs::{Documented, Entity, describe_configs};
+use crate::admin::guard_rails::{protection_failure, protections, values};
+use crate::connection::{Kafka, To, TopicPartition};
+use crate::records::consumer::range::Point;
+use crate::records::offsets::{EARLIEST, LATEST, call_leaders, list_offsets};
 use kq::api::delete_records::{DeleteRecords, DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
-use kq::config::guard_rails::is_protected;
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_config::guard_rails::is_protected;
 use std::collections::BTreeMap;
 
 /// The result for one partition.
@@ -128,7 +128,7 @@ pub fn dry_run_rows(
     let is_protected = is_protected(&values(&configs));
     let policy = configs
         .into_iter()
-        .find(|config| config.name == kq::declared!(Topic, "cleanup.policy"))
+        .find(|config| config.name == kq_config::declared!(Topic, "cleanup.policy"))
         .and_then(|config| config.value);
     let only_compacts = policy.is_some_and(|policy| policy.contains("compact") && !policy.contains("delete"));
     let partitions: Vec<TopicPartition> = targets.keys().cloned().collect();

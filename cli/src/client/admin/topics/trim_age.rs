@@ -3,10 +3,10 @@
 //! A lookup by time passes over records without a timestamp, as clients before Kafka 0.10 write them. Such a record is known
 //! to be old only if a later one has an old timestamp. So the last record below each new start must have a timestamp.
 
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::records::consumer::reader::{Reader, log_offsets};
-use crate::failure::Failure;
-use crate::safety::Safety;
+use crate::connection::{Kafka, TopicPartition};
+use crate::records::consumer::reader::{Reader, log_offsets};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::safety::Safety;
 use std::collections::BTreeMap;
 
 /// Markers and compaction leave offsets without a record, so the search backwards widens by this factor.

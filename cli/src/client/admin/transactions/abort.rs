@@ -2,16 +2,16 @@
 
 use super::describe_transaction;
 use super::hanging::tracked_partitions;
-use crate::client::admin::visibility::sees_all_transactional_ids;
-use crate::client::connection::{Kafka, To};
-use crate::client::records::producers::{Producer, Scope, describe_producers};
-use crate::client::records::transactions::init_transactional_id;
-use crate::failure::Failure;
-use crate::report::Silent;
-use crate::safety::{Override, Safety};
+use crate::admin::visibility::sees_all_transactional_ids;
+use crate::connection::{Kafka, To};
+use crate::records::producers::{Producer, Scope, describe_producers};
+use crate::records::transactions::init_transactional_id;
 use kq::api::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkers, WriteTxnMarkersRequest};
-use kq::error::ErrorCode;
-use kq::txn::State;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Silent;
+use kq_cli_base::safety::{Override, Safety};
+use kq_txn::State;
 use std::collections::BTreeSet;
 
 const NO_OPEN_TRANSACTION: &str = "NO_OPEN_TRANSACTION";

@@ -3,11 +3,11 @@
 //! A transaction hangs if it is open in a partition, but no coordinator will write its marker there.
 
 use super::{Filter, describe_transaction, list_transactions};
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::records::producers::{Producer, Scope, describe_producers};
-use crate::failure::Failure;
-use kq::collections::CollectSet;
-use kq::error::ErrorCode;
+use crate::connection::{Kafka, TopicPartition};
+use crate::records::producers::{Producer, Scope, describe_producers};
+use kq_base::collections::CollectSet;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -3,15 +3,14 @@
 pub mod abort;
 pub mod hanging;
 
-use crate::client::connection::{Kafka, To, TopicPartition};
-use crate::client::records::transactions::{call_transaction_coordinator, check, explain, with_retries};
-use crate::failure::Failure;
+use crate::connection::{Kafka, To, TopicPartition};
+use crate::records::transactions::{call_transaction_coordinator, check, explain, with_retries};
 use kq::api::describe_transactions::{DescribeTransactions, DescribeTransactionsRequest};
 use kq::api::list_transactions::{ListTransactions, ListTransactionsRequest};
-use kq::collections::SharedSort;
-use kq::error::ErrorCode;
-use kq::txn::STATE_TOPIC;
-use kq::types::NodeId;
+use kq_base::collections::SharedSort;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
+use kq_txn::STATE_TOPIC;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -1,11 +1,11 @@
 //! Selects the offsets to delete, and predicts the result for a dry run.
 
-use crate::client::admin::groups::select::{TopicSelection, filter_selected};
-use crate::client::admin::groups::{GroupDescription, OffsetKind};
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::failure::Failure;
-use kq::collections::CollectSet;
-use kq::error::ErrorCode;
+use crate::admin::groups::select::{TopicSelection, filter_selected};
+use crate::admin::groups::{GroupDescription, OffsetKind};
+use crate::connection::{Kafka, TopicPartition};
+use kq_base::collections::CollectSet;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeSet;
 
 /// Returns the partitions whose offsets are to be deleted, out of those for which the group has `stored` some.

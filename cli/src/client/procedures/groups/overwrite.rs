@@ -1,17 +1,17 @@
 //! Replaces the offsets of a group that has no members.
 
-use crate::client::admin::groups::OffsetKind;
-use crate::client::admin::groups::describe::find_group;
-use crate::client::admin::groups::offsets::group_offsets;
-use crate::client::admin::groups::select::{TopicSelection, is_selected};
-use crate::client::admin::groups::share::set_start_offsets;
-use crate::client::connection::coordinator::explain;
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::records::commits::{Offsets, commit_offsets};
-use crate::failure::Failure;
-use crate::shell::quoted;
-use kq::collections::CollectMap;
-use kq::error::ErrorCode;
+use crate::admin::groups::OffsetKind;
+use crate::admin::groups::describe::find_group;
+use crate::admin::groups::offsets::group_offsets;
+use crate::admin::groups::select::{TopicSelection, is_selected};
+use crate::admin::groups::share::set_start_offsets;
+use crate::connection::coordinator::explain;
+use crate::connection::{Kafka, TopicPartition};
+use crate::records::commits::{Offsets, commit_offsets};
+use kq_base::collections::CollectMap;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::shell::quoted;
 use std::collections::BTreeMap;
 
 /// Returns the offsets of a group that has no members, and their kind. A group that does not exist has neither.

@@ -1,18 +1,18 @@
 //! Computes the new offsets of a group, and reads and writes them in Kafka's CSV format.
 
 use super::reset_target::Target;
-use crate::client::admin::groups::OffsetKind;
-use crate::client::admin::groups::describe::find_group;
-use crate::client::admin::groups::offsets::group_offsets;
-use crate::client::admin::groups::select::{TopicSelection, existing, filter_selected, is_selected};
-use crate::client::admin::topics::lookup::split;
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::procedures::plan_file::read_plan;
-use crate::client::records::commits::Offsets;
-use crate::client::records::offsets::{EARLIEST, LATEST, list_offsets};
-use crate::failure::Failure;
-use kq::collections::CollectMap;
-use kq::config::excerpt;
+use crate::admin::groups::OffsetKind;
+use crate::admin::groups::describe::find_group;
+use crate::admin::groups::offsets::group_offsets;
+use crate::admin::groups::select::{TopicSelection, existing, filter_selected, is_selected};
+use crate::admin::topics::lookup::split;
+use crate::connection::{Kafka, TopicPartition};
+use crate::procedures::plan_file::read_plan;
+use crate::records::commits::Offsets;
+use crate::records::offsets::{EARLIEST, LATEST, list_offsets};
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::Failure;
+use kq_config::excerpt;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum line length in an offsets file. A group id can take up to 32,767 bytes.

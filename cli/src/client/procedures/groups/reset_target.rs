@@ -1,6 +1,6 @@
 //! Parses the `--to` target of `kq group seek`.
 
-use crate::client::records::consumer::range::{POSITIONS, Point};
+use crate::records::consumer::range::{POSITIONS, Point};
 use std::path::PathBuf;
 
 /// The position to reset offsets to.

@@ -3,15 +3,15 @@
 
 use super::differences::line;
 use super::verify::log_ranges;
-use crate::client::admin::acls::list_acls;
-use crate::client::admin::mirror::state::{Mirror, MirrorState, MirrorTopic, TopicState};
-use crate::client::admin::mirror::{POLL_INTERVAL, Selection, find_mirror, flag};
-use crate::client::connection::{Kafka, To, TopicPartition, UNREACHABLE, is_no_response};
-use crate::failure::Failure;
-use crate::report::Reporter;
-use crate::wait::Wait;
-use kq::error::ErrorCode;
-use kq::security::acl::{Acl, AclFilter, Operation, Permission, ResourceKind};
+use crate::admin::acls::list_acls;
+use crate::admin::mirror::state::{Mirror, MirrorState, MirrorTopic, TopicState};
+use crate::admin::mirror::{POLL_INTERVAL, Selection, find_mirror, flag};
+use crate::connection::{Kafka, To, TopicPartition, UNREACHABLE, is_no_response};
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_cli_base::wait::Wait;
+use kq_security::acl::{Acl, AclFilter, Operation, Permission, ResourceKind};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -79,7 +79,7 @@ fn refusal(mirror: &Mirror) -> Failure {
 /// The ACLs of this cluster that deny writes to one of `topics`, if the mirror copies ACLs or has done so. A DENY that
 /// stops the producers at the source would stop them here too.
 pub fn write_denials(kafka: &mut Kafka, mirror: &Mirror, topics: &[&MirrorTopic]) -> Vec<Acl> {
-    if !flag(&mirror.settings, kq::declared!(Mirror, "acls.enable"), false) && mirror.acls == 0 {
+    if !flag(&mirror.settings, kq_config::declared!(Mirror, "acls.enable"), false) && mirror.acls == 0 {
         return Vec::new();
     }
     let filter =

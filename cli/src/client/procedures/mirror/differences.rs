@@ -1,20 +1,20 @@
 //! Lists what an application will find different in this cluster after a cutover, and what could not be compared.
 
 use super::source::zookeeper_warning;
-use crate::client::admin::acls::list_acls;
-use crate::client::admin::groups::list_groups;
-use crate::client::admin::mirror::state::{Mirror, MirrorTopic, Severity, TopicState};
-use crate::client::admin::mirror::{Selection, flag};
-use crate::client::admin::quotas::{Matching, list_quotas};
-use crate::client::admin::tokens::list_tokens;
-use crate::client::admin::users::list_credentials;
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
-use kq::collections::CollectSet;
-use kq::config::excerpt;
-use kq::error::ErrorCode;
+use crate::admin::acls::list_acls;
+use crate::admin::groups::list_groups;
+use crate::admin::mirror::state::{Mirror, MirrorTopic, Severity, TopicState};
+use crate::admin::mirror::{Selection, flag};
+use crate::admin::quotas::{Matching, list_quotas};
+use crate::admin::tokens::list_tokens;
+use crate::admin::users::list_credentials;
+use crate::connection::{Kafka, To};
 use kq::mirror::is_internal_topic;
-use kq::security::acl::AclFilter;
+use kq_base::collections::CollectSet;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_config::excerpt;
+use kq_security::acl::AclFilter;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most items that one line names.
@@ -23,7 +23,7 @@ const ITEMS_MAX: usize = 20;
 type Items = BTreeSet<String>;
 
 /// What a mirror copies.
-pub(super) struct Scope<'a> {
+pub struct Scope<'a> {
     pub settings: &'a BTreeMap<String, String>,
     /// All of the mirror's topics.
     pub topics: BTreeSet<&'a str>,
@@ -154,7 +154,7 @@ fn compare(target: &mut Kafka, source: Inventory, scope: &Scope<'_>) -> Vec<Stri
     let will_copy = |name: &str, default: bool| scope.is_planned && flag(scope.settings, name, default);
     target.reset_deadline();
     if let Some((theirs, ours)) = both("SCRAM users", source.users, users(target), &mut unknown) {
-        let copies_users = source.is_kqd && flag(scope.settings, kq::declared!(Mirror, "users.enable"), false);
+        let copies_users = source.is_kqd && flag(scope.settings, kq_config::declared!(Mirror, "users.enable"), false);
         if !(copies_users && scope.is_planned) {
             lines.extend(line("users to create", theirs.difference(&ours)));
         }
@@ -164,7 +164,7 @@ fn compare(target: &mut Kafka, source: Inventory, scope: &Scope<'_>) -> Vec<Stri
     }
     match both("ACLs", source.acls, acls(target), &mut unknown) {
         Some((Some(theirs), Some(ours))) => {
-            if !will_copy(kq::declared!(Mirror, "acls.enable"), false) {
+            if !will_copy(kq_config::declared!(Mirror, "acls.enable"), false) {
                 lines.extend(line("ACLs that only the source has", theirs.difference(&ours)));
             }
             lines.extend(line("ACLs that only this cluster has", ours.difference(&theirs)));
@@ -174,7 +174,7 @@ fn compare(target: &mut Kafka, source: Inventory, scope: &Scope<'_>) -> Vec<Stri
         Some((None, None)) | None => {}
     }
     if let Some((theirs, ours)) = both("quotas", source.quotas, quotas(target), &mut unknown) {
-        if !will_copy(kq::declared!(Mirror, "quotas.enable"), true) {
+        if !will_copy(kq_config::declared!(Mirror, "quotas.enable"), true) {
             lines.extend(line("quotas that only the source has", theirs.difference(&ours)));
         }
         lines.extend(line("quotas that only this cluster has", ours.difference(&theirs)));
@@ -214,9 +214,9 @@ fn both<T>(
 fn implied(settings: &BTreeMap<String, String>, why: &str) -> Vec<String> {
     let mut lines = vec![format!("not compared: users, ACLs, quotas, topics and groups: {why}")];
     for (what, name, default) in [
-        ("SCRAM users", kq::declared!(Mirror, "users.enable"), false),
-        ("ACLs", kq::declared!(Mirror, "acls.enable"), false),
-        ("quotas", kq::declared!(Mirror, "quotas.enable"), true),
+        ("SCRAM users", kq_config::declared!(Mirror, "users.enable"), false),
+        ("ACLs", kq_config::declared!(Mirror, "acls.enable"), false),
+        ("quotas", kq_config::declared!(Mirror, "quotas.enable"), true),
     ] {
         if !flag(settings, name, default) {
             lines.push(format!("{what} are not copied, because {name} is false"));
@@ -224,8 +224,8 @@ fn implied(settings: &BTreeMap<String, String>, why: &str) -> Vec<String> {
     }
     lines.push("delegation tokens are never copied".to_owned());
     for (kind, include, exclude) in [
-        ("topics", kq::declared!(Mirror, "topics.include"), kq::declared!(Mirror, "topics.exclude")),
-        ("groups", kq::declared!(Mirror, "groups.include"), kq::declared!(Mirror, "groups.exclude")),
+        ("topics", kq_config::declared!(Mirror, "topics.include"), kq_config::declared!(Mirror, "topics.exclude")),
+        ("groups", kq_config::declared!(Mirror, "groups.include"), kq_config::declared!(Mirror, "groups.exclude")),
     ] {
         for (name, default, verb) in [(include, ".*", "do not match"), (exclude, "", "match")] {
             if let Some(pattern) = settings.get(name).filter(|text| text.as_str() != default) {

@@ -1,24 +1,23 @@
 //! Runs [`kq::mirror::failback`] over two clients.
 
-use crate::client::admin::groups::list_groups;
-use crate::client::admin::mirror::POLL_INTERVAL;
-use crate::client::admin::mirror::state::Mirror;
-use crate::client::connection::{Kafka, Origin, To};
-use crate::failure::Failure;
-use crate::report::{ProgressFn, Reporter};
-use crate::wait::{self, Wait};
+use crate::admin::groups::list_groups;
+use crate::admin::mirror::POLL_INTERVAL;
+use crate::admin::mirror::state::Mirror;
+use crate::connection::{Kafka, Origin, To};
 use kq::api::Api;
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
 use kq::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};
 use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
 use kq::api::produce::{CONDITIONAL_CLIENT, Produce, ProduceRequest};
 use kq::client::Response;
-use kq::error::ErrorCode;
 use kq::mirror::failback::{
     Clusters, Entry, Error, Failback, Plan, Side, Step, lacks_right, retain_copied_groups, saved_topic,
 };
-use kq::security::acl::Operation;
-use kq::types::NodeId;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::{ProgressFn, Reporter};
+use kq_cli_base::wait::{self, Wait};
+use kq_security::acl::Operation;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -129,7 +128,7 @@ impl Clusters for Pair<'_> {
         let mut settings =
             if side == Side::Primary { self.primary.settings() } else { self.standby.settings() }.clone();
         settings.all.insert(
-            kq::declared!(Client, "client.id").to_owned(),
+            kq_config::declared!(Client, "client.id").to_owned(),
             Origin { value: CONDITIONAL_CLIENT.to_owned(), from: "default".to_owned() },
         );
         call::<Produce>(&mut Kafka::new(settings), side, Some(broker), request)
@@ -206,8 +205,8 @@ fn lacking_right(way_back: &mut Kafka, standby: &mut Kafka, mirror: &Mirror) -> 
     let request = DescribeClusterRequest { include_cluster_authorized_operations: true, ..Default::default() };
     let operations = way_back.call::<DescribeCluster>(To::Any, &request)?.read()?.cluster_authorized_operations;
     for (setting, operation) in [
-        (kq::declared!(Mirror, "acls.enable"), Operation::Describe),
-        (kq::declared!(Mirror, "users.enable"), Operation::Alter),
+        (kq_config::declared!(Mirror, "acls.enable"), Operation::Describe),
+        (kq_config::declared!(Mirror, "users.enable"), Operation::Alter),
     ] {
         let is_copied = mirror.settings.get(setting).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
         if is_copied && operations & (1 << operation.code()) == 0 {

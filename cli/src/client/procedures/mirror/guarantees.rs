@@ -3,17 +3,17 @@
 use super::differences::line;
 use super::plan::PlannedTopic;
 use super::source::at_source;
-use crate::client::admin::configs::{Documented, Entity, Setting, describe_configs};
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
-use kq::collections::{CollectMap, CollectSet};
-use kq::config::guard_rails::PROTECTION;
+use crate::admin::configs::{Documented, Entity, Setting, describe_configs};
+use crate::connection::Kafka;
+use kq_base::collections::{CollectMap, CollectSet};
+use kq_cli_base::failure::Failure;
+use kq_config::guard_rails::PROTECTION;
 use std::collections::{BTreeMap, BTreeSet};
 
 const REPLICAS: &str = "the replication factor";
 const RACKS: &str = "the number of racks";
 const BUCKET: &str = "having a bucket for backups";
-const ALLOW_EVERYONE: &str = kq::declared!(Broker, "allow.everyone.if.no.acl.found");
+const ALLOW_EVERYONE: &str = kq_config::declared!(Broker, "allow.everyone.if.no.acl.found");
 /// Stands for a value that is set, and that the broker does not reveal.
 const HIDDEN: &str = "a hidden value";
 
@@ -30,17 +30,17 @@ enum Weaker {
 const OF_TOPICS: [(&str, Weaker); 14] = [
     (REPLICAS, Weaker::Lower),
     (RACKS, Weaker::Lower),
-    (kq::declared!(Topic, "min.insync.replicas"), Weaker::Lower),
-    (kq::declared!(Topic, "unclean.leader.election.enable"), Weaker::On),
-    (kq::declared!(Topic, "flush.messages"), Weaker::Higher),
-    (kq::declared!(Topic, "flush.ms"), Weaker::Higher),
-    (kq::declared!(Topic, "retention.ms"), Weaker::Lower),
-    (kq::declared!(Topic, "retention.bytes"), Weaker::Lower),
-    (kq::declared!(Topic, "cleanup.policy"), Weaker::Different),
-    (kq::declared!(Topic, "delete.retention.ms"), Weaker::Lower),
-    (kq::declared!(Topic, "min.compaction.lag.ms"), Weaker::Lower),
-    (kq::declared!(Topic, "remote.storage.enable"), Weaker::Off),
-    (kq::declared!(Topic, "remote.backup.enable"), Weaker::Off),
+    (kq_config::declared!(Topic, "min.insync.replicas"), Weaker::Lower),
+    (kq_config::declared!(Topic, "unclean.leader.election.enable"), Weaker::On),
+    (kq_config::declared!(Topic, "flush.messages"), Weaker::Higher),
+    (kq_config::declared!(Topic, "flush.ms"), Weaker::Higher),
+    (kq_config::declared!(Topic, "retention.ms"), Weaker::Lower),
+    (kq_config::declared!(Topic, "retention.bytes"), Weaker::Lower),
+    (kq_config::declared!(Topic, "cleanup.policy"), Weaker::Different),
+    (kq_config::declared!(Topic, "delete.retention.ms"), Weaker::Lower),
+    (kq_config::declared!(Topic, "min.compaction.lag.ms"), Weaker::Lower),
+    (kq_config::declared!(Topic, "remote.storage.enable"), Weaker::Off),
+    (kq_config::declared!(Topic, "remote.backup.enable"), Weaker::Off),
     (PROTECTION, Weaker::Off),
 ];
 
@@ -48,23 +48,26 @@ const OF_CLUSTERS: [(&str, Weaker); 11] = [
     (BUCKET, Weaker::Off),
     // One direction opens resources to every user, and the other locks applications out.
     (ALLOW_EVERYONE, Weaker::Different),
-    (kq::declared!(Broker, "offsets.retention.minutes"), Weaker::Lower),
-    (kq::declared!(Broker, "offsets.topic.replication.factor"), Weaker::Lower),
-    (kq::declared!(Broker, "share.coordinator.state.topic.replication.factor"), Weaker::Lower),
-    (kq::declared!(Broker, "share.coordinator.state.topic.min.isr"), Weaker::Lower),
-    (kq::declared!(Broker, "transaction.state.log.replication.factor"), Weaker::Lower),
-    (kq::declared!(Broker, "transaction.state.log.min.isr"), Weaker::Lower),
-    (kq::declared!(Broker, "transaction.max.timeout.ms"), Weaker::Lower),
-    (kq::declared!(Broker, "transactional.id.expiration.ms"), Weaker::Lower),
-    (kq::declared!(Broker, "producer.id.expiration.ms"), Weaker::Lower),
+    (kq_config::declared!(Broker, "offsets.retention.minutes"), Weaker::Lower),
+    (kq_config::declared!(Broker, "offsets.topic.replication.factor"), Weaker::Lower),
+    (kq_config::declared!(Broker, "share.coordinator.state.topic.replication.factor"), Weaker::Lower),
+    (kq_config::declared!(Broker, "share.coordinator.state.topic.min.isr"), Weaker::Lower),
+    (kq_config::declared!(Broker, "transaction.state.log.replication.factor"), Weaker::Lower),
+    (kq_config::declared!(Broker, "transaction.state.log.min.isr"), Weaker::Lower),
+    (kq_config::declared!(Broker, "transaction.max.timeout.ms"), Weaker::Lower),
+    (kq_config::declared!(Broker, "transactional.id.expiration.ms"), Weaker::Lower),
+    (kq_config::declared!(Broker, "producer.id.expiration.ms"), Weaker::Lower),
 ];
 
 /// The topic settings that a new copy takes from its brokers, with their names there.
 const INHERITED: [(&str, &str); 4] = [
-    (kq::declared!(Topic, "min.insync.replicas"), kq::declared!(Topic, "min.insync.replicas")),
-    (kq::declared!(Topic, "unclean.leader.election.enable"), kq::declared!(Topic, "unclean.leader.election.enable")),
-    (kq::declared!(Topic, "flush.messages"), kq::declared!(Broker, "log.flush.interval.messages")),
-    (kq::declared!(Topic, "remote.backup.enable"), kq::declared!(Broker, "log.remote.backup.enable")),
+    (kq_config::declared!(Topic, "min.insync.replicas"), kq_config::declared!(Topic, "min.insync.replicas")),
+    (
+        kq_config::declared!(Topic, "unclean.leader.election.enable"),
+        kq_config::declared!(Topic, "unclean.leader.election.enable"),
+    ),
+    (kq_config::declared!(Topic, "flush.messages"), kq_config::declared!(Broker, "log.flush.interval.messages")),
+    (kq_config::declared!(Topic, "remote.backup.enable"), kq_config::declared!(Broker, "log.remote.backup.enable")),
 ];
 
 type Values = BTreeMap<String, String>;
@@ -85,8 +88,8 @@ pub(super) fn weakened_by_plan(target: &mut Kafka, source: &mut Kafka, topics: &
     for topic in topics {
         let inherited = INHERITED.iter().filter_map(|&(name, from)| Some((name.to_owned(), broker.get(from)?.clone())));
         let mut values: Values = inherited.collect_map();
-        values.insert(kq::declared!(Topic, "remote.storage.enable").to_owned(), "false".to_owned());
-        if let Some(min_isr) = values.get_mut(kq::declared!(Topic, "min.insync.replicas")) {
+        values.insert(kq_config::declared!(Topic, "remote.storage.enable").to_owned(), "false".to_owned());
+        if let Some(min_isr) = values.get_mut(kq_config::declared!(Topic, "min.insync.replicas")) {
             *min_isr = min_isr.parse().unwrap_or(1).max(topic.min_isr).to_string();
         }
         values.insert(REPLICAS.to_owned(), topic.replication_factor.to_string());
@@ -134,13 +137,13 @@ fn compare_topics(source: &mut Kafka, copies: ByTopic) -> Result<Vec<String>, Fa
 fn changes(rules: &[(&str, Weaker)], old: &Values, new: &Values) -> Vec<String> {
     // A negative limit means that there is none.
     let limit = |value: &str| value.parse::<u64>().unwrap_or(u64::MAX);
-    let syncs_every_write = new.get(kq::declared!(Topic, "flush.messages")).is_some_and(|count| count == "1");
+    let syncs_every_write = new.get(kq_config::declared!(Topic, "flush.messages")).is_some_and(|count| count == "1");
 
     let mut lines = Vec::new();
     for &(name, weaker) in rules {
         let Some((old, new)) = old.get(name).zip(new.get(name)) else { continue };
         let is_weaker = match weaker {
-            _ if name == kq::declared!(Topic, "flush.ms") && syncs_every_write => false,
+            _ if name == kq_config::declared!(Topic, "flush.ms") && syncs_every_write => false,
             Weaker::Lower => limit(new) < limit(old),
             Weaker::Higher => limit(new) > limit(old),
             Weaker::On => old == "false" && new == "true",
@@ -163,8 +166,10 @@ fn of_topics(kafka: &mut Kafka, names: &[String]) -> Result<ByTopic, Failure> {
 
     let cluster = &kafka.cluster;
     let with_placement = |name: &String, settings: Vec<Setting>| {
-        let mut values =
-            values_of(settings, &[(PROTECTION, "false"), (kq::declared!(Topic, "remote.backup.enable"), "true")]);
+        let mut values = values_of(
+            settings,
+            &[(PROTECTION, "false"), (kq_config::declared!(Topic, "remote.backup.enable"), "true")],
+        );
         let partitions = || cluster.topics.get(name).into_iter().flat_map(|topic| &topic.partitions);
         let replicas = partitions().map(|partition| partition.replicas.len()).min();
         let racks = partitions().map(|partition| {
@@ -188,7 +193,8 @@ fn of_cluster(kafka: &mut Kafka) -> Result<Values, Failure> {
     let settings = describe_configs(kafka, &broker, Documented::No)?.pop().transpose()?.unwrap_or_default();
 
     let mut values = values_of(settings, &[(ALLOW_EVERYONE, "false")]);
-    let has_bucket = values.get(kq::declared!(Broker, "remote.log.storage.url")).is_some_and(|url| !url.is_empty());
+    let has_bucket =
+        values.get(kq_config::declared!(Broker, "remote.log.storage.url")).is_some_and(|url| !url.is_empty());
     values.insert(BUCKET.to_owned(), has_bucket.to_string());
     Ok(values)
 }

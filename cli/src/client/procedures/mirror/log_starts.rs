@@ -1,11 +1,11 @@
 //! Finds the records that only a copy still has, because its mirror does not follow the source's deletions.
 
-use crate::client::admin::mirror::state::Mirror;
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::records::offsets::{EARLIEST, list_offsets};
-use crate::loss::{Loss, LossKind};
+use crate::admin::mirror::state::Mirror;
+use crate::connection::{Kafka, TopicPartition};
+use crate::records::offsets::{EARLIEST, list_offsets};
+use kq_cli_base::loss::{Loss, LossKind};
 
-const FOLLOWS: &str = kq::declared!(Mirror, "follow.log.start");
+const FOLLOWS: &str = kq_config::declared!(Mirror, "follow.log.start");
 
 /// The loss from giving a mirror these settings. `None` as a value restores the default.
 pub fn loss_of_update<'a>(

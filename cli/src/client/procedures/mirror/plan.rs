@@ -4,24 +4,24 @@ use super::differences::{self, Scope};
 use super::guarantees::weakened_by_plan;
 use super::source::at_source;
 use super::verify::{fetch, log_ranges, take_range};
-use crate::client::admin::acls::list_acls;
-use crate::client::admin::brokers::log_dirs;
-use crate::client::admin::configs::{self, Documented, Entity, ResourceKind, describe_configs};
-use crate::client::admin::groups::list_groups;
-use crate::client::admin::groups::offsets::fetch_committed;
-use crate::client::admin::mirror::{Selection, flag, list_mirrors};
-use crate::client::admin::remote_logs::describe_remote_logs;
-use crate::client::connection::{Kafka, To, TopicPartition, check};
-use crate::client::records::offsets::list_offsets;
-use crate::failure::Failure;
+use crate::admin::acls::list_acls;
+use crate::admin::brokers::log_dirs;
+use crate::admin::configs::{self, Documented, Entity, ResourceKind, describe_configs};
+use crate::admin::groups::list_groups;
+use crate::admin::groups::offsets::fetch_committed;
+use crate::admin::mirror::{Selection, flag, list_mirrors};
+use crate::admin::remote_logs::describe_remote_logs;
+use crate::connection::{Kafka, To, TopicPartition, check};
+use crate::records::offsets::list_offsets;
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use kq::client::Topic;
-use kq::collections::CollectSet;
-use kq::error::ErrorCode;
 use kq::mirror::old_formats::is_converted;
 use kq::mirror::{copied_min_isr, copied_settings, is_internal_topic};
-use kq::record::batches;
-use kq::security::acl::AclFilter;
+use kq_base::collections::CollectSet;
+use kq_base::record::batches;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_security::acl::AclFilter;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -110,7 +110,7 @@ pub fn plan(
     let brokers = kafka.cluster.brokers.len();
     let default_factor = default_replication_factor(kafka);
     let chosen_factor =
-        settings.get(kq::declared!(Mirror, "replication.factor")).and_then(|text| text.parse::<usize>().ok());
+        settings.get(kq_config::declared!(Mirror, "replication.factor")).and_then(|text| text.parse::<usize>().ok());
 
     let mut topics = Vec::new();
     for topic in &selected {
@@ -154,7 +154,7 @@ pub fn plan(
         }
     }
     let mut acls = None;
-    if flag(settings, kq::declared!(Mirror, "acls.enable"), false) {
+    if flag(settings, kq_config::declared!(Mirror, "acls.enable"), false) {
         match list_acls(source, To::Any, &AclFilter::default()) {
             Ok(all) => acls = Some(all.len()),
             Err(failure) => problems.push(problem(&failure, "Describe on the cluster")),
@@ -280,9 +280,10 @@ fn compare_settings(kafka: &mut Kafka, source: &mut Kafka, planned: &mut Planned
         planned.skipped_settings = settings.skipped;
         planned.min_isr = copied_min_isr(settings.min_isr.unwrap_or(1), planned.replication_factor).max(1);
         if Some(planned.min_isr) >= settings.min_isr {
-            planned.skipped_settings.retain(|name| name != kq::declared!(Topic, "min.insync.replicas"));
+            planned.skipped_settings.retain(|name| name != kq_config::declared!(Topic, "min.insync.replicas"));
         }
-        let tiering = result.configs.iter().find(|entry| entry.name == kq::declared!(Topic, "remote.storage.enable"));
+        let tiering =
+            result.configs.iter().find(|entry| entry.name == kq_config::declared!(Topic, "remote.storage.enable"));
         is_tiered = tiering.and_then(|entry| entry.value.as_deref()).is_some_and(|on| on.eq_ignore_ascii_case("true"));
     }
     Ok(is_tiered)
@@ -295,7 +296,7 @@ fn default_replication_factor(kafka: &mut Kafka) -> usize {
         .into_iter()
         .flatten()
         .flatten()
-        .find(|s| s.name == kq::declared!(Broker, "default.replication.factor"));
+        .find(|s| s.name == kq_config::declared!(Broker, "default.replication.factor"));
     setting.and_then(|setting| setting.value?.parse().ok()).unwrap_or(1)
 }
 

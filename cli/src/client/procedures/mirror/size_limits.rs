@@ -2,18 +2,18 @@
 
 use super::cutover::PROMOTION_REFUSED;
 use super::verify::log_ranges;
-use crate::client::admin::configs::{Change, Documented, Entity, ValidateOnly, alter_configs, describe_configs};
-use crate::client::admin::guard_rails::values;
-use crate::client::admin::mirror::state::{Mirror, MirrorTopic};
-use crate::client::admin::mirror::{POLL_INTERVAL, find_mirror};
-use crate::client::admin::topics::describe::sizes;
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::failure::Failure;
-use crate::loss::{Loss, LossKind};
-use crate::safety::{Safety, UNCHECKED};
-use crate::wait::{self, Wait};
-use kq::error::ErrorCode;
+use crate::admin::configs::{Change, Documented, Entity, ValidateOnly, alter_configs, describe_configs};
+use crate::admin::guard_rails::values;
+use crate::admin::mirror::state::{Mirror, MirrorTopic};
+use crate::admin::mirror::{POLL_INTERVAL, find_mirror};
+use crate::admin::topics::describe::sizes;
+use crate::connection::{Kafka, TopicPartition};
 use kq::mirror::size_limit::{is_warning_of, needed_by};
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::{Loss, LossKind};
+use kq_cli_base::safety::{Safety, UNCHECKED};
+use kq_cli_base::wait::{self, Wait};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -52,7 +52,7 @@ pub fn needed_limits(mirror: &Mirror, topics: &[&MirrorTopic]) -> Vec<(String, i
 pub fn raise(kafka: &mut Kafka, limits: &[(String, i64)], validate_only: ValidateOnly) -> Option<Loss> {
     let mut details = Vec::new();
     for (topic, bytes) in limits {
-        let change = (Change::Set, kq::declared!(Topic, "retention.bytes").to_owned(), Some(bytes.to_string()));
+        let change = (Change::Set, kq_config::declared!(Topic, "retention.bytes").to_owned(), Some(bytes.to_string()));
         kafka.reset_deadline();
         if let Err(failure) = alter_configs(kafka, &Entity::Topic(topic.clone()), &[change], validate_only) {
             details.push(format!("{topic} needs retention.bytes={bytes}, which cannot be set: {}", failure.message));
@@ -152,7 +152,7 @@ fn limits(kafka: &mut Kafka, topics: &[&MirrorTopic]) -> Result<Limits, Failure>
             continue;
         }
         let value =
-            settings.ok().and_then(|settings| values(&settings).remove(kq::declared!(Topic, "retention.bytes")));
+            settings.ok().and_then(|settings| values(&settings).remove(kq_config::declared!(Topic, "retention.bytes")));
         let limit = value.and_then(|value| value.parse::<i64>().ok());
         if limit.is_none_or(|bytes| bytes >= 0) {
             limits.insert(name.clone(), limit);

@@ -1,13 +1,13 @@
 //! Connects to a mirror's source, and turns its client settings into settings that name no file.
 
-use crate::client::admin::mirror::state::Mirror;
-use crate::client::connection::profile::Profiles;
-use crate::client::connection::{Kafka, SettingSources, Settings, To};
-use crate::failure::Failure;
+use crate::admin::mirror::state::Mirror;
+use crate::connection::profile::Profiles;
+use crate::connection::{Kafka, SettingSources, Settings, To};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kq::collections::CollectMap;
-use kq::config::security::{Credentials, Mechanism, OAuthClient, Secret, TlsSettings};
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::Failure;
+use kq_config::security::{Credentials, Mechanism, OAuthClient, Secret, TlsSettings};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -21,11 +21,11 @@ const PEM_LINE_BYTES: usize = 64;
 const LEADER_AND_ISR_KEY: i16 = 4;
 /// The options of the request for an OAuth token.
 const TOKEN_SETTINGS: [&str; 5] = [
-    kq::declared!(Client, "sasl.login.connect.timeout.ms"),
-    kq::declared!(Client, "sasl.login.read.timeout.ms"),
-    kq::declared!(Client, "sasl.login.retry.backoff.max.ms"),
-    kq::declared!(Client, "sasl.login.retry.backoff.ms"),
-    kq::declared!(Client, "sasl.oauthbearer.header.urlencode"),
+    kq_config::declared!(Client, "sasl.login.connect.timeout.ms"),
+    kq_config::declared!(Client, "sasl.login.read.timeout.ms"),
+    kq_config::declared!(Client, "sasl.login.retry.backoff.max.ms"),
+    kq_config::declared!(Client, "sasl.login.retry.backoff.ms"),
+    kq_config::declared!(Client, "sasl.oauthbearer.header.urlencode"),
 ];
 
 /// Creates a client for a source without connecting. Profiles are ignored, so that the credentials for this cluster
@@ -44,7 +44,7 @@ pub fn client(servers: &str, config: Option<&Path>, timeout: Option<Duration>) -
         Failure { message: message.replacen("flag -b", "--from", 1), ..failure }
     })?;
     // Otherwise a regular `kq mirror verify` would count as a use of every topic.
-    settings.set_default(kq::declared!(Client, "client.id"), kq::api::describe_clients::MIRROR_CLIENT_ID);
+    settings.set_default(kq_config::declared!(Client, "client.id"), kq::api::describe_clients::MIRROR_CLIENT_ID);
     Ok(Kafka::new(settings))
 }
 
@@ -90,7 +90,7 @@ pub fn connect_in_time(mut source: Kafka, mirror: &Mirror) -> Result<Kafka, Fail
 }
 
 /// A warning if the source is Apache Kafka with ZooKeeper, where consumers can keep offsets that no request lists.
-pub(crate) fn zookeeper_warning(source: &mut Kafka) -> Option<&'static str> {
+pub fn zookeeper_warning(source: &mut Kafka) -> Option<&'static str> {
     let link = source.link(To::Any).ok()?;
     let has_zookeeper = !link.is_kqd() && link.connection().versions()?.contains_key(&LEADER_AND_ISR_KEY);
     has_zookeeper.then_some(
@@ -121,20 +121,20 @@ pub fn inline_security(settings: &Settings) -> Result<BTreeMap<String, Secret>, 
         (None, Some(_)) => "SASL_PLAINTEXT",
         (Some(_), Some(_)) => "SASL_SSL",
     };
-    let mut all = vec![pair(kq::declared!(Client, "security.protocol"), protocol)];
+    let mut all = vec![pair(kq_config::declared!(Client, "security.protocol"), protocol)];
     if let Some(tls) = &config.tls {
         all.extend(inline_stores(tls)?);
-        all.push(pair(kq::declared!(Client, "ssl.enabled.protocols"), &tls.protocols.join(",")));
+        all.push(pair(kq_config::declared!(Client, "ssl.enabled.protocols"), &tls.protocols.join(",")));
         all.push(pair(
-            kq::declared!(Client, "ssl.endpoint.identification.algorithm"),
+            kq_config::declared!(Client, "ssl.endpoint.identification.algorithm"),
             if tls.verify_hostname { "https" } else { "none" },
         ));
         if !tls.cipher_suites.is_empty() {
-            all.push(pair(kq::declared!(Client, "ssl.cipher.suites"), &tls.cipher_suites.join(",")));
+            all.push(pair(kq_config::declared!(Client, "ssl.cipher.suites"), &tls.cipher_suites.join(",")));
         }
     }
     if let Some(credentials) = &config.sasl {
-        all.push(pair(kq::declared!(Client, "sasl.mechanism"), credentials.mechanism().name()));
+        all.push(pair(kq_config::declared!(Client, "sasl.mechanism"), credentials.mechanism().name()));
         match credentials {
             Credentials::Password { mechanism, username, password } => {
                 let module =
@@ -175,7 +175,7 @@ fn inline_oauth(settings: &Settings, client: &OAuthClient) -> Result<Vec<(String
         options.extend(inline_stores(tls)?);
     }
     let mut all = vec![
-        pair(kq::declared!(Client, "sasl.oauthbearer.token.endpoint.url"), &client.token_endpoint_url),
+        pair(kq_config::declared!(Client, "sasl.oauthbearer.token.endpoint.url"), &client.token_endpoint_url),
         jaas_config("oauthbearer.OAuthBearerLoginModule", &options),
     ];
     all.extend(TOKEN_SETTINGS.iter().filter_map(|name| Some(pair(name, settings.get(name)?))));
@@ -189,8 +189,8 @@ fn inline_stores(tls: &TlsSettings) -> Result<Vec<(String, String)>, Failure> {
     if let Some(store) = &tls.truststore {
         let trusted = kq_connect::tls::load_trusted(Some(store)).map_err(failed)?;
         all.extend([
-            pair(kq::declared!(Client, "ssl.truststore.type"), "PEM"),
-            pair(kq::declared!(Client, "ssl.truststore.certificates"), &certificates(&trusted)),
+            pair(kq_config::declared!(Client, "ssl.truststore.type"), "PEM"),
+            pair(kq_config::declared!(Client, "ssl.truststore.certificates"), &certificates(&trusted)),
         ]);
     }
     if let Some(store) = &tls.keystore {
@@ -201,9 +201,9 @@ fn inline_stores(tls: &TlsSettings) -> Result<Vec<(String, String)>, Failure> {
             _ => "PRIVATE KEY",
         };
         all.extend([
-            pair(kq::declared!(Client, "ssl.keystore.type"), "PEM"),
-            pair(kq::declared!(Client, "ssl.keystore.certificate.chain"), &certificates(&chain)),
-            pair(kq::declared!(Client, "ssl.keystore.key"), &pem(label, key.secret_der())),
+            pair(kq_config::declared!(Client, "ssl.keystore.type"), "PEM"),
+            pair(kq_config::declared!(Client, "ssl.keystore.certificate.chain"), &certificates(&chain)),
+            pair(kq_config::declared!(Client, "ssl.keystore.key"), &pem(label, key.secret_der())),
         ]);
     }
     Ok(all)
@@ -221,7 +221,7 @@ fn jaas_config(module: &str, options: &[(String, String)]) -> (String, String) {
 fn jaas_entry(class: &str, options: &[(String, String)]) -> (String, String) {
     let options: Vec<String> =
         options.iter().map(|(name, value)| format!("{}={}", quoted(name), quoted(value))).collect();
-    pair(kq::declared!(Client, "sasl.jaas.config"), &format!("{class} required {};", options.join(" ")))
+    pair(kq_config::declared!(Client, "sasl.jaas.config"), &format!("{class} required {};", options.join(" ")))
 }
 
 /// A JAAS string. A backslash keeps any character but a letter or a digit as it is.
@@ -239,8 +239,8 @@ fn quoted(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::config::Entry;
-    use kq::config::security::{ClientSecurity, KeyStore, TrustStore};
+    use kq_config::Entry;
+    use kq_config::security::{ClientSecurity, KeyStore, TrustStore};
 
     /// Returns the settings as this client reads them from a file, and as a broker reads their inline form.
     fn both(text: &str) -> Result<(ClientSecurity, ClientSecurity), Failure> {

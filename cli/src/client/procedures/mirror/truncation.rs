@@ -1,13 +1,13 @@
 //! What it costs to truncate one cluster of a pair, so that it can follow the other.
 
-use crate::client::admin::groups::{GroupState, list_groups};
-use crate::client::admin::visibility::sees_all_groups;
-use crate::client::connection::Kafka;
-use crate::client::procedures::topics::split_keys::loss_of_more_partitions;
-use crate::failure::Failure;
-use crate::loss::{Loss, LossKind};
-use crate::safety::Safety;
+use crate::admin::groups::{GroupState, list_groups};
+use crate::admin::visibility::sees_all_groups;
+use crate::connection::Kafka;
+use crate::procedures::topics::split_keys::loss_of_more_partitions;
 use kq::mirror::failback::{Plan, ReplacedSetting, Side};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::{Loss, LossKind};
+use kq_cli_base::safety::Safety;
 use std::collections::BTreeSet;
 
 /// A running consumer keeps a position beyond the truncation, and would skip the records that take those offsets.
@@ -45,7 +45,9 @@ pub fn losses(plan: &Plan, followed: &mut Kafka) -> Vec<Loss> {
     let growing = plan.divergences.iter().filter(|found| found.active.is_none()).map(|found| found.topic.clone());
     let growing = Vec::from_iter(growing.collect::<BTreeSet<String>>());
     let compacts = |it: &&ReplacedSetting| {
-        it.name == kq::declared!(Topic, "cleanup.policy") && !it.old.contains("compact") && it.new.contains("compact")
+        it.name == kq_config::declared!(Topic, "cleanup.policy")
+            && !it.old.contains("compact")
+            && it.new.contains("compact")
     };
     let compacted = plan.replaced_settings.iter().filter(compacts).map(line).collect();
     let records =

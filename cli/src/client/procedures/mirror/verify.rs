@@ -4,17 +4,17 @@
 //! because each cluster compacts its log on its own.
 
 use super::source::at_source;
-use crate::client::admin::configs::{Documented, Entity, describe_configs};
-use crate::client::admin::mirror::state::MirrorTopic;
-use crate::client::connection::{FETCH_VERSION_MAX, Kafka, To, TopicPartition};
-use crate::client::records::offsets::{EARLIEST, LATEST, call_leaders, list_offsets};
-use crate::failure::Failure;
-use crate::report::Reporter;
+use crate::admin::configs::{Documented, Entity, describe_configs};
+use crate::admin::mirror::state::MirrorTopic;
+use crate::connection::{FETCH_VERSION_MAX, Kafka, To, TopicPartition};
+use crate::records::offsets::{EARLIEST, LATEST, call_leaders, list_offsets};
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
-use kq::error::ErrorCode;
-use kq::record::batch::UNPACKED_BYTES_MAX;
-use kq::record::legacy::{convert_fetched, has_messages};
-use kq::record::{BatchHeader, Record, batches, decode};
+use kq_base::record::batch::UNPACKED_BYTES_MAX;
+use kq_base::record::legacy::{convert_fetched, has_messages};
+use kq_base::record::{BatchHeader, Record, batches, decode};
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
@@ -70,7 +70,8 @@ pub fn verify(
     let progress = reporter.progress("verifying partitions", partitions.len() as u64);
     let mut results = Vec::new();
     for (topic, settings) in topics.iter().zip(settings) {
-        let policy = settings?.into_iter().find(|setting| setting.name == kq::declared!(Topic, "cleanup.policy"));
+        let policy =
+            settings?.into_iter().find(|setting| setting.name == kq_config::declared!(Topic, "cleanup.policy"));
         let is_compacted = policy.and_then(|policy| policy.value).is_some_and(|policy| policy.contains("compact"));
         for partition in &topic.partitions {
             let key = (topic.name.clone(), partition.index);
@@ -137,7 +138,7 @@ fn partition_failure(code: ErrorCode, (topic, index): &TopicPartition) -> Failur
 }
 
 /// Fetches from one partition with `read_uncommitted`, and converts old record formats as a mirror does.
-pub fn fetch(kafka: &mut Kafka, key: &TopicPartition, offset: i64, max_bytes: i32) -> Result<Vec<u8>, Failure> {
+pub(crate) fn fetch(kafka: &mut Kafka, key: &TopicPartition, offset: i64, max_bytes: i32) -> Result<Vec<u8>, Failure> {
     let wanted =
         FetchPartition { partition: key.1, fetch_offset: offset, partition_max_bytes: max_bytes, ..Default::default() };
     let topic = FetchTopic { topic: key.0.as_str().into(), partitions: vec![wanted], ..Default::default() };
@@ -333,7 +334,7 @@ fn compare_batches(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::record::{Builder, Codec};
+    use kq_base::record::{Builder, Codec};
 
     fn batch(codec: Codec, epoch: i32, values: &[&str]) -> Batch {
         let mut builder = Builder::new(codec, None);

@@ -4,7 +4,7 @@
 //! even. The decisions do not depend on earlier moves, so a second plan finds no swap that the first one left out.
 
 use super::layout::{Layout, WEIGHT_UNIT};
-use kq::collections::SharedSort;
+use kq_base::collections::SharedSort;
 use std::collections::BTreeMap;
 
 /// A broker's bytes may differ from the mean by this much before replicas are swapped.
@@ -15,7 +15,7 @@ const GAIN_BYTES_MIN: i128 = 64 << 20;
 const COPY_RATIO_MAX: i128 = 2;
 
 /// Makes one pass over all pairs of brokers. Returns whether it swapped any replicas.
-pub fn swap_replicas(layout: &mut Layout<'_>) -> bool {
+pub(crate) fn swap_replicas(layout: &mut Layout<'_>) -> bool {
     let mean = layout.bytes.iter().sum::<i128>() * WEIGHT_UNIT / layout.weights.iter().sum::<i128>();
     let mut ascending: Vec<usize> = (0..layout.brokers).collect();
     ascending.shared_sort_by_key(|broker| layout.weighted_bytes(*broker));

@@ -6,10 +6,10 @@
 use super::flow::{Flow, Unit};
 use super::layout::{Layout, Search, WEIGHT_UNIT};
 use super::{Assignments, CandidateBroker, Sizes, balance, bytes, drain, drained_replica, spread};
-use crate::client::connection::TopicPartition;
-use kq::collections::{CollectMap, SharedSort};
-use kq::config::DiskLimit;
-use kq::placement::capacities_differ;
+use crate::connection::TopicPartition;
+use kq_base::collections::{CollectMap, SharedSort};
+use kq_config::DiskLimit;
+use kq_placement::capacities_differ;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A broker's file systems, in bytes.
@@ -40,7 +40,7 @@ type Plan = Result<Assignments, Vec<TopicPartition>>;
 
 impl Storage {
     /// Like [`balance`].
-    pub fn balance(&self, current: &Assignments, brokers: &[CandidateBroker]) -> Plan {
+    pub(crate) fn balance(&self, current: &Assignments, brokers: &[CandidateBroker]) -> Plan {
         self.plan(current, brokers, |current| Some(balance(current, &self.sizes, brokers)))
     }
 

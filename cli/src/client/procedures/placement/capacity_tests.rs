@@ -61,7 +61,7 @@ fn a_drain_keeps_the_racks_unless_that_overfills_a_disk() {
         let storage = Storage {
             sizes: [(("t".to_owned(), 0), 1 << 30)].into(),
             disks: (0..).zip([10, 10, used, 10].map(disk)).collect(),
-            limit: kq::config::DiskLimit::new(limit),
+            limit: kq_config::DiskLimit::new(limit),
             ..Storage::default()
         };
         let brokers: Vec<_> =

@@ -14,7 +14,7 @@ const PASSES_MAX: usize = 16;
 /// The effect of an exchange on the spread of single-replica partitions, of topics and of bytes. Negative is better.
 type Effect = (i64, i64, i128);
 
-pub fn improve(layout: &mut Layout<'_>) {
+pub(crate) fn improve(layout: &mut Layout<'_>) {
     for _ in 0..(layout.sample / PASSES_MAX).clamp(PASSES_MIN, PASSES_MAX) {
         let mut changed = false;
         for partition in 0..layout.partitions.len() {

@@ -15,7 +15,7 @@ const RATIO_SCALE: i64 = 1024;
 
 /// The unit that an edge transfers.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Unit {
+pub(crate) enum Unit {
     Replica,
     /// The preferred leadership, to another replica. All edges cost 0.
     Leader,
@@ -30,7 +30,7 @@ struct Route {
 }
 
 /// The graph of possible transfers. While it is in use, the layout must change only through [`Flow::transfer`].
-pub struct Flow {
+pub(crate) struct Flow {
     unit: Unit,
     brokers: usize,
     /// For each pair of brokers, the number of partitions that can be transferred at each of the [`COSTS`].
@@ -39,7 +39,7 @@ pub struct Flow {
 
 impl Flow {
     /// Builds the graph. The drained brokers must be empty.
-    pub fn new(layout: &Layout<'_>, unit: Unit) -> Flow {
+    pub(crate) fn new(layout: &Layout<'_>, unit: Unit) -> Flow {
         let brokers = layout.brokers;
         let mut flow = Flow { unit, brokers, edges: vec![[0; 3]; brokers * brokers] };
         for partition in 0..layout.partitions.len() {
@@ -49,14 +49,14 @@ impl Flow {
     }
 
     /// Calls [`Layout::transfer`] and updates the edges.
-    pub fn transfer(&mut self, layout: &mut Layout<'_>, partition: usize, from: usize, to: usize) {
+    pub(crate) fn transfer(&mut self, layout: &mut Layout<'_>, partition: usize, from: usize, to: usize) {
         self.count(layout, partition, -1);
         layout.transfer(partition, from, to);
         self.count(layout, partition, 1);
     }
 
     /// Makes the counts as even as possible.
-    pub fn even_out(&mut self, layout: &mut Layout<'_>) {
+    pub(crate) fn even_out(&mut self, layout: &mut Layout<'_>) {
         loop {
             let mut sources: Vec<usize> = (0..self.brokers).collect();
             let mut changed = false;
@@ -75,7 +75,7 @@ impl Flow {
     }
 
     /// Returns the brokers to which a path leads from `from`, including itself.
-    pub fn destinations(&self, from: usize) -> Vec<usize> {
+    pub(crate) fn destinations(&self, from: usize) -> Vec<usize> {
         reachable(&self.routes(from)).map(|(broker, _)| broker).collect()
     }
 
@@ -210,7 +210,7 @@ impl Flow {
 }
 
 /// Returns the number of units to transfer between two brokers before choosing brokers again: half the way to the mean.
-pub fn batch_size(high: i64, low: i64, mean: i64) -> i64 {
+pub(crate) fn batch_size(high: i64, low: i64, mean: i64) -> i64 {
     ((high - mean).min(mean - low) / 2).max(1)
 }
 

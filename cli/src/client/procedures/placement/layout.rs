@@ -3,10 +3,10 @@
 //! Brokers and partitions are identified by index. The drained brokers come last.
 
 use super::{Assignments, CandidateBroker, Disk, Sizes};
-use crate::client::connection::TopicPartition;
-use kq::collections::{CollectMap, CollectSet};
-use kq::config::DiskLimit;
-use kq::placement::{Fit, Space, Usage};
+use crate::connection::TopicPartition;
+use kq_base::collections::{CollectMap, CollectSet};
+use kq_config::DiskLimit;
+use kq_placement::{Fit, Space, Usage};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,9 +19,9 @@ const SIZE_BYTES_MAX: u64 = 1 << 50;
 /// 2^64 divided by the golden ratio. Its multiples are spread evenly over all 64-bit values.
 const FIBONACCI_HASH: u64 = 0x9e37_79b9_7f4a_7c15;
 /// The weight of the largest broker.
-pub const WEIGHT_UNIT: i128 = 1024;
+pub(crate) const WEIGHT_UNIT: i128 = 1024;
 
-pub struct Partition<'a> {
+pub(crate) struct Partition<'a> {
     pub name: &'a TopicPartition,
     pub topic: usize,
     /// Size of one replica, in bytes.
@@ -33,14 +33,14 @@ pub struct Partition<'a> {
 
 /// When a search of a broker's replicas ends.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Search {
+pub(crate) enum Search {
     /// After one sample.
     Sample,
     /// After one sample, or at the first match beyond it.
     UntilFound,
 }
 
-pub struct Layout<'a> {
+pub(crate) struct Layout<'a> {
     /// Number of brokers that are not drained.
     pub brokers: usize,
     pub rack_count: usize,
@@ -72,7 +72,7 @@ pub struct Layout<'a> {
 }
 
 impl<'a> Layout<'a> {
-    pub fn new(current: &'a Assignments, sizes: &Sizes, brokers: &[CandidateBroker]) -> Self {
+    pub(crate) fn new(current: &'a Assignments, sizes: &Sizes, brokers: &[CandidateBroker]) -> Self {
         let mut ids: Vec<i32> = brokers.iter().map(|broker| broker.id).collect();
         let mut racks = Vec::new();
         for (index, broker) in brokers.iter().enumerate() {
@@ -133,7 +133,7 @@ impl<'a> Layout<'a> {
     }
 
     /// Returns the partitions that have a new replica or a new preferred leader.
-    pub fn changes(&self) -> Assignments {
+    pub(crate) fn changes(&self) -> Assignments {
         let mut changes = Assignments::new();
         for Partition { name, original, replicas, .. } in &self.partitions {
             if replicas[0] != original[0] || replicas.iter().any(|broker| !original.contains(broker)) {
@@ -144,7 +144,7 @@ impl<'a> Layout<'a> {
     }
 
     /// Gives `to` the position of `from` in the replica list. If `to` is a replica already, the two trade positions.
-    pub fn transfer(&mut self, partition: usize, from: usize, to: usize) {
+    pub(crate) fn transfer(&mut self, partition: usize, from: usize, to: usize) {
         self.count(partition, -1);
         let replicas = &mut self.partitions[partition].replicas;
         if !replicas.contains(&to) {
@@ -183,12 +183,17 @@ impl<'a> Layout<'a> {
         self.partitions[partition].topic * self.ids.len() + broker
     }
 
-    pub fn index_of(&self, id: i32) -> Option<usize> {
+    pub(crate) fn index_of(&self, id: i32) -> Option<usize> {
         self.ids.iter().position(|other| *other == id)
     }
 
     /// Chooses the broker that fits the replica on `from` best. `share` decides among equals; the lowest wins.
-    pub fn destination<S: Ord>(&self, partition: usize, from: usize, share: impl Fn(usize) -> S) -> Option<usize> {
+    pub(crate) fn destination<S: Ord>(
+        &self,
+        partition: usize,
+        from: usize,
+        share: impl Fn(usize) -> S,
+    ) -> Option<usize> {
         let bytes = |amount: i128| u64::try_from(amount.max(0)).unwrap_or(u64::MAX);
         let fit = |to: usize| {
             let usage = self.disks[to]
@@ -203,54 +208,54 @@ impl<'a> Layout<'a> {
         free.min_by_key(|to| (fit(*to), share(*to)))
     }
 
-    pub fn replicas(&self, partition: usize) -> &[usize] {
+    pub(crate) fn replicas(&self, partition: usize) -> &[usize] {
         &self.partitions[partition].replicas
     }
 
-    pub fn leads(&self, partition: usize, broker: usize) -> bool {
+    pub(crate) fn leads(&self, partition: usize, broker: usize) -> bool {
         self.replicas(partition)[0] == broker
     }
 
-    pub fn size(&self, partition: usize) -> i128 {
+    pub(crate) fn size(&self, partition: usize) -> i128 {
         self.partitions[partition].size
     }
 
     /// Returns the number of replicas on a broker.
-    pub fn load(&self, broker: usize) -> usize {
+    pub(crate) fn load(&self, broker: usize) -> usize {
         self.hosted[broker].len()
     }
 
     /// Returns the bytes that a broker can still take. Negative if it is past its limit.
-    pub fn room(&self, broker: usize) -> i128 {
+    pub(crate) fn room(&self, broker: usize) -> i128 {
         let free = |disk: Disk| disk.total * i128::from(self.limit.percent()) / 100 - disk.used - self.bytes[broker];
         self.disks[broker].map_or(i128::MAX, free)
     }
 
     /// Scales an amount on a broker to the amount that fills the same fraction of the largest broker.
-    pub fn weighted(&self, broker: usize, amount: i128) -> i128 {
+    pub(crate) fn weighted(&self, broker: usize, amount: i128) -> i128 {
         amount * WEIGHT_UNIT / self.weights[broker]
     }
 
-    pub fn weighted_bytes(&self, broker: usize) -> i128 {
+    pub(crate) fn weighted_bytes(&self, broker: usize) -> i128 {
         self.weighted(broker, self.bytes[broker])
     }
 
     /// Returns the mean number of leaders, rounded down.
-    pub fn leader_share(&self) -> i64 {
+    pub(crate) fn leader_share(&self) -> i64 {
         (self.partitions.len() / self.brokers) as i64
     }
 
     /// Returns the number of replicas that a broker has of the partition's topic.
-    pub fn topic_replicas(&self, partition: usize, broker: usize) -> i64 {
+    pub(crate) fn topic_replicas(&self, partition: usize, broker: usize) -> i64 {
         i64::from(self.topic_replicas[self.cell(partition, broker)])
     }
 
     /// Returns the number of leaders that a broker has of the partition's topic.
-    pub fn topic_leaders(&self, partition: usize, broker: usize) -> i64 {
+    pub(crate) fn topic_leaders(&self, partition: usize, broker: usize) -> i64 {
         i64::from(self.topic_leaders[self.cell(partition, broker)])
     }
 
-    pub fn racks_spanned(&self, partition: usize) -> usize {
+    pub(crate) fn racks_spanned(&self, partition: usize) -> usize {
         let replicas = self.replicas(partition);
         let is_first =
             |at: &usize| replicas[..*at].iter().all(|earlier| self.racks[*earlier] != self.racks[replicas[*at]]);
@@ -264,12 +269,12 @@ impl<'a> Layout<'a> {
     }
 
     /// Whether a replica other than the one on `except` is in the rack of `broker`.
-    pub fn shares_rack(&self, partition: usize, except: usize, broker: usize) -> bool {
+    pub(crate) fn shares_rack(&self, partition: usize, except: usize, broker: usize) -> bool {
         self.replicas_in_rack(partition, except, broker) > 0
     }
 
     /// Whether the replica on `from` can move to `to` without reducing the racks that the partition spans.
-    pub fn can_move(&self, partition: usize, from: usize, to: usize) -> bool {
+    pub(crate) fn can_move(&self, partition: usize, from: usize, to: usize) -> bool {
         !self.cordoned[to]
             && !self.replicas(partition).contains(&to)
             && (!self.shares_rack(partition, from, to) || self.shares_rack(partition, from, from))
@@ -277,20 +282,20 @@ impl<'a> Layout<'a> {
 
     /// Returns how a move changes the number of replicas to copy: 1 for a new move, 0 if it redirects an earlier move,
     /// and -1 if it undoes one.
-    pub fn cost(&self, partition: usize, from: usize, to: usize) -> i64 {
+    pub(crate) fn cost(&self, partition: usize, from: usize, to: usize) -> i64 {
         let original = &self.partitions[partition].original;
         i64::from(original.contains(&from)) - i64::from(original.contains(&to))
     }
 
     /// Returns how a move changes the topic's spread, as half the change in its sum of squared replica counts. Negative
     /// is more even.
-    pub fn topic_delta(&self, partition: usize, from: usize, to: usize) -> i64 {
+    pub(crate) fn topic_delta(&self, partition: usize, from: usize, to: usize) -> i64 {
         self.topic_replicas(partition, to) + 1 - self.topic_replicas(partition, from)
     }
 
     /// Like [`Layout::topic_delta`], for the single-replica partitions beyond a broker's share of leaders. Only
     /// further moves could hand over their leadership.
-    pub fn unreplicated_delta(&self, partition: usize, from: usize, to: usize) -> i64 {
+    pub(crate) fn unreplicated_delta(&self, partition: usize, from: usize, to: usize) -> i64 {
         if self.replicas(partition).len() > 1 {
             return 0;
         }
@@ -300,7 +305,12 @@ impl<'a> Layout<'a> {
 
     /// Returns the lowest rank and its partition among a sample of a broker's partitions. `rank` returns `None` for a
     /// partition that does not qualify.
-    pub fn best<R: Ord>(&self, broker: usize, search: Search, rank: impl Fn(usize) -> Option<R>) -> Option<(R, usize)> {
+    pub(crate) fn best<R: Ord>(
+        &self,
+        broker: usize,
+        search: Search,
+        rank: impl Fn(usize) -> Option<R>,
+    ) -> Option<(R, usize)> {
         let hosted = &self.hosted[broker];
         let cursor = &self.cursors[broker];
         let start = cursor.get();

@@ -6,9 +6,9 @@
 
 use super::flow::{Flow, Unit, batch_size};
 use super::layout::{Layout, Search};
-use kq::collections::SharedSort;
+use kq_base::collections::SharedSort;
 
-pub fn balance(layout: &mut Layout<'_>) {
+pub(crate) fn balance(layout: &mut Layout<'_>) {
     let mut leaders = Flow::new(layout, Unit::Leader);
     leaders.even_out(layout);
     while !is_even(layout) && (swap_directly(layout, &mut leaders) || swap_indirectly(layout, &mut leaders)) {
@@ -18,7 +18,7 @@ pub fn balance(layout: &mut Layout<'_>) {
 
 /// Evens out the leaders as far as reordering can. Among brokers that differ by one leader, the one with the fewest
 /// `others`, its leaders outside the layout, gets the extra one.
-pub fn reorder(layout: &mut Layout<'_>, others: &[i64]) {
+pub(crate) fn reorder(layout: &mut Layout<'_>, others: &[i64]) {
     Flow::new(layout, Unit::Leader).even_out(layout);
     let mut changed = true;
     while std::mem::take(&mut changed) {

@@ -1,7 +1,7 @@
 //! Replica placement: balances a cluster, spreads topics over brokers, or drains one broker. Planning is deterministic
 //! and does no I/O. Commands plan through [`Storage`], which adds the disk sizes and cordons that [`survey`] reads.
 //!
-//! [`kq::placement`] decides which broker fits a replica. The goals of [`balance`], in order of priority:
+//! [`kq_placement`] decides which broker fits a replica. The goals of [`balance`], in order of priority:
 //!
 //! 1. Drained brokers are empty, and each partition spans as many racks as it can.
 //! 2. Replica counts are as even as the racks allow, with the fewest moves ([`flow`]).
@@ -22,11 +22,12 @@ mod survey;
 #[cfg(test)]
 mod tests;
 
-pub use capacity::{Disk, Storage};
+pub(crate) use capacity::Disk;
+pub use capacity::Storage;
 
-use crate::client::connection::TopicPartition;
+use crate::connection::TopicPartition;
 use flow::{Flow, Unit};
-use kq::collections::{CollectMap, SharedSort};
+use kq_base::collections::{CollectMap, SharedSort};
 use layout::Layout;
 use std::collections::BTreeMap;
 
@@ -47,7 +48,7 @@ pub type Sizes = BTreeMap<TopicPartition, u64>;
 /// Returns the new replicas of the partitions that change. Brokers that are not in `brokers` are drained.
 ///
 /// Each partition must have at least one replica, and at most as many as there are brokers.
-pub fn balance(current: &Assignments, sizes: &Sizes, brokers: &[CandidateBroker]) -> Assignments {
+pub(crate) fn balance(current: &Assignments, sizes: &Sizes, brokers: &[CandidateBroker]) -> Assignments {
     if brokers.is_empty() {
         return Assignments::new();
     }
@@ -66,7 +67,7 @@ pub fn balance(current: &Assignments, sizes: &Sizes, brokers: &[CandidateBroker]
 ///
 /// # Errors
 /// A topic and its replication factor, if that exceeds the number of brokers.
-pub fn spread(topics: &Assignments, brokers: &[CandidateBroker]) -> Result<Assignments, (String, usize)> {
+pub(crate) fn spread(topics: &Assignments, brokers: &[CandidateBroker]) -> Result<Assignments, (String, usize)> {
     let mut plan = topics.clone();
     let mut brokers = brokers.to_vec();
     // Each broker's replicas and preferred leaders in the topics planned so far.
@@ -99,7 +100,11 @@ pub fn spread(topics: &Assignments, brokers: &[CandidateBroker]) -> Result<Assig
 ///
 /// # Errors
 /// The partitions for which no replacement exists.
-pub fn drain(all: &Assignments, leaving: i32, brokers: &[CandidateBroker]) -> Result<Assignments, Vec<TopicPartition>> {
+pub(crate) fn drain(
+    all: &Assignments,
+    leaving: i32,
+    brokers: &[CandidateBroker],
+) -> Result<Assignments, Vec<TopicPartition>> {
     let remaining: Vec<CandidateBroker> = brokers.iter().filter(|broker| broker.id != leaving).cloned().collect();
     let mut layout = Layout::new(all, &Sizes::new(), &remaining);
     let Some(from) = layout.index_of(leaving) else { return Ok(Assignments::new()) };

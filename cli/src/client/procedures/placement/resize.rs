@@ -1,7 +1,7 @@
 //! Changes the replication factor of topics, and moves no replica that stays.
 
 use super::{Assignments, CandidateBroker, Storage};
-use crate::client::connection::TopicPartition;
+use crate::connection::TopicPartition;
 use std::collections::BTreeMap;
 
 /// A new replica starts on this broker, which is then drained like any other.
@@ -52,7 +52,7 @@ impl Storage {
 
     /// Returns a broker that `plan` would overfill, and the percentage of its disks that would be used. A disk that is
     /// already well filled may still give half of its free space, so that small topics can get their replicas.
-    pub fn overfilled(&self, current: &Assignments, plan: &Assignments) -> Option<(i32, i128)> {
+    pub(crate) fn overfilled(&self, current: &Assignments, plan: &Assignments) -> Option<(i32, i128)> {
         let percent_max = i128::from(self.limit.overfilled_percent());
         self.after(current, plan).disks.into_iter().find_map(|(id, disk)| {
             let added = disk.used - self.disks[&id].used;
@@ -66,7 +66,7 @@ impl Storage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::procedures::placement::Disk;
+    use crate::procedures::placement::Disk;
 
     #[test]
     fn only_a_copy_that_takes_the_last_space_overfills_a_broker() {

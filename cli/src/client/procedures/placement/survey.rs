@@ -1,12 +1,12 @@
 //! Reads the planner's [`Storage`] from the brokers' log directories.
 
 use super::{Disk, Storage};
-use crate::client::admin::brokers::{LogDir, log_dirs};
-use crate::client::admin::configs::{Documented, Entity, describe_configs};
-use crate::client::admin::moves::Reassignments;
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::procedures::reassignment::live_brokers;
-use kq::config::DiskLimit;
+use crate::admin::brokers::{LogDir, log_dirs};
+use crate::admin::configs::{Documented, Entity, describe_configs};
+use crate::admin::moves::Reassignments;
+use crate::connection::{Kafka, TopicPartition};
+use crate::procedures::reassignment::live_brokers;
+use kq_config::DiskLimit;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ impl Storage {
     }
 
     /// Adds the cluster's `self.healing.disk.percent`. The default stays if the broker lacks it or does not show it.
-    pub fn with_limit_of(mut self, kafka: &mut Kafka, dirs: &BTreeMap<i32, Vec<LogDir>>) -> Storage {
+    pub(crate) fn with_limit_of(mut self, kafka: &mut Kafka, dirs: &BTreeMap<i32, Vec<LogDir>>) -> Storage {
         // A broker that has described its directories is running.
         let Some((broker, _)) = dirs.iter().find(|(_, dirs)| !dirs.is_empty()) else { return self };
         let describe = |kafka: &mut Kafka| describe_configs(kafka, &[Entity::Broker(*broker)], Documented::No);

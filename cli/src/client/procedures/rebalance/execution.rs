@@ -2,22 +2,20 @@
 
 use super::snapshot::replica_sizes;
 use super::{Goal, PartitionChange, Progress, RebalancePlan};
-use crate::client::admin::demotion::list_demotions;
-use crate::client::admin::moves::{
-    self, Reassignments, ReplicationFactorPolicy, Results, alter_reassignments, list_moves,
-};
-use crate::client::connection::{Kafka, TopicPartition, UNREACHABLE, is_no_response};
-use crate::client::procedures::handover::{HANDOVER_WAIT_MAX, Pending, accepted};
-use crate::client::procedures::placement::Assignments;
-use crate::client::procedures::reassignment::format_partitions;
-use crate::client::procedures::throttle;
-use crate::client::procedures::topics::reassign::{Throttle, start};
-use crate::failure::{Failure, INTERRUPTED, Kind, unless_denied};
-use crate::report::Reporter;
-use crate::wait;
-use kq::collections::{CollectMap, CollectSet, SharedSort};
-use kq::error::ErrorCode;
-use kq::pacing::Backoff;
+use crate::admin::demotion::list_demotions;
+use crate::admin::moves::{self, Reassignments, ReplicationFactorPolicy, Results, alter_reassignments, list_moves};
+use crate::connection::{Kafka, TopicPartition, UNREACHABLE, is_no_response};
+use crate::procedures::handover::{HANDOVER_WAIT_MAX, Pending, accepted};
+use crate::procedures::placement::Assignments;
+use crate::procedures::reassignment::format_partitions;
+use crate::procedures::throttle;
+use crate::procedures::topics::reassign::{Throttle, start};
+use kq_base::collections::{CollectMap, CollectSet, SharedSort};
+use kq_base::limits::Backoff;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::{Failure, INTERRUPTED, Kind, unless_denied};
+use kq_cli_base::report::Reporter;
+use kq_cli_base::wait;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
@@ -52,7 +50,7 @@ enum Status {
 
 /// The part of the cluster that a run is responsible for.
 #[derive(Clone, Copy)]
-pub enum Scope<'a> {
+pub(crate) enum Scope<'a> {
     /// A rebalance, which takes over all reassignments and elects the preferred leaders.
     Cluster,
     /// New replication factors for these topics. Other reassignments keep their throttles, and are not waited for.
@@ -89,7 +87,7 @@ struct Execution<'a> {
 ///
 /// # Errors
 /// See [`super::execute`].
-pub fn run(
+pub(crate) fn run(
     kafka: &mut Kafka,
     plan: &RebalancePlan,
     goal: &Goal,

@@ -4,14 +4,14 @@
 
 use super::execution::{self, Scope};
 use super::{Goal, PartitionChange, Progress, RebalancePlan};
-use crate::client::admin::moves::list_moves;
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::procedures::placement::Storage;
-use crate::client::procedures::reassignment::{assignments, format_partitions, live_brokers};
-use crate::failure::Failure;
-use crate::report::Reporter;
-use kq::collections::CollectSet;
-use kq::error::ErrorCode;
+use crate::admin::moves::list_moves;
+use crate::connection::{Kafka, TopicPartition};
+use crate::procedures::placement::Storage;
+use crate::procedures::reassignment::{assignments, format_partitions, live_brokers};
+use kq_base::collections::CollectSet;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The wanted replication factor of each topic.

@@ -1,15 +1,15 @@
 //! Reads the state of the cluster that a plan is based on, and checks that the cluster can be rebalanced.
 
-use crate::client::admin::brokers;
-use crate::client::admin::moves::{Reassignments, list_moves};
-use crate::client::connection::{Kafka, To, TopicPartition};
-use crate::client::procedures::placement::{Assignments, CandidateBroker, Sizes, Storage};
-use crate::client::procedures::reassignment::{assignments, format_partitions, live_brokers};
-use crate::failure::Failure;
-use crate::wait::Wait;
+use crate::admin::brokers;
+use crate::admin::moves::{Reassignments, list_moves};
+use crate::connection::{Kafka, To, TopicPartition};
+use crate::procedures::placement::{Assignments, CandidateBroker, Sizes, Storage};
+use crate::procedures::reassignment::{assignments, format_partitions, live_brokers};
 use kq::api::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirs, DescribeLogDirsRequest};
-use kq::collections::CollectSet;
-use kq::error::ErrorCode;
+use kq_base::collections::CollectSet;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::wait::Wait;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const SETTLE_WAIT_MAX: Duration = Duration::from_secs(5);
 /// Interval between reads during that wait.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-pub struct Snapshot {
+pub(crate) struct Snapshot {
     /// The live brokers that are not drained.
     pub brokers: Vec<CandidateBroker>,
     /// The replicas of all partitions. Reassignments in progress count as their targets.
@@ -35,7 +35,7 @@ impl Snapshot {
     ///
     /// # Errors
     /// See [`super::plan`].
-    pub fn fetch(kafka: &mut Kafka, drain: &[i32]) -> Result<Snapshot, Failure> {
+    pub(crate) fn fetch(kafka: &mut Kafka, drain: &[i32]) -> Result<Snapshot, Failure> {
         let wait = Wait::every(POLL_INTERVAL).within(SETTLE_WAIT_MAX);
         let mut snapshot = Snapshot::read(kafka, drain)?;
         // A broker's metadata lags behind the controller, so a reassignment that has just completed may still show both
@@ -127,7 +127,11 @@ pub fn broker_down(id: i32) -> Failure {
 ///
 /// # Errors
 /// If the request fails.
-pub fn replica_sizes(kafka: &mut Kafka, id: i32, only: Option<BTreeMap<&str, Vec<i32>>>) -> Result<Sizes, Failure> {
+pub(crate) fn replica_sizes(
+    kafka: &mut Kafka,
+    id: i32,
+    only: Option<BTreeMap<&str, Vec<i32>>>,
+) -> Result<Sizes, Failure> {
     let topics = only.map(|topics| {
         topics.into_iter().map(|(name, partitions)| DescribableLogDirTopic { topic: name.into(), partitions }).collect()
     });

@@ -1,27 +1,27 @@
 //! The headers that name the origin of a dead letter, and of a record that a redrive has sent.
 
-use crate::client::connection::TopicPartition;
-use crate::client::records::producer::message::Message;
-use kq::record::Record;
-use kq::types::TopicId;
+use crate::connection::TopicPartition;
+use crate::records::producer::message::Message;
+use kq_base::record::Record;
+use kq_base::types::TopicId;
 use std::borrow::Cow;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// The prefix of the headers that the broker gives a dead letter (KIP-1191).
 pub const DEAD_LETTER: &str = "__dlq.errors.";
 /// The prefix of the same headers in a record that was sent again.
-pub const REDRIVEN: &str = "__dlq.redrive.";
+pub(crate) const REDRIVEN: &str = "__dlq.redrive.";
 
 /// The position at which a group gave a record up.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Origin {
+pub(crate) struct Origin {
     pub partition: TopicPartition,
     pub offset: i64,
 }
 
 impl Origin {
     /// `None` unless the record has valid headers with this prefix that name `group`.
-    pub fn parse(record: &Record<'_>, prefix: &str, group: &str) -> Option<Origin> {
+    pub(crate) fn parse(record: &Record<'_>, prefix: &str, group: &str) -> Option<Origin> {
         let text = |field| header(record, prefix, field);
         let index = text("partition")?.parse::<i32>().ok().filter(|index| *index >= 0)?;
         let origin = Origin { partition: (text("topic")?.to_owned(), index), offset: text("offset")?.parse().ok()? };
@@ -29,7 +29,7 @@ impl Origin {
     }
 
     /// Names this origin in the message's headers, in place of that of an earlier redrive.
-    pub fn mark(&self, message: &mut Message<'static>, group: &str) {
+    pub(crate) fn mark(&self, message: &mut Message<'static>, group: &str) {
         message.headers.retain(|(name, _)| !name.starts_with(REDRIVEN.as_bytes()));
         for (field, value) in [
             ("topic", self.partition.0.clone()),
@@ -43,7 +43,7 @@ impl Origin {
     }
 
     /// Identifies a record within its topic. The content is part of it, because a recreated topic repeats offsets.
-    pub fn fingerprint(&self, key: Option<&[u8]>, value: Option<&[u8]>) -> Fingerprint {
+    pub(crate) fn fingerprint(&self, key: Option<&[u8]>, value: Option<&[u8]>) -> Fingerprint {
         let mut hasher = DefaultHasher::new();
         (key, value).hash(&mut hasher);
         (self.partition.1, self.offset, hasher.finish())
@@ -52,7 +52,7 @@ impl Origin {
 
 /// What a dead letter shows about its record. A recreated or truncated topic has other records at the same offsets.
 #[derive(Clone, Copy)]
-pub struct Identity {
+pub(crate) struct Identity {
     /// Kafka and kqd before 0.5.0 write neither of these. The timestamp is also missing if the record was unreadable.
     topic_id: Option<TopicId>,
     timestamp: Option<i64>,
@@ -61,19 +61,19 @@ pub struct Identity {
 }
 
 impl Identity {
-    pub fn of(letter: &Record<'_>) -> Identity {
+    pub(crate) fn of(letter: &Record<'_>) -> Identity {
         let text = |field| header(letter, DEAD_LETTER, field);
         let timestamp = text("timestamp").and_then(|text| text.parse().ok());
         Identity { topic_id: text("topic.id").and_then(TopicId::from_text), timestamp, given_up_at: letter.timestamp }
     }
 
     /// Whether the dead letter says nothing about its record but the offset.
-    pub fn is_unknown(self) -> bool {
+    pub(crate) fn is_unknown(self) -> bool {
         self.topic_id.is_none() && self.timestamp.is_none()
     }
 
     /// Whether a record at the dead letter's offset is the original. `None` if it may be a restored copy, or another.
-    pub fn matches(self, topic_id: TopicId, timestamp: i64) -> Option<bool> {
+    pub(crate) fn matches(self, topic_id: TopicId, timestamp: i64) -> Option<bool> {
         match (self.topic_id.map(|own| own == topic_id), self.timestamp.map(|own| own == timestamp)) {
             (_, Some(false)) | (Some(false), None) => Some(false),
             (Some(false), Some(true)) => None,
@@ -90,4 +90,4 @@ fn header<'a>(record: &Record<'a>, prefix: &str, field: &str) -> Option<&'a str>
 }
 
 /// A partition index, an offset and a hash that is valid within this process.
-pub type Fingerprint = (i32, i64, u64);
+pub(crate) type Fingerprint = (i32, i64, u64);

@@ -2,11 +2,11 @@
 
 use super::origin::{Fingerprint, Origin, REDRIVEN};
 use super::to_message;
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::records::consumer::fetcher::Fetched;
-use crate::client::records::consumer::reader::{Reader, last_stable_offset};
-use crate::client::records::producer::message::Message;
-use crate::failure::Failure;
+use crate::connection::{Kafka, TopicPartition};
+use crate::records::consumer::fetcher::Fetched;
+use crate::records::consumer::reader::{Reader, last_stable_offset};
+use crate::records::producer::message::Message;
+use kq_cli_base::failure::Failure;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
@@ -31,7 +31,7 @@ pub(super) struct Keys {
 
 impl Keys {
     /// Whether the key has got another value since this offset. A key that is gone may have been deleted.
-    pub fn is_superseded(&self, key: &[u8], offset: i64) -> bool {
+    pub(crate) fn is_superseded(&self, key: &[u8], offset: i64) -> bool {
         self.last_offsets.get(&hash(key)).is_none_or(|last| *last > offset)
     }
 }
@@ -43,13 +43,13 @@ pub(super) struct Originals {
 }
 
 impl Originals {
-    pub fn new(kafka: &Kafka) -> Result<Originals, Failure> {
+    pub(crate) fn new(kafka: &Kafka) -> Result<Originals, Failure> {
         Ok(Originals { stable: Reader::marking_aborted(kafka)?, unstable: Reader::new(kafka)?, keys: BTreeMap::new() })
     }
 
     /// # Errors
     /// The partition cannot be read, or the transaction of a record has no outcome yet.
-    pub fn read(
+    pub(crate) fn read(
         &mut self,
         kafka: &mut Kafka,
         source: &TopicPartition,
@@ -83,7 +83,7 @@ impl Originals {
     }
 
     /// Reads a compacted partition, once in a run.
-    pub fn keys(
+    pub(crate) fn keys(
         &mut self,
         kafka: &mut Kafka,
         source: &TopicPartition,

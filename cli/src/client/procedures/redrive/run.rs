@@ -5,17 +5,17 @@ use super::originals::{Original, Originals};
 use super::skipped::{Reason, Skipped};
 use super::trust::{Trust, Unconfirmed, Verifier};
 use super::{Summary, TopicSummary, check_topic, load_offsets, store_offset, to_message, write};
-use crate::client::admin::configs::ResourceKind;
-use crate::client::admin::groups::delete_groups;
-use crate::client::admin::share::group::Configs;
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::records::commits::{Committed, Offsets};
-use crate::client::records::consumer::reader::{Reader, log_offsets};
-use crate::client::records::producer::message::Message;
-use crate::failure::Failure;
-use kq::collections::CollectSet;
-use kq::record::Codec;
-use kq::types::TopicId;
+use crate::admin::configs::ResourceKind;
+use crate::admin::groups::delete_groups;
+use crate::admin::share::group::Configs;
+use crate::connection::{Kafka, TopicPartition};
+use crate::records::commits::{Committed, Offsets};
+use crate::records::consumer::reader::{Reader, log_offsets};
+use crate::records::producer::message::Message;
+use kq_base::collections::CollectSet;
+use kq_base::record::Codec;
+use kq_base::types::TopicId;
+use kq_cli_base::failure::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -82,14 +82,19 @@ pub(super) struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    pub fn begin(kafka: &mut Kafka, group: &'a str, trust: &'a Trust, is_dry_run: bool) -> Result<Run<'a>, Failure> {
+    pub(crate) fn begin(
+        kafka: &mut Kafka,
+        group: &'a str,
+        trust: &'a Trust,
+        is_dry_run: bool,
+    ) -> Result<Run<'a>, Failure> {
         let pending_group = format!("kq-redrive-pending.{group}");
         let configs = Configs::read(kafka, ResourceKind::Group, group)?;
         let mut run = Run {
             group,
             trust,
             is_dry_run,
-            reads_aborted: configs.get(kq::declared!(Group, "share.isolation.level")) != Some("read_committed"),
+            reads_aborted: configs.get(kq_config::declared!(Group, "share.isolation.level")) != Some("read_committed"),
             reader: Reader::new(kafka)?,
             originals: Originals::new(kafka)?,
             verifier: Verifier::new(group, trust),
@@ -103,11 +108,11 @@ impl<'a> Run<'a> {
         Ok(run)
     }
 
-    pub fn first_skipped(&self, partition: &TopicPartition) -> Option<i64> {
+    pub(crate) fn first_skipped(&self, partition: &TopicPartition) -> Option<i64> {
         self.skipped.first(partition)
     }
 
-    pub fn finish(self, kafka: &mut Kafka) -> Result<Summary, Failure> {
+    pub(crate) fn finish(self, kafka: &mut Kafka) -> Result<Summary, Failure> {
         self.skipped.finish(kafka)?;
         if !self.is_dry_run && !self.pending.is_empty() {
             kafka.reset_deadline();
@@ -133,7 +138,7 @@ impl<'a> Run<'a> {
 
     /// Sends the records of the group's dead letters in this range of the dead-letter topic. Earlier runs have passed those
     /// below `first_new`.
-    pub fn send_round(
+    pub(crate) fn send_round(
         &mut self,
         kafka: &mut Kafka,
         partition: &TopicPartition,

@@ -4,10 +4,10 @@
 //! run that allows the reason goes back to them, sends only the dead letters to which it applies, and deletes the group.
 
 use super::{load_offsets, store_offset};
-use crate::client::admin::groups::delete_groups;
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::records::commits::{Committed, Offsets};
-use crate::failure::Failure;
+use crate::admin::groups::delete_groups;
+use crate::connection::{Kafka, TopicPartition};
+use crate::records::commits::{Committed, Offsets};
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeMap;
 
 /// Anyone who may write dead letters can name any number of topics in them.
@@ -24,7 +24,7 @@ pub(super) enum Reason {
 }
 
 impl Reason {
-    pub fn progress_group(&self, group: &str) -> String {
+    pub(crate) fn progress_group(&self, group: &str) -> String {
         match self {
             Reason::Aborted => format!("kq-redrive-aborted.{group}"),
             Reason::Superseded => format!("kq-redrive-superseded.{group}"),
@@ -43,7 +43,7 @@ pub(super) struct Skipped<'a> {
 }
 
 impl<'a> Skipped<'a> {
-    pub fn load(
+    pub(crate) fn load(
         kafka: &mut Kafka,
         group: &'a str,
         allowed: Vec<Reason>,
@@ -57,22 +57,22 @@ impl<'a> Skipped<'a> {
         Ok(skipped)
     }
 
-    pub fn allows(&self, reason: &Reason) -> bool {
+    pub(crate) fn allows(&self, reason: &Reason) -> bool {
         self.allowed.contains_key(reason)
     }
 
     /// The first dead letter of a partition to which this run goes back.
-    pub fn first(&self, partition: &TopicPartition) -> Option<i64> {
+    pub(crate) fn first(&self, partition: &TopicPartition) -> Option<i64> {
         self.allowed.values().filter_map(|offsets| Some(offsets.get(partition)?.offset)).min()
     }
 
     /// Whether a dead letter that an earlier run has passed was skipped for one of these reasons, which this run allows.
-    pub fn is_waiting(&self, reasons: &[Reason], partition: &TopicPartition, offset: i64) -> bool {
+    pub(crate) fn is_waiting(&self, reasons: &[Reason], partition: &TopicPartition, offset: i64) -> bool {
         reasons.iter().filter_map(|reason| self.allowed.get(reason)?.get(partition)).any(|first| first.offset <= offset)
     }
 
     /// Call it before the progress passes the dead letter.
-    pub fn keep(
+    pub(crate) fn keep(
         &mut self,
         kafka: &mut Kafka,
         reason: Reason,
@@ -81,7 +81,7 @@ impl<'a> Skipped<'a> {
     ) -> Result<(), Failure> {
         let is_new = !self.refused.contains_key(&reason);
         let is_invented = matches!(&reason, Reason::Unconfirmed(topic)
-            if kq::meta::check_topic_name(topic).is_err() || (is_new && self.refused.len() >= REASONS_MAX));
+            if kq_meta::check_topic_name(topic).is_err() || (is_new && self.refused.len() >= REASONS_MAX));
         if self.is_dry_run || is_invented {
             return Ok(());
         }
@@ -98,7 +98,7 @@ impl<'a> Skipped<'a> {
     }
 
     /// Forgets the dead letters that this run has sent.
-    pub fn finish(&self, kafka: &mut Kafka) -> Result<(), Failure> {
+    pub(crate) fn finish(&self, kafka: &mut Kafka) -> Result<(), Failure> {
         let done = self.allowed.iter().filter(|(_, offsets)| !self.is_dry_run && !offsets.is_empty());
         let groups: Vec<String> = done.map(|(reason, _)| reason.progress_group(self.group)).collect();
         kafka.reset_deadline();

@@ -5,11 +5,11 @@
 
 use super::origin::Origin;
 use super::skipped::Reason;
-use crate::client::admin::groups::share::share_offsets_of;
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
-use kq::collections::CollectSet;
-use kq::config::excerpt;
+use crate::admin::groups::share::share_offsets_of;
+use crate::connection::Kafka;
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::Failure;
+use kq_config::excerpt;
 use std::collections::BTreeSet;
 
 /// What the operator has decided about dead letters that are not sent by default.
@@ -50,11 +50,11 @@ pub(super) struct Verifier<'a> {
 }
 
 impl<'a> Verifier<'a> {
-    pub fn new(group: &'a str, trust: &'a Trust) -> Verifier<'a> {
+    pub(crate) fn new(group: &'a str, trust: &'a Trust) -> Verifier<'a> {
         Verifier { group, trust, topics_read: None, skipped: 0 }
     }
 
-    pub fn reads_topic(&mut self, kafka: &mut Kafka, topic: &str) -> Result<bool, Failure> {
+    pub(crate) fn reads_topic(&mut self, kafka: &mut Kafka, topic: &str) -> Result<bool, Failure> {
         if self.topics_read.is_none() {
             kafka.reset_deadline();
             let offsets = share_offsets_of(kafka, self.group)?;
@@ -64,12 +64,12 @@ impl<'a> Verifier<'a> {
         Ok(self.topics_read.as_ref().is_some_and(|topics| topics.contains(topic)))
     }
 
-    pub fn is_named(&self, topic: &str) -> bool {
+    pub(crate) fn is_named(&self, topic: &str) -> bool {
         self.trust.topics.iter().any(|named| named == topic)
     }
 
     /// Skips a dead letter, or ends the run.
-    pub fn refuse(&mut self, origin: &Origin, reason: Unconfirmed) -> Result<(), Failure> {
+    pub(crate) fn refuse(&mut self, origin: &Origin, reason: Unconfirmed) -> Result<(), Failure> {
         if self.trust.skips_others {
             self.skipped += 1;
             return Ok(());

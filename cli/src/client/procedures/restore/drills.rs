@@ -4,8 +4,8 @@
 //! out only if it has nothing newer than the source's.
 
 use super::{Backup, Options, Outcome, restore_topics};
-use crate::client::connection::Kafka;
-use crate::report::Silent;
+use crate::connection::Kafka;
+use kq_cli_base::report::Silent;
 
 /// The backups, apart from other clusters' test restores of one of them.
 pub fn without_drills<'a>(kafka: &mut Kafka, backups: &[&'a Backup]) -> Vec<&'a Backup> {
@@ -43,8 +43,8 @@ fn newest_record(kafka: &mut Kafka, backup: &Backup) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::admin::backup::Topic;
-    use kq::types::Uuid;
+    use crate::admin::backup::Topic;
+    use kq_base::types::Uuid;
 
     fn backup(topic: u8, written_at: i64) -> Backup {
         let topics = vec![Topic { id: Uuid([topic; 16]), ..Topic::default() }];

@@ -13,22 +13,21 @@ pub use drills::without_drills;
 pub use offsets::{GroupOutcome, restore_offsets};
 pub use uploads::plan;
 
-use crate::client::admin::backup::{Gap, Topic, alter_backup, backup_status, inspect_backup, verify_backup};
-use crate::client::connection::{Kafka, To, TopicPartition, UNREACHABLE, check, is_no_response};
-use crate::client::records::offsets::{LATEST, list_offsets};
-use crate::failure::Failure;
-use crate::report::Reporter;
-use crate::time::now_us;
-use crate::wait::Wait;
+use crate::admin::backup::{Gap, Topic, alter_backup, backup_status, inspect_backup, verify_backup};
+use crate::connection::{Kafka, To, TopicPartition, UNREACHABLE, check, is_no_response};
+use crate::records::offsets::{LATEST, list_offsets};
 use kq::api::alter_backup::AlterBackupRequest;
 use kq::api::describe_backup::{DescribeBackup, DescribeBackupRequest};
 use kq::api::list_backups::{ListBackups, ListBackupsRequest, ListedBackup, ListedTopic};
 use kq::api::restore_backup::{
     RestorablePartition, RestorableTopic, RestorableTopicResult, RestoreBackup, RestoreBackupRequest,
 };
-use kq::collections::{CollectSet, SharedSort};
-use kq::error::ErrorCode;
-use kq::types::Uuid;
+use kq_base::collections::{CollectSet, SharedSort};
+use kq_base::types::{ErrorCode, Uuid};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_cli_base::time::now_us;
+use kq_cli_base::wait::Wait;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -1,17 +1,16 @@
 //! Commits the group offsets of a backup for the restored topics.
 
 use super::{Options, Outcome};
-use crate::client::admin::groups::OffsetKind;
-use crate::client::admin::groups::offsets::group_offsets;
-use crate::client::admin::groups::share::import_share_state;
-use crate::client::connection::{Kafka, To, TopicPartition, check};
-use crate::client::records::commits::{Committed, Offsets, commit_offsets};
-use crate::failure::Failure;
-use crate::report::Reporter;
+use crate::admin::groups::OffsetKind;
+use crate::admin::groups::offsets::group_offsets;
+use crate::admin::groups::share::import_share_state;
+use crate::connection::{Kafka, To, TopicPartition, check};
+use crate::records::commits::{Committed, Offsets, commit_offsets};
 use kq::api::fetch_backup_offsets::{FetchBackupOffsets, FetchBackupOffsetsRequest};
-use kq::collections::{CollectMap, CollectSet};
-use kq::error::ErrorCode;
-use kq::types::Uuid;
+use kq_base::collections::{CollectMap, CollectSet};
+use kq_base::types::{ErrorCode, Uuid};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What was done for one group.

@@ -1,18 +1,17 @@
 //! The checks before a restore changes anything: disk space, running groups, and records that do not come back.
 
-use super::Backup;
 use super::offsets::{self, StoredGroups};
-use super::{Options, Outcome, space};
-use crate::client::admin::groups::describe::describe_any_groups;
-use crate::client::admin::groups::{GroupDescription, GroupState, list_groups};
-use crate::client::admin::visibility::sees_all_groups;
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
-use crate::loss::{Loss, LossKind};
-use crate::safety::UNCHECKED;
-use crate::time::format_time;
+use super::{Backup, Options, Outcome, space};
+use crate::admin::groups::describe::describe_any_groups;
+use crate::admin::groups::{GroupDescription, GroupState, list_groups};
+use crate::admin::visibility::sees_all_groups;
+use crate::connection::Kafka;
 use kq::api::restore_backup::{DELETED_SINCE, EXPIRED};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::{Loss, LossKind};
+use kq_cli_base::safety::UNCHECKED;
+use kq_cli_base::time::format_time;
 use std::time::Duration;
 
 /// The wait for the brokers in one check. A broker that is down must not prevent a restore.

@@ -1,10 +1,10 @@
 //! Chooses the backup and the topics to restore. Where there is more than one candidate, the user must choose.
 
 use super::Backup;
-use crate::client::admin::backup::Topic;
-use crate::failure::Failure;
-use crate::time::format_time;
-use kq::collections::CollectSet;
+use crate::admin::backup::Topic;
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::format_time;
 use std::collections::BTreeSet;
 
 /// Failure code for a selection that matches no backup.
@@ -116,7 +116,7 @@ pub fn topic(backups: &[&Backup], wanted: &str, is_renamed: bool) -> Result<Topi
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::types::Uuid;
+    use kq_base::types::Uuid;
 
     /// Topics named `t`: the id, and `l` for live, `d` for deleted or `r` for replaced.
     fn backup(id: u8, is_own: bool, topics: &[(u8, char)]) -> Backup {

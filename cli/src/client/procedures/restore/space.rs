@@ -2,14 +2,14 @@
 
 use super::Outcome;
 use super::preflight::{CHECK_TIMEOUT, Findings};
-use crate::client::admin::configs::{Documented, Entity, describe_configs};
-use crate::client::admin::moves::Reassignments;
-use crate::client::connection::Kafka;
-use crate::client::procedures::placement::Storage;
-use crate::failure::Failure;
-use crate::units::format_size;
-use crate::wait::Wait;
-use kq::config::bytes_for_restores;
+use crate::admin::configs::{Documented, Entity, describe_configs};
+use crate::admin::moves::Reassignments;
+use crate::connection::Kafka;
+use crate::procedures::placement::Storage;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::units::format_size;
+use kq_cli_base::wait::Wait;
+use kq_config::bytes_for_restores;
 use std::time::Duration;
 
 /// Brokers measure their disks every few seconds, so the space that a deletion has freed appears within this time.
@@ -88,7 +88,7 @@ fn reserve_setting(kafka: &mut Kafka, broker: i32) -> Option<i64> {
     let settings = kafka.with_timeout(CHECK_TIMEOUT, describe).ok()?.pop()?.ok()?;
     settings
         .into_iter()
-        .find(|setting| setting.name == kq::declared!(Broker, "log.dir.reserve.bytes"))?
+        .find(|setting| setting.name == kq_config::declared!(Broker, "log.dir.reserve.bytes"))?
         .value?
         .parse()
         .ok()

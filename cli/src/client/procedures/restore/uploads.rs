@@ -2,11 +2,11 @@
 
 use super::preflight::CHECK_TIMEOUT;
 use super::{Options, Outcome, restore_topics};
-use crate::client::admin::backup::{Topic, back_up_now};
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::records::offsets::{EARLIEST, LATEST, list_offsets};
-use crate::failure::Failure;
-use crate::report::Reporter;
+use crate::admin::backup::{Topic, back_up_now};
+use crate::connection::{Kafka, TopicPartition};
+use crate::records::offsets::{EARLIEST, LATEST, list_offsets};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use std::ops::Range;
 
 /// Plans a restore. If it copies a live topic of this cluster, uploads the records that the bucket lacks, and warns of

@@ -2,13 +2,13 @@
 //! offsets, and a broker deletes only whole segments.
 
 use super::policy::Policy;
-use crate::client::admin::brokers::log_dirs;
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::records::offsets::{EARLIEST, LATEST, list_offsets, select_partitions};
-use crate::failure::Failure;
-use crate::loss::{Loss, LossKind};
-use crate::time::now_ms;
-use crate::units::format_size;
+use crate::admin::brokers::log_dirs;
+use crate::connection::{Kafka, TopicPartition};
+use crate::records::offsets::{EARLIEST, LATEST, list_offsets, select_partitions};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::{Loss, LossKind};
+use kq_cli_base::time::now_ms;
+use kq_cli_base::units::format_size;
 use std::collections::BTreeMap;
 use std::ops::Range;
 

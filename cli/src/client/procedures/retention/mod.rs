@@ -9,18 +9,18 @@ mod policy;
 
 pub use policy::file_keeps_fewer;
 
-use crate::client::admin::configs::{Alteration, Change, Documented, Entity, Setting, describe_configs};
-use crate::client::admin::guard_rails::values;
-use crate::client::admin::mirror::list_mirrors;
-use crate::client::admin::mirror::state::TopicState;
-use crate::client::admin::visibility::sees_all_topics;
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
-use crate::loss::{Loss, LossKind};
+use crate::admin::configs::{Alteration, Change, Documented, Entity, Setting, describe_configs};
+use crate::admin::guard_rails::values;
+use crate::admin::mirror::list_mirrors;
+use crate::admin::mirror::state::TopicState;
+use crate::admin::visibility::sees_all_topics;
+use crate::connection::Kafka;
 use count::{Transition, loss_of};
-use kq::config::guard_rails::{RETENTION, is_protected, is_retention_default};
-use kq::config::setting::list;
-use kq::types::NodeId;
+use kq_base::types::NodeId;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::{Loss, LossKind};
+use kq_config::guard_rails::{RETENTION, is_protected, is_retention_default};
+use kq_config::setting::list;
 use policy::{Defaults, Policy, RETENTION_BYTES, Values};
 use serde::{Deserialize, Serialize};
 

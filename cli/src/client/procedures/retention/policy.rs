@@ -1,15 +1,15 @@
 //! The settings that decide how long a topic keeps its records, and the brokers' defaults for them.
 
-use crate::client::admin::configs::{Entity, Setting, Source};
-use kq::config::setting::{list, parse_bool};
-use kq::config::{table, topic};
+use crate::admin::configs::{Entity, Setting, Source};
+use kq_config::setting::{list, parse_bool};
+use kq_config::{table, topic};
 use std::collections::BTreeMap;
 
-pub(super) const RETENTION_BYTES: &str = kq::declared!(Topic, "retention.bytes");
-const STATIC_BROKER_CONFIG: Source = Source(kq::config::Source::StaticBroker as i8);
+pub(super) const RETENTION_BYTES: &str = kq_config::declared!(Topic, "retention.bytes");
+const STATIC_BROKER_CONFIG: Source = Source(kq_config::Source::StaticBroker as i8);
 
 /// Settings by name.
-pub(super) type Values = BTreeMap<String, String>;
+pub(crate) type Values = BTreeMap<String, String>;
 
 /// A limit of `i64::MAX` is none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,26 +25,26 @@ pub(super) struct Policy {
 
 impl Policy {
     /// The policy of a topic with these settings of its own.
-    pub fn of(own: &Values, defaults: &Defaults) -> Policy {
+    pub(crate) fn of(own: &Values, defaults: &Defaults) -> Policy {
         Policy::read(|name| own.get(name).cloned().or_else(|| defaults.value(name)))
     }
 
     /// The policy of a topic with these effective settings.
-    pub fn as_described(effective: &Values) -> Policy {
+    pub(crate) fn as_described(effective: &Values) -> Policy {
         Policy::read(|name| effective.get(name).cloned())
     }
 
     fn read(value: impl Fn(&str) -> Option<String>) -> Policy {
         let limit = |name: &str| value(name).and_then(|text| text.trim().parse().ok()).filter(|limit| *limit >= 0);
-        let policies = value(kq::declared!(Topic, "cleanup.policy")).unwrap_or_default();
-        let tiering = value(kq::declared!(Topic, "remote.storage.enable")).unwrap_or_default();
+        let policies = value(kq_config::declared!(Topic, "cleanup.policy")).unwrap_or_default();
+        let tiering = value(kq_config::declared!(Topic, "remote.storage.enable")).unwrap_or_default();
         Policy {
             deletes: list(&policies).any(|policy| policy == "delete"),
             compacts: list(&policies).any(|policy| policy == "compact"),
-            retention_ms: limit(kq::declared!(Topic, "retention.ms")).unwrap_or(i64::MAX),
+            retention_ms: limit(kq_config::declared!(Topic, "retention.ms")).unwrap_or(i64::MAX),
             retention_bytes: limit(RETENTION_BYTES).unwrap_or(i64::MAX),
-            delete_retention_ms: limit(kq::declared!(Topic, "delete.retention.ms")).unwrap_or(i64::MAX),
-            min_compaction_lag_ms: limit(kq::declared!(Topic, "min.compaction.lag.ms")).unwrap_or(0),
+            delete_retention_ms: limit(kq_config::declared!(Topic, "delete.retention.ms")).unwrap_or(i64::MAX),
+            min_compaction_lag_ms: limit(kq_config::declared!(Topic, "min.compaction.lag.ms")).unwrap_or(0),
             is_tiered: parse_bool(tiering.trim()) == Some(true),
         }
     }
@@ -52,17 +52,17 @@ impl Policy {
 
 /// The three sources of a broker's defaults, in order of precedence.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Defaults {
+pub(crate) struct Defaults {
     pub own: Values,
     pub cluster: Values,
     pub file: Values,
 }
 
 impl Defaults {
-    pub fn as_described(settings: &[Setting]) -> Defaults {
+    pub(crate) fn as_described(settings: &[Setting]) -> Defaults {
         let layer = |source: Source| -> Values {
             let synonyms = settings.iter().flat_map(|setting| &setting.synonyms).filter(|it| it.source == source);
-            let relevant = synonyms.filter(|synonym| kq::config::guard_rails::is_retention_default(&synonym.name));
+            let relevant = synonyms.filter(|synonym| kq_config::guard_rails::is_retention_default(&synonym.name));
             relevant.filter_map(|synonym| Some((synonym.name.clone(), synonym.value.clone()?))).collect()
         };
         Defaults {

@@ -1,12 +1,12 @@
 //! Produces the records that were set aside to a topic.
 
 use super::{Entry, read};
-use crate::client::connection::Kafka;
-use crate::client::records::producer::config::ProducerConfig;
-use crate::client::records::producer::sender::Sender;
-use crate::failure::Failure;
-use crate::report::Reporter;
-use kq::record::{Marker, RecordError, batches, decode};
+use crate::connection::Kafka;
+use crate::records::producer::config::ProducerConfig;
+use crate::records::producer::sender::Sender;
+use kq_base::record::{Marker, RecordError, batches, decode};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use std::collections::BTreeMap;
 
 const DECODED_BYTES_MAX: usize = 256 << 20;

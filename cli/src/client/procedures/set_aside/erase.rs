@@ -2,13 +2,12 @@
 
 use super::erased::{self, Item};
 use super::{check_broker, registered};
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
-use crate::stall;
-use crate::wait::Wait;
+use crate::connection::{Kafka, To};
 use kq::api::erase_records::{AT_CONTROLLER, BEGIN, CHECK, EraseRecords, EraseRecordsRequest, FINISH, POLL};
-use kq::error::ErrorCode;
-use kq::types::{NodeId, TopicId};
+use kq_base::types::{ErrorCode, NodeId, TopicId};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::stall;
+use kq_cli_base::wait::Wait;
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

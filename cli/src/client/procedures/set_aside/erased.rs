@@ -1,13 +1,11 @@
 //! Lists everything that an erasure would destroy, and changes nothing.
 
 use super::Entry;
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
+use crate::connection::{Kafka, To};
 use kq::api::erase_records::list::UNKNOWN;
-use kq::api::erase_records::{EraseRecords, ErasedItem};
-use kq::api::erase_records::{EraseRecordsRequest, LIST, LIST_AT_CONTROLLER};
-use kq::error::ErrorCode;
-use kq::types::{NodeId, TopicId};
+use kq::api::erase_records::{EraseRecords, EraseRecordsRequest, ErasedItem, LIST, LIST_AT_CONTROLLER};
+use kq_base::types::{ErrorCode, NodeId, TopicId};
+use kq_cli_base::failure::Failure;
 use std::ops::Range;
 
 /// Records in one place that an erasure destroys.

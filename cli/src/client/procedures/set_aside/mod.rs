@@ -4,14 +4,13 @@ pub mod copy;
 pub mod erase;
 pub mod erased;
 
-use crate::client::admin::brokers;
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
-use crate::wait::{self, Wait};
+use crate::admin::brokers;
+use crate::connection::{Kafka, To};
 use kq::api::manage_set_aside::{DISCARD, LIST, ManageSetAside, ManageSetAsideRequest, ManageSetAsideResponse, READ};
-use kq::error::ErrorCode;
-use kq::record::crc::crc32c;
-use kq::types::{NodeId, TopicId};
+use kq_base::record::crc::crc32c;
+use kq_base::types::{ErrorCode, NodeId, TopicId};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::wait::{self, Wait};
 use std::ops::Range;
 use std::time::Duration;
 

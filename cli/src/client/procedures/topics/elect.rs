@@ -1,15 +1,15 @@
 //! Runs leader elections, or predicts their failures for a dry run.
 
-use crate::client::admin::moves::{Results, elect_leaders};
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::procedures::handover::{Pending, accepted, await_elections};
-use crate::client::records::offsets::select_partitions;
-use crate::failure::Failure;
+use crate::admin::moves::{Results, elect_leaders};
+use crate::connection::{Kafka, TopicPartition};
+use crate::procedures::handover::{Pending, accepted, await_elections};
+use crate::records::offsets::select_partitions;
 use kq::client::Partition;
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
 
 /// Election type.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, clap::ValueEnum)]
 pub enum Kind {
     /// Elect the first replica, if it is in sync
     #[default]

@@ -1,16 +1,16 @@
 //! Plans, starts, awaits and cancels the reassignments of selected topics.
 
-use crate::client::admin::moves::{
+use crate::admin::moves::{
     Reassignment, Reassignments, ReplicationFactorPolicy, Results, alter_reassignments, list_moves,
 };
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::procedures::handover::{Pending, await_cancellations, warn_of_pending};
-use crate::client::procedures::placement::{Assignments, Storage};
-use crate::client::procedures::reassignment::{self, MoveState, Row};
-use crate::client::procedures::{reassignment_file, throttle};
-use crate::failure::Failure;
-use crate::report::Reporter;
-use kq::collections::{CollectMap, CollectSet};
+use crate::connection::{Kafka, TopicPartition};
+use crate::procedures::handover::{Pending, await_cancellations, warn_of_pending};
+use crate::procedures::placement::{Assignments, Storage};
+use crate::procedures::reassignment::{self, MoveState, Row};
+use crate::procedures::{reassignment_file, throttle};
+use kq_base::collections::{CollectMap, CollectSet};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, Instant};

@@ -1,19 +1,20 @@
 //! The settings that go with a replication factor: `min.insync.replicas`, the guard rail, and the brokers' values for
 //! internal topics.
 
-use crate::client::admin::configs::{Bootstrap, RESOURCES_PER_REQUEST_MAX, Setting, alter_many_configs};
-use crate::client::admin::configs::{Change, Documented, Entity, ValidateOnly, alter_configs, describe_configs};
-use crate::client::admin::guard_rails::values;
-use crate::client::admin::topics::min_isr::{MIN_ISR, registered_brokers, spare_replica_warning};
-use crate::client::connection::Kafka;
-use crate::client::procedures::rebalance::resize::{Factors, Resize};
-use crate::failure::Failure;
-use kq::config::guard_rails::{Configs, TopicLimits};
-use kq::error::ErrorCode;
-use kq::placement::redundancy::REPLICAS_RECOMMENDED;
-use kq::placement::redundancy::{internal_topics, raised_internal_factor};
-use kq::share::SHARE_STATE_TOPIC;
-use kq::txn::STATE_TOPIC;
+use crate::admin::configs::{
+    Bootstrap, Change, Documented, Entity, RESOURCES_PER_REQUEST_MAX, Setting, ValidateOnly, alter_configs,
+    alter_many_configs, describe_configs,
+};
+use crate::admin::guard_rails::values;
+use crate::admin::topics::min_isr::{MIN_ISR, registered_brokers, spare_replica_warning};
+use crate::connection::Kafka;
+use crate::procedures::rebalance::resize::{Factors, Resize};
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_config::guard_rails::{Configs, TopicLimits};
+use kq_placement::redundancy::{REPLICAS_RECOMMENDED, internal_topics, raised_internal_factor};
+use kq_share::SHARE_STATE_TOPIC;
+use kq_txn::STATE_TOPIC;
 
 /// The minimum ISR with which the schema registry creates a topic of three or more replicas.
 const REGISTRY_MIN_ISR: usize = 2;
@@ -31,7 +32,7 @@ pub fn min_isr(kafka: &mut Kafka, topic: &str) -> Result<usize, Failure> {
 /// # Errors
 /// A topic cannot be described or changed.
 pub fn pin_min_isr(kafka: &mut Kafka, minimum: usize) -> Result<usize, Failure> {
-    use kq::config::Source::{Default, StaticBroker};
+    use kq_config::Source::{Default, StaticBroker};
     kafka.refresh_all()?;
     let is_small =
         |topic: &&kq::client::Topic| topic.partitions.iter().any(|it| it.replicas.len() < REPLICAS_RECOMMENDED);
@@ -126,8 +127,10 @@ impl BrokerDefaults {
         let mut notes = Vec::new();
         for (&name, &factor) in factors {
             let wanted = match name {
-                STATE_TOPIC => self.highest(kq::declared!(Broker, "transaction.state.log.min.isr")),
-                SHARE_STATE_TOPIC => self.highest(kq::declared!(Broker, "share.coordinator.state.topic.min.isr")),
+                STATE_TOPIC => self.highest(kq_config::declared!(Broker, "transaction.state.log.min.isr")),
+                SHARE_STATE_TOPIC => {
+                    self.highest(kq_config::declared!(Broker, "share.coordinator.state.topic.min.isr"))
+                }
                 _ if name == self.registry_topic() => REGISTRY_MIN_ISR,
                 // The offsets topic follows the brokers' `min.insync.replicas`.
                 _ => continue,
@@ -152,7 +155,7 @@ impl BrokerDefaults {
     }
 
     fn registry_topic(&self) -> &str {
-        self.value(kq::declared!(Broker, "schema.registry.topic")).unwrap_or_default()
+        self.value(kq_config::declared!(Broker, "schema.registry.topic")).unwrap_or_default()
     }
 }
 

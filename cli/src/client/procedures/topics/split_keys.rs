@@ -1,12 +1,12 @@
 //! What more partitions do to a compacted topic. A key then hashes to another partition, so its old value is never replaced
 //! or deleted, and a reader of the whole topic may see that value last.
 
-use crate::client::admin::configs::{Alteration, Change, ResourceKind};
-use crate::client::admin::share::group::Configs;
-use crate::client::connection::Kafka;
-use crate::client::records::offsets::{LATEST, list_offsets, select_partitions};
-use crate::failure::Failure;
-use crate::loss::{Loss, LossKind};
+use crate::admin::configs::{Alteration, Change, ResourceKind};
+use crate::admin::share::group::Configs;
+use crate::connection::Kafka;
+use crate::records::offsets::{LATEST, list_offsets, select_partitions};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::{Loss, LossKind};
 
 /// The loss from adding partitions to these topics, which must be in the cached metadata. `changes` are made to their
 /// settings at the same time.
@@ -14,7 +14,7 @@ pub fn loss_of_more_partitions(kafka: &mut Kafka, topics: &[String], changes: &[
     let becomes_compacted = changes.iter().any(|(change, name, value)| {
         let adds_compaction =
             *change != Change::Subtract && value.as_ref().is_some_and(|policy| policy.contains("compact"));
-        name == kq::declared!(Topic, "cleanup.policy") && adds_compaction
+        name == kq_config::declared!(Topic, "cleanup.policy") && adds_compaction
     });
     let describe = |topic: &String| match has_keys_to_split(kafka, topic, becomes_compacted) {
         Ok(false) => None,

@@ -1,20 +1,20 @@
 //! Finds the groups, mirrors and programs that need a topic even while it is idle.
 
 use super::{Query, UsageReport};
-use crate::client::admin::acls::explain::broker_settings;
-use crate::client::admin::configs::{Documented, Entity, ResourceKind, describe_configs_at, list_resources};
-use crate::client::admin::groups::describe::describe_any_groups;
-use crate::client::admin::groups::positions::fetch_group_offsets;
-use crate::client::admin::groups::{GroupState, list_groups};
-use crate::client::admin::guard_rails::values;
-use crate::client::admin::mirror::{NO_MIRRORS, list_mirrors};
-use crate::client::admin::share::group::DEAD_LETTER_TOPIC;
-use crate::client::admin::visibility::sees_all_groups;
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
+use crate::admin::acls::explain::broker_settings;
+use crate::admin::configs::{Documented, Entity, ResourceKind, describe_configs_at, list_resources};
+use crate::admin::groups::describe::describe_any_groups;
+use crate::admin::groups::positions::fetch_group_offsets;
+use crate::admin::groups::{GroupState, list_groups};
+use crate::admin::guard_rails::values;
+use crate::admin::mirror::{NO_MIRRORS, list_mirrors};
+use crate::admin::share::group::DEAD_LETTER_TOPIC;
+use crate::admin::visibility::sees_all_groups;
+use crate::connection::{Kafka, To};
 use kq::api::list_config_resources::ListConfigResources;
-use kq::config::excerpt;
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_config::excerpt;
 
 /// The dependents that are named for one topic.
 const NAMED_MAX: usize = 3;
@@ -76,7 +76,7 @@ fn mirrors(kafka: &mut Kafka, report: &mut UsageReport) -> Result<(), Failure> {
 }
 
 fn registry(kafka: &mut Kafka, report: &mut UsageReport) -> Result<(), Failure> {
-    if let Some(topic) = values(&broker_settings(kafka)?).get(kq::declared!(Broker, "schema.registry.topic")) {
+    if let Some(topic) = values(&broker_settings(kafka)?).get(kq_config::declared!(Broker, "schema.registry.topic")) {
         report.add(topic, "it holds the schema registry");
     }
     Ok(())
@@ -98,7 +98,7 @@ fn programs(kafka: &mut Kafka, report: &mut UsageReport) -> Result<(), Failure> 
     let entities: Vec<Entity> = candidates.iter().cloned().map(Entity::Topic).collect();
     for (name, settings) in candidates.iter().zip(describe_configs_at(kafka, To::Any, &entities, Documented::No)?) {
         let policy =
-            settings.ok().and_then(|settings| values(&settings).remove(kq::declared!(Topic, "cleanup.policy")));
+            settings.ok().and_then(|settings| values(&settings).remove(kq_config::declared!(Topic, "cleanup.policy")));
         if policy.is_none_or(|policy| policy.contains("compact")) {
             report.add(name, "it looks like the state of Kafka Connect or MirrorMaker");
         }

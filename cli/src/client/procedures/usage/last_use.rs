@@ -1,15 +1,14 @@
 //! Finds when topics were last written or read, from the brokers' record of use or else from the records' timestamps.
 
 use super::{Query, Usage, last_used};
-use crate::client::connection::{Kafka, To, TopicPartition, check};
-use crate::client::records::offsets::list_offsets;
-use crate::failure::Failure;
-use crate::time::{format_age, now_ms};
+use crate::connection::{Kafka, To, TopicPartition, check};
+use crate::records::offsets::list_offsets;
 use kq::api::describe_topic_usage::{DescribeTopicUsage, DescribeTopicUsageRequest, TOPICS_MAX, TopicUsage, UsageGap};
 use kq::client::Topic;
-use kq::collections::CollectSet;
-use kq::error::ErrorCode;
-use kq::types::{NodeId, TopicId};
+use kq_base::collections::CollectSet;
+use kq_base::types::{ErrorCode, NodeId, TopicId};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::{format_age, now_ms};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

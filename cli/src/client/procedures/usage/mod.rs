@@ -5,15 +5,15 @@
 mod dependents;
 mod last_use;
 
-use crate::client::admin::applications::clients_of;
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
-use crate::time::format_age;
+use crate::admin::applications::clients_of;
+use crate::connection::Kafka;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::format_age;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The period in which a write or read keeps a topic from being pruned, and causes a warning before its deletion.
-pub const RECENT: Duration = Duration::from_secs(3_600);
+pub(crate) const RECENT: Duration = Duration::from_secs(3_600);
 /// Brokers list a connection as a topic's writer or reader for this long after its last request for the topic.
 const CLIENT_PERIOD: Duration = Duration::from_secs(300);
 /// How long each lookup may delay a warning.

@@ -1,6 +1,6 @@
 //! Equivalents of Kafka's standard deserializers, selected by class name.
 
-use crate::failure::Failure;
+use kq_cli_base::failure::Failure;
 use std::fmt::{Debug, LowerExp};
 use std::io::Write;
 

@@ -1,8 +1,8 @@
 //! Reader and formatter properties, from a file and from flags.
 
 use super::escape::unescape;
-use crate::client::connection::key_value;
-use crate::failure::Failure;
+use crate::connection::key_value;
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeMap;
 use std::path::Path;
 

@@ -1,12 +1,12 @@
 //! The range assignor. It matches Kafka's `RangeAssignor`, so a group can mix both clients.
 
-use crate::client::connection::TopicPartition;
-use kq::collections::CollectMap;
+use crate::connection::TopicPartition;
+use kq_base::collections::CollectMap;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A group member and its subscription.
 #[derive(Clone, Debug)]
-pub struct Subscriber {
+pub(crate) struct Subscriber {
     pub id: String,
     /// `group.instance.id` of a static member.
     pub instance: Option<String>,
@@ -15,7 +15,7 @@ pub struct Subscriber {
 
 /// Splits each topic's partitions into contiguous ranges, one per subscriber. The first members get one extra partition
 /// if the split is uneven. Static members are sorted first, by instance ID, so that they keep their ranges.
-pub fn range(members: &[Subscriber], topics: &BTreeMap<String, i32>) -> BTreeMap<String, Vec<TopicPartition>> {
+pub(crate) fn range(members: &[Subscriber], topics: &BTreeMap<String, i32>) -> BTreeMap<String, Vec<TopicPartition>> {
     let mut dealt: BTreeMap<String, Vec<TopicPartition>> =
         members.iter().map(|member| (member.id.clone(), Vec::new())).collect_map();
     for (topic, &partitions) in topics {

@@ -1,9 +1,9 @@
 //! Decodes the fetched batches of one partition, and passes their records on.
 
 use super::fetcher::{Fetched, FetchedPartition, Next};
-use crate::failure::Failure;
-use kq::record::aborted::AbortedBatches;
-use kq::record::{batches, decode};
+use kq_base::record::aborted::AbortedBatches;
+use kq_base::record::{batches, decode};
+use kq_cli_base::failure::Failure;
 
 /// Maximum decompressed size of a batch.
 const BATCH_BYTES_MAX: usize = 1 << 30;
@@ -78,7 +78,7 @@ pub(super) fn deliver_records(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::record::{Builder, Codec};
+    use kq_base::record::{Builder, Codec};
 
     /// A transactional batch at offset `base`, containing either records or the transaction marker.
     fn batch(base: i64, producer: i64, values: &[&str], marker: bool) -> Vec<u8> {

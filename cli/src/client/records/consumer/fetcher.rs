@@ -4,17 +4,16 @@ use super::delivery::{deliver_records, skip_markers};
 use super::limits::{Limits, OutOfRange};
 use super::offset_resolver::{OffsetResolver, TopicPartition};
 use super::range::{Point, Range};
-use crate::client::connection::{FETCH_VERSION_MAX, Kafka, Link, Retry};
-use crate::failure::Failure;
-use crate::report::Reporter;
-use crate::stall;
-use crate::wait;
+use crate::connection::{FETCH_VERSION_MAX, Kafka, Link, Retry};
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::client::{Response, Verdict, verdict};
-use kq::collections::{CollectMap, CollectSet};
-use kq::error::ErrorCode;
 use kq::mirror::old_formats::convert_records;
-use kq::record::{Record, TimestampType, batches};
+use kq_base::collections::{CollectMap, CollectSet};
+use kq_base::record::{Record, TimestampType, batches};
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_cli_base::{stall, wait};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -212,7 +211,7 @@ impl Fetcher {
     }
 
     /// The storage error at which a partition is stuck, if any.
-    pub(crate) fn storage_failure(&self) -> Option<Failure> {
+    pub fn storage_failure(&self) -> Option<Failure> {
         let partition = self.blocked.first()?;
         let what = format!("{}-{} at offset {}", partition.0, partition.1, self.states.get(partition)?.position);
         Some(Failure::from_error_code(ErrorCode::KafkaStorageError, what, None))

@@ -2,9 +2,9 @@
 //!
 //! Documents stay raw JSON, because a parsed tree would round large numbers.
 
-use crate::pattern::{Regex, compile};
-use kq::config::excerpt;
-use kq::record::Record;
+use kq_base::record::Record;
+use kq_cli_base::pattern::{Regex, compile};
+use kq_config::excerpt;
 use serde_json::value::RawValue;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! Record filters for `--grep`.
 
 use super::field_test::FieldTest;
-use crate::pattern::{Regex, compile};
-use kq::record::Record;
+use kq_base::record::Record;
+use kq_cli_base::pattern::{Regex, compile};
 
 /// One `--grep` condition. A record is printed only if it matches all conditions.
 #[derive(Clone, Debug)]
@@ -60,7 +60,7 @@ pub fn whole_name(pattern: &str) -> Result<Regex, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::record::{Builder, Codec, decode};
+    use kq_base::record::{Builder, Codec, decode};
 
     #[test]
     fn conditions() {

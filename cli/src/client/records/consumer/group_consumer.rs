@@ -7,13 +7,13 @@ use super::limits::Limits;
 use super::member::{GroupTimeouts, Member, MemberStatus};
 use super::offset_resolver::{OffsetResolver, TopicPartition};
 use super::range::Range;
-use crate::client::connection::transient::is_transient;
-use crate::client::connection::{Kafka, Settings};
-use crate::client::records::commits::{Committed, Offsets};
-use crate::failure::Failure;
-use crate::report::Reporter;
-use crate::wait::{self, Wait};
-use kq::collections::{CollectMap, CollectSet};
+use crate::connection::transient::is_transient;
+use crate::connection::{Kafka, Settings};
+use crate::records::commits::{Committed, Offsets};
+use kq_base::collections::{CollectMap, CollectSet};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_cli_base::wait::{self, Wait};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,7 +26,7 @@ const JOIN_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Settings of a group consumer.
 #[derive(Clone, Copy, Debug)]
-pub struct GroupSettings {
+pub(crate) struct GroupSettings {
     timeouts: GroupTimeouts,
     /// The auto-commit interval, or `None` for `enable.auto.commit=false`.
     commit: Option<Duration>,
@@ -39,22 +39,25 @@ impl GroupSettings {
     ///
     /// # Errors
     /// Returns a usage error for invalid values.
-    pub fn from_settings(settings: &Settings) -> Result<GroupSettings, Failure> {
+    pub(crate) fn from_settings(settings: &Settings) -> Result<GroupSettings, Failure> {
         let times = GroupTimeouts {
-            session: settings.millis(kq::declared!(Client, "session.timeout.ms"), Duration::from_secs(45))?,
-            rebalance: settings.millis(kq::declared!(Client, "max.poll.interval.ms"), Duration::from_secs(300))?,
-            heartbeat: settings.millis(kq::declared!(Client, "heartbeat.interval.ms"), Duration::from_secs(3))?,
+            session: settings.millis(kq_config::declared!(Client, "session.timeout.ms"), Duration::from_secs(45))?,
+            rebalance: settings
+                .millis(kq_config::declared!(Client, "max.poll.interval.ms"), Duration::from_secs(300))?,
+            heartbeat: settings
+                .millis(kq_config::declared!(Client, "heartbeat.interval.ms"), Duration::from_secs(3))?,
         };
-        let commit = match settings.get(kq::declared!(Client, "enable.auto.commit")) {
+        let commit = match settings.get(kq_config::declared!(Client, "enable.auto.commit")) {
             None | Some("true") => {
-                Some(settings.millis(kq::declared!(Client, "auto.commit.interval.ms"), Duration::from_secs(5))?)
+                Some(settings.millis(kq_config::declared!(Client, "auto.commit.interval.ms"), Duration::from_secs(5))?)
             }
             Some("false") => None,
             Some(other) => {
                 return Err(Failure::usage(format!("enable.auto.commit={other}: expected true or false")));
             }
         };
-        let metadata = settings.millis(kq::declared!(Client, "metadata.max.age.ms"), Duration::from_secs(300))?;
+        let metadata =
+            settings.millis(kq_config::declared!(Client, "metadata.max.age.ms"), Duration::from_secs(300))?;
         Ok(GroupSettings { timeouts: times, commit, metadata })
     }
 }
@@ -91,13 +94,13 @@ impl GroupConsumer {
         interrupted: &Arc<AtomicBool>,
     ) -> Result<GroupConsumer, Failure> {
         let group_settings = GroupSettings::from_settings(settings)?;
-        let instance = settings.get(kq::declared!(Client, "group.instance.id"));
+        let instance = settings.get(kq_config::declared!(Client, "group.instance.id"));
         Ok(GroupConsumer {
             member: Member::new(group, instance, group_settings.timeouts, Arc::clone(interrupted)),
             settings: group_settings,
             limits,
             range,
-            reset_disabled: settings.get(kq::declared!(Client, "auto.offset.reset")) == Some("none"),
+            reset_disabled: settings.get(kq_config::declared!(Client, "auto.offset.reset")) == Some("none"),
             interrupted: Arc::clone(interrupted),
             topics,
             refreshed_at: Instant::now(),

@@ -1,9 +1,9 @@
 //! Writes a record as a JSON object. It avoids `std::fmt`, which costs more than fetching and decoding the record.
 
 use super::output::OutputRecord;
-use crate::client::records::console::base64;
-use crate::client::records::registry::Decoded;
-use kq::record::Record;
+use crate::records::console::base64;
+use crate::records::registry::Decoded;
+use kq_base::record::Record;
 use serde_json::value::RawValue;
 
 /// The whitespace of an object.

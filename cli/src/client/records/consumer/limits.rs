@@ -1,8 +1,8 @@
 //! Fetch settings, and what a fetcher does after an error.
 
 use super::range::Point;
-use crate::client::connection::Settings;
-use crate::failure::Failure;
+use crate::connection::Settings;
+use kq_cli_base::failure::Failure;
 use std::time::Duration;
 
 /// Fetch settings.
@@ -49,11 +49,13 @@ impl Limits {
         };
         let idle_ms = idle_timeout.map_or(i32::MAX, |idle| i32::try_from(idle.as_millis()).unwrap_or(i32::MAX));
         Ok(Limits {
-            max_wait_ms: number(kq::declared!(Client, "fetch.max.wait.ms"), 500)?.min(idle_ms.max(1)),
-            min_bytes: number(kq::declared!(Client, "fetch.min.bytes"), 1)?,
-            max_bytes: number(kq::declared!(Client, "fetch.max.bytes"), 50 << 20)?,
-            partition_max_bytes: number(kq::declared!(Client, "max.partition.fetch.bytes"), 4 << 20)?,
-            isolation_level: i8::from(settings.get(kq::declared!(Client, "isolation.level")) == Some("read_committed")),
+            max_wait_ms: number(kq_config::declared!(Client, "fetch.max.wait.ms"), 500)?.min(idle_ms.max(1)),
+            min_bytes: number(kq_config::declared!(Client, "fetch.min.bytes"), 1)?,
+            max_bytes: number(kq_config::declared!(Client, "fetch.max.bytes"), 50 << 20)?,
+            partition_max_bytes: number(kq_config::declared!(Client, "max.partition.fetch.bytes"), 4 << 20)?,
+            isolation_level: i8::from(
+                settings.get(kq_config::declared!(Client, "isolation.level")) == Some("read_committed"),
+            ),
             keep_aborted: false,
             skip_unreadable: false,
             retry_forever: false,

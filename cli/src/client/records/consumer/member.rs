@@ -4,15 +4,9 @@
 //! single-threaded, so heartbeats stop while standard output is blocked. A member that is evicted as a result rejoins.
 
 use super::assignor::{Subscriber, range};
-use crate::client::connection::coordinator::explain;
-use crate::client::connection::{
-    Kafka, Link, OFFSET_COMMIT_VERSION_MAX, OFFSET_FETCH_VERSION_MAX, Settings, TopicPartition,
-};
-use crate::client::records::commits::{Offsets, commit_topics};
-use crate::failure::{Failure, Kind, PROTOCOL_ERROR};
-use crate::shell::quoted;
-use crate::stall;
-use crate::wait::Wait;
+use crate::connection::coordinator::explain;
+use crate::connection::{Kafka, Link, OFFSET_COMMIT_VERSION_MAX, OFFSET_FETCH_VERSION_MAX, Settings, TopicPartition};
+use crate::records::commits::{Offsets, commit_topics};
 use kq::api::Api;
 use kq::api::heartbeat::{Heartbeat, HeartbeatRequest};
 use kq::api::join_group::{JoinGroup, JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};
@@ -23,12 +17,15 @@ use kq::api::offset_fetch::{
 };
 use kq::api::sync_group::{SyncGroup, SyncGroupRequest, SyncGroupRequestAssignment};
 use kq::client::Response;
-use kq::collections::{CollectMap, CollectSet};
-use kq::error::ErrorCode;
-use kq::types::NodeId;
-use kq::wire::consumer_protocol::{
+use kq_base::collections::{CollectMap, CollectSet};
+use kq_base::types::{ErrorCode, NodeId};
+use kq_base::wire::consumer_protocol::{
     AssignedPartitions, ConsumerProtocolAssignment, ConsumerProtocolSubscription, PROTOCOL_TYPE,
 };
+use kq_cli_base::failure::{Failure, Kind, PROTOCOL_ERROR};
+use kq_cli_base::shell::quoted;
+use kq_cli_base::stall;
+use kq_cli_base::wait::Wait;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -47,7 +44,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Group membership timeouts and intervals.
 #[derive(Clone, Copy, Debug)]
-pub struct GroupTimeouts {
+pub(crate) struct GroupTimeouts {
     /// `session.timeout.ms`
     pub session: Duration,
     /// `max.poll.interval.ms`: how long a rebalance waits for members.
@@ -58,7 +55,7 @@ pub struct GroupTimeouts {
 
 /// The outcome of a heartbeat or commit.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum MemberStatus {
+pub(crate) enum MemberStatus {
     /// The assignment is still valid.
     Stable,
     /// The request did not reach the coordinator and can be retried.
@@ -68,7 +65,7 @@ pub enum MemberStatus {
 }
 
 /// A member of a group.
-pub struct Member {
+pub(crate) struct Member {
     group: String,
     instance: Option<String>,
     timeouts: GroupTimeouts,
@@ -82,7 +79,12 @@ pub struct Member {
 
 impl Member {
     /// Creates a member that has not joined yet.
-    pub fn new(group: &str, instance: Option<&str>, times: GroupTimeouts, interrupted: Arc<AtomicBool>) -> Member {
+    pub(crate) fn new(
+        group: &str,
+        instance: Option<&str>,
+        times: GroupTimeouts,
+        interrupted: Arc<AtomicBool>,
+    ) -> Member {
         Member {
             group: group.into(),
             instance: instance.map(Into::into),
@@ -99,7 +101,7 @@ impl Member {
     ///
     /// # Errors
     /// Fails if the coordinator rejects this member or cannot be found in time.
-    pub fn join(
+    pub(crate) fn join(
         &mut self,
         kafka: &mut Kafka,
         topics: &BTreeSet<String>,
@@ -242,7 +244,7 @@ impl Member {
     ///
     /// # Errors
     /// Fails on a fatal group error, such as being fenced.
-    pub fn heartbeat(&mut self, kafka: &mut Kafka) -> Result<MemberStatus, Failure> {
+    pub(crate) fn heartbeat(&mut self, kafka: &mut Kafka) -> Result<MemberStatus, Failure> {
         if self.last_heartbeat.elapsed() < self.timeouts.heartbeat {
             return Ok(MemberStatus::Stable);
         }
@@ -267,7 +269,7 @@ impl Member {
     ///
     /// # Errors
     /// Fails if the coordinator cannot be reached in time.
-    pub fn committed(
+    pub(crate) fn committed(
         &mut self,
         kafka: &mut Kafka,
         partitions: &[TopicPartition],
@@ -324,7 +326,7 @@ impl Member {
     ///
     /// # Errors
     /// Fails on a fatal group error or if an offset is rejected.
-    pub fn commit(&mut self, kafka: &mut Kafka, offsets: &Offsets) -> Result<MemberStatus, Failure> {
+    pub(crate) fn commit(&mut self, kafka: &mut Kafka, offsets: &Offsets) -> Result<MemberStatus, Failure> {
         if offsets.is_empty() {
             return Ok(MemberStatus::Stable);
         }
@@ -376,7 +378,7 @@ impl Member {
 
     /// Sends LeaveGroup so that the group rebalances without waiting for the session timeout. Static members do not
     /// leave, because they are expected to return.
-    pub fn leave(&mut self, kafka: &mut Kafka) {
+    pub(crate) fn leave(&mut self, kafka: &mut Kafka) {
         if self.instance.is_some() || self.id.is_empty() {
             return;
         }
@@ -398,7 +400,7 @@ impl Member {
     }
 
     /// Clears the interrupt flag and shortens the timeouts, so that the final requests can be sent after Ctrl-C.
-    pub fn prepare_close(&mut self, kafka: &mut Kafka) {
+    pub(crate) fn prepare_close(&mut self, kafka: &mut Kafka) {
         self.interrupted = Arc::default();
         self.timeouts.rebalance = Duration::ZERO;
         self.timeouts.session = self.timeouts.session.min(JOIN_SLACK);

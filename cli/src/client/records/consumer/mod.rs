@@ -1,6 +1,6 @@
 //! The consumer behind `kq console-consumer` and `kafka-console-consumer.sh`.
 
-pub mod assignor;
+pub(crate) mod assignor;
 mod delivery;
 pub mod fetcher;
 pub mod field_test;
@@ -8,12 +8,12 @@ pub mod filter;
 pub mod group_consumer;
 pub mod json;
 pub mod limits;
-pub mod member;
+pub(crate) mod member;
 pub mod offset_commits;
 pub mod offset_resolver;
 pub mod output;
 pub mod range;
-pub mod reader;
+pub(crate) mod reader;
 pub mod scan;
 pub mod standalone;
 mod tail;

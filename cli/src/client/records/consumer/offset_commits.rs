@@ -1,7 +1,7 @@
 //! Formats the offset commits in `__consumer_offsets` as Kafka's `OffsetsMessageFormatter` does.
 
-use kq::group::GroupRecord;
-use kq::group::record::{OffsetCommitKey, OffsetCommitValue};
+use kq_group::GroupRecord;
+use kq_group::record::{OffsetCommitKey, OffsetCommitValue};
 use serde_json::{Value, json};
 
 /// The output of the formatter, which changed when the class moved to another package.
@@ -17,7 +17,12 @@ pub enum CommitFormat {
 ///
 /// # Errors
 /// Fails if the record is malformed.
-pub fn write(format: CommitFormat, key: Option<&[u8]>, value: Option<&[u8]>, out: &mut Vec<u8>) -> Result<(), String> {
+pub(crate) fn write(
+    format: CommitFormat,
+    key: Option<&[u8]>,
+    value: Option<&[u8]>,
+    out: &mut Vec<u8>,
+) -> Result<(), String> {
     // A key starts with a two-byte type, and a value with a two-byte version.
     let Some(key @ &[0, kind @ (0 | 1), ..]) = key else { return Ok(()) };
     let version = value.and_then(|value| value.first_chunk::<2>()).map_or(0, |bytes| i16::from_be_bytes(*bytes));

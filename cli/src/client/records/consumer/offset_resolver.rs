@@ -1,11 +1,11 @@
 //! Resolves start and end positions to offsets by sending ListOffsets to each partition's leader.
 
 use super::range::Point;
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
+use crate::connection::{Kafka, To};
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use kq::client::{Verdict, verdict};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeMap;
 
 /// A topic name and partition index.

@@ -3,12 +3,12 @@
 use super::fetcher::Fetched;
 use super::json::{self, Layout};
 use super::offset_commits::{self, CommitFormat};
-use crate::client::records::console::decoder::Decoder;
-use crate::client::records::console::template::{Field, Piece};
-use crate::client::records::console::{Properties, Template};
-use crate::client::records::registry::{Decoded, Part};
-use crate::failure::Failure;
-use kq::record::{Record, TimestampType};
+use crate::records::console::decoder::Decoder;
+use crate::records::console::template::{Field, Piece};
+use crate::records::console::{Properties, Template};
+use crate::records::registry::{Decoded, Part};
+use kq_base::record::{Record, TimestampType};
+use kq_cli_base::failure::Failure;
 use std::io::Write;
 
 /// A record together with its partition and batch metadata.
@@ -166,8 +166,8 @@ impl Text {
             line_separator: properties.bytes("line.separator", "\n"),
             headers_separator: properties.bytes("headers.separator", ","),
             null_literal: properties.bytes("null.literal", "null"),
-            key: decoder(key, kq::declared!(Client, "key.deserializer"))?,
-            value: decoder(value, kq::declared!(Client, "value.deserializer"))?,
+            key: decoder(key, kq_config::declared!(Client, "key.deserializer"))?,
+            value: decoder(value, kq_config::declared!(Client, "value.deserializer"))?,
             headers: decoder(None, "headers.deserializer")?,
             exact: false,
         })
@@ -191,8 +191,8 @@ impl Text {
         };
         Ok(Text {
             print_delivery: properties.flag("print.delivery", "false"),
-            key: decoder(kq::declared!(Client, "key.deserializer"))?,
-            value: decoder(kq::declared!(Client, "value.deserializer"))?,
+            key: decoder(kq_config::declared!(Client, "key.deserializer"))?,
+            value: decoder(kq_config::declared!(Client, "value.deserializer"))?,
             headers: decoder("headers.deserializer")?,
             exact: true,
             ..Text::new(properties, None, None)?
@@ -384,7 +384,7 @@ fn hex(shown: &OutputRecord<'_>, out: &mut Vec<u8>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::record::{Builder, Codec, decode};
+    use kq_base::record::{Builder, Codec, decode};
 
     fn show(output: &Output) -> String {
         let mut builder = Builder::new(Codec::None, None);

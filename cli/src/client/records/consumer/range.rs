@@ -1,7 +1,7 @@
 //! The grammar of positions in a log, which all commands and the web console share.
 
-use crate::time::{iso_age_ms, parse_position_time, parse_time, refuse_seconds};
-use kq::config::excerpt;
+use kq_cli_base::time::{iso_age_ms, parse_position_time, parse_time, refuse_seconds};
+use kq_config::excerpt;
 
 /// The forms that every command accepts.
 pub const POSITIONS: &str = "beginning, end, an offset, -1h, a date such as 2026-11-23T08:00Z, @MILLISECONDS";

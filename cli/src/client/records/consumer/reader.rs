@@ -4,11 +4,11 @@ use super::fetcher::{Fetched, Fetcher, Next};
 use super::limits::Limits;
 use super::offset_resolver::OffsetResolver;
 use super::range::Point;
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::failure::Failure;
-use crate::report::Silent;
-use crate::signal::is_stopping;
-use kq::record::Record;
+use crate::connection::{Kafka, TopicPartition};
+use kq_base::record::Record;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Silent;
+use kq_cli_base::signal::is_stopping;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Instant;
@@ -18,17 +18,17 @@ const FETCH_BYTES_MAX: i32 = 256 << 10;
 const READ_UNCOMMITTED: i8 = 0;
 const READ_COMMITTED: i8 = 1;
 
-pub struct Reader {
+pub(crate) struct Reader {
     fetcher: Fetcher,
 }
 
 impl Reader {
-    pub fn new(kafka: &Kafka) -> Result<Reader, Failure> {
+    pub(crate) fn new(kafka: &Kafka) -> Result<Reader, Failure> {
         Reader::with_isolation(kafka, READ_UNCOMMITTED)
     }
 
     /// A reader that marks aborted records as such. It cannot pass the last stable offset.
-    pub fn marking_aborted(kafka: &Kafka) -> Result<Reader, Failure> {
+    pub(crate) fn marking_aborted(kafka: &Kafka) -> Result<Reader, Failure> {
         Reader::with_isolation(kafka, READ_COMMITTED)
     }
 
@@ -44,7 +44,7 @@ impl Reader {
     }
 
     /// Visits the records that the log still has in `offsets`, which must not go beyond its end.
-    pub fn read(
+    pub(crate) fn read(
         &mut self,
         kafka: &mut Kafka,
         partition: &TopicPartition,
@@ -55,7 +55,7 @@ impl Reader {
     }
 
     /// Like [`Reader::read`], with what the batch says about each record.
-    pub fn read_fetched(
+    pub(crate) fn read_fetched(
         &mut self,
         kafka: &mut Kafka,
         partition: &TopicPartition,
@@ -80,7 +80,7 @@ impl Reader {
 }
 
 /// Visits the records in a range of each of several partitions. The ranges must not go beyond the ends.
-pub fn read_ranges(
+pub(crate) fn read_ranges(
     kafka: &mut Kafka,
     ranges: &BTreeMap<TopicPartition, Range<i64>>,
     limits: Limits,
@@ -98,7 +98,7 @@ pub fn read_ranges(
 }
 
 /// The offsets that a partition's log has. Its topic must be in the cached metadata.
-pub fn log_offsets(kafka: &mut Kafka, partition: &TopicPartition) -> Result<Range<i64>, Failure> {
+pub(crate) fn log_offsets(kafka: &mut Kafka, partition: &TopicPartition) -> Result<Range<i64>, Failure> {
     kafka.reset_deadline();
     let mut resolver = OffsetResolver::new(kafka, READ_UNCOMMITTED);
     let mut offset = |point: Point| -> Result<i64, Failure> {
@@ -108,7 +108,7 @@ pub fn log_offsets(kafka: &mut Kafka, partition: &TopicPartition) -> Result<Rang
 }
 
 /// The offset of a partition's oldest open transaction, or else its end.
-pub fn last_stable_offset(kafka: &mut Kafka, partition: &TopicPartition) -> Result<i64, Failure> {
+pub(crate) fn last_stable_offset(kafka: &mut Kafka, partition: &TopicPartition) -> Result<i64, Failure> {
     kafka.reset_deadline();
     let offsets = OffsetResolver::new(kafka, READ_COMMITTED).offsets(std::slice::from_ref(partition), Point::End)?;
     Ok(offsets.into_values().next().unwrap_or(0))

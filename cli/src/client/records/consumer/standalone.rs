@@ -5,11 +5,11 @@ use super::limits::Limits;
 use super::offset_resolver::TopicPartition;
 use super::range::{Point, Range};
 use super::tail::tail_starts;
-use crate::client::connection::{Kafka, UNREACHABLE};
-use crate::failure::Failure;
-use crate::report::Reporter;
-use crate::wait::Wait;
-use kq::collections::CollectSet;
+use crate::connection::{Kafka, UNREACHABLE};
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_cli_base::wait::Wait;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -43,7 +43,8 @@ impl StandaloneConsumer {
         range: Range,
         limits: Limits,
     ) -> Result<StandaloneConsumer, Failure> {
-        let metadata_age = kafka.settings().number(kq::declared!(Client, "metadata.max.age.ms"))?.unwrap_or(300_000);
+        let metadata_age =
+            kafka.settings().number(kq_config::declared!(Client, "metadata.max.age.ms"))?.unwrap_or(300_000);
         let topics: BTreeSet<&str> = partitions.iter().map(|topic_partition| topic_partition.0.as_str()).collect_set();
         let topics: Vec<&str> = topics.into_iter().collect();
         let wait = Wait::every(LEADER_WAIT / 10).within(LEADER_WAIT);

@@ -4,9 +4,9 @@ use super::limits::Limits;
 use super::offset_resolver::{OffsetResolver, TopicPartition};
 use super::range::Point;
 use super::reader::read_ranges;
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
-use crate::signal::is_stopping;
+use crate::connection::Kafka;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::signal::is_stopping;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
@@ -17,7 +17,7 @@ const WINDOW_GROWTH: i64 = 4;
 ///
 /// # Errors
 /// A partition cannot be read.
-pub fn tail_starts(
+pub(crate) fn tail_starts(
     kafka: &mut Kafka,
     ends: &BTreeMap<TopicPartition, i64>,
     count: i64,

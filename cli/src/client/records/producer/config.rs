@@ -1,7 +1,7 @@
 //! The producer's settings.
 
 use super::transaction::TransactionConfig;
-use kq::record::Codec;
+use kq_base::record::Codec;
 use std::time::Duration;
 
 /// The resolved producer settings.
@@ -38,7 +38,7 @@ const COPY_BYTES_MAX: usize = 256 << 20;
 
 impl ProducerConfig {
     /// For records that are copied from a log: in order, once, and with patience.
-    pub fn for_copies() -> ProducerConfig {
+    pub(crate) fn for_copies() -> ProducerConfig {
         ProducerConfig {
             compression: Compression { codec: Codec::Lz4, level: None },
             // The original may have fitted into `max.message.bytes` only with its own codec.

@@ -1,8 +1,8 @@
 //! `--input json`: one object per line, as written by `kq console-consumer --output json`.
 
 use super::message::{Message, Text, partition, timestamp};
-use crate::client::records::console::base64;
-use crate::failure::json_error;
+use crate::records::console::base64;
+use kq_cli_base::failure::json_error;
 use serde::de::{Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;

@@ -1,16 +1,16 @@
 //! Input records, and their parsing from lines and templates.
 
-use crate::client::records::console::template::{Field, Piece};
-use crate::client::records::console::{Properties, Template};
-use crate::time::parse_date;
-use kq::config::excerpt;
-use kq::config::java_regex::{self, Regex};
-use kq::record::builder::HeaderRef;
+use crate::records::console::template::{Field, Piece};
+use crate::records::console::{Properties, Template};
+use kq_base::record::builder::HeaderRef;
+use kq_cli_base::time::parse_date;
+use kq_config::excerpt;
+use kq_config::java_regex::{self, Regex};
 use memchr::memchr;
 use std::borrow::Cow;
 
 /// Maximum number of headers per record.
-pub const HEADERS_MAX: usize = 100_000;
+pub(crate) const HEADERS_MAX: usize = 100_000;
 
 /// Nullable bytes, borrowed from the input if possible.
 pub type Text<'a> = Option<Cow<'a, [u8]>>;
@@ -252,7 +252,7 @@ pub fn split_end(template: &Template) -> (Vec<Piece>, Vec<u8>) {
 }
 
 /// A truncated excerpt of the input, for an error message.
-pub fn quoted(bytes: &[u8]) -> String {
+pub(crate) fn quoted(bytes: &[u8]) -> String {
     excerpt(&String::from_utf8_lossy(&bytes[..bytes.len().min(1024)]))
 }
 
@@ -269,7 +269,7 @@ fn integer(text: &[u8]) -> Option<i64> {
 ///
 /// # Errors
 /// Returns a message that quotes the invalid text.
-pub fn partition(text: &[u8]) -> Result<i32, String> {
+pub(crate) fn partition(text: &[u8]) -> Result<i32, String> {
     integer(text)
         .and_then(|number| number.try_into().ok())
         .ok_or_else(|| format!("invalid partition '{}'", quoted(text)))
@@ -279,7 +279,7 @@ pub fn partition(text: &[u8]) -> Result<i32, String> {
 ///
 /// # Errors
 /// Returns a message that quotes the invalid text.
-pub fn timestamp(text: &[u8]) -> Result<i64, String> {
+pub(crate) fn timestamp(text: &[u8]) -> Result<i64, String> {
     integer(text).or_else(|| parse_date(std::str::from_utf8(text).ok()?.trim())).ok_or_else(|| {
         format!("invalid timestamp '{}': expected epoch milliseconds or a time like 2026-11-23T01:02:03Z", quoted(text))
     })
@@ -309,7 +309,7 @@ fn split_once<'a>(text: &'a [u8], at: &[u8]) -> Split<'a> {
 }
 
 #[cfg(test)]
-pub mod tests {
+pub(crate) mod tests {
     use super::*;
 
     fn lines(flags: &[&str]) -> LineReader {
@@ -318,7 +318,7 @@ pub mod tests {
     }
 
     /// `key|value|header=value…`, null as NULL.
-    pub fn show(message: &Message<'_>) -> String {
+    pub(crate) fn show(message: &Message<'_>) -> String {
         let text = |bytes: &Option<Cow<'_, [u8]>>| {
             bytes.as_ref().map_or("NULL".to_string(), |bytes| String::from_utf8_lossy(bytes).into_owned())
         };

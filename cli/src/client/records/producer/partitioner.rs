@@ -1,16 +1,16 @@
 //! Key-based partitioning, as the common clients do it. kq's own producer follows Kafka's Java producer.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Partitioner {
+pub(crate) enum Partitioner {
     Murmur2,
     Crc32,
     Fnv1a,
 }
 
 impl Partitioner {
-    pub const ALL: [Partitioner; 3] = [Partitioner::Murmur2, Partitioner::Crc32, Partitioner::Fnv1a];
+    pub(crate) const ALL: [Partitioner; 3] = [Partitioner::Murmur2, Partitioner::Crc32, Partitioner::Fnv1a];
 
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Partitioner::Murmur2 => "murmur2, as by the Java producer",
             Partitioner::Crc32 => "CRC-32, as by librdkafka",
@@ -19,7 +19,7 @@ impl Partitioner {
     }
 
     /// The partition for `key` among `count` partitions.
-    pub fn place(self, key: &[u8], count: usize) -> usize {
+    pub(crate) fn place(self, key: &[u8], count: usize) -> usize {
         let hash = match self {
             Partitioner::Murmur2 => return of_key(key, count),
             Partitioner::Crc32 => crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32IsoHdlc, key) as u32,
@@ -34,7 +34,7 @@ fn fnv1a(data: &[u8]) -> u32 {
 }
 
 /// The partition for `key` among `count` partitions.
-pub fn of_key(key: &[u8], count: usize) -> usize {
+pub(crate) fn of_key(key: &[u8], count: usize) -> usize {
     (murmur2(key) & 0x7fff_ffff) as usize % count.max(1)
 }
 

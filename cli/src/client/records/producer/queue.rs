@@ -1,9 +1,9 @@
 //! The sender's state: a batch queue for each partition and a connection to each leader.
 
 use super::config::Compression;
-use crate::client::connection::Link;
-use kq::record::batch::add_sequence;
-use kq::record::{BatchHeader, Builder, Codec, decode};
+use crate::connection::Link;
+use kq_base::record::batch::add_sequence;
+use kq_base::record::{BatchHeader, Builder, Codec, decode};
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Instant;
@@ -16,7 +16,7 @@ const STRONGEST: [Compression; 3] = [
 ];
 
 /// A sealed batch.
-pub struct Batch {
+pub(crate) struct Batch {
     /// The encoded batch.
     pub bytes: Vec<u8>,
     /// Number of records sealed before this batch, used to restore the order on retry.
@@ -28,22 +28,22 @@ pub struct Batch {
 }
 
 impl Batch {
-    pub fn header(&self) -> BatchHeader {
+    pub(crate) fn header(&self) -> BatchHeader {
         BatchHeader::peek(&self.bytes).expect("a sealed batch has a header")
     }
 
-    pub fn records(&self) -> u64 {
+    pub(crate) fn records(&self) -> u64 {
         self.header().count as u64
     }
 
     /// Splits the batch in two, keeping the sequence numbers. Returns no batches if it cannot be decoded.
-    pub fn halves(&self, compression: Compression) -> Vec<Batch> {
+    pub(crate) fn halves(&self, compression: Compression) -> Vec<Batch> {
         let count = self.header().count;
         [0..count / 2, count / 2..count].into_iter().filter_map(|records| self.part(records, compression)).collect()
     }
 
     /// The same records with the codec that suits them best, if that makes the batch smaller.
-    pub fn shrunk(&self) -> Option<Batch> {
+    pub(crate) fn shrunk(&self) -> Option<Batch> {
         let all = STRONGEST.into_iter().filter_map(|compression| self.part(0..self.header().count, compression));
         all.min_by_key(|batch| batch.bytes.len()).filter(|batch| batch.bytes.len() < self.bytes.len())
     }
@@ -69,7 +69,7 @@ impl Batch {
 }
 
 /// The batches of one partition that have not been sent yet.
-pub struct PartitionQueue {
+pub(crate) struct PartitionQueue {
     pub index: i32,
     /// The batch being filled, and when it was opened.
     pub open: Option<(Builder, Instant)>,
@@ -82,13 +82,13 @@ pub struct PartitionQueue {
 }
 
 impl PartitionQueue {
-    pub fn new(index: i32) -> PartitionQueue {
+    pub(crate) fn new(index: i32) -> PartitionQueue {
         PartitionQueue { index, open: None, ready: VecDeque::new(), next_sequence: 0, has_leader: true }
     }
 }
 
 /// A connection to a leader, with its in-flight requests.
-pub struct LeaderConnection {
+pub(crate) struct LeaderConnection {
     pub link: Link,
     /// The in-flight requests, oldest first. Each holds its batches and their partition queue indexes.
     pub in_flight: VecDeque<Vec<(usize, Batch)>>,
@@ -97,7 +97,7 @@ pub struct LeaderConnection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::record::check_produced;
+    use kq_base::record::check_produced;
 
     #[test]
     fn halves_keep_records_and_sequence_numbers() {

@@ -2,13 +2,13 @@
 
 use super::message::Message;
 use super::partitioner;
-use crate::client::connection::{Kafka, PRODUCE_VERSION_MAX};
-use crate::failure::Failure;
-use crate::time::{now_ms, now_us};
+use crate::connection::{Kafka, PRODUCE_VERSION_MAX};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
-use kq::error::ErrorCode;
-use kq::record::{Builder, Codec};
-use kq::wire::Records;
+use kq_base::record::{Builder, Codec};
+use kq_base::types::ErrorCode;
+use kq_base::wire::Records;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::{now_ms, now_us};
 use std::borrow::Cow;
 
 /// Writes the record with acks=all. The request is not retried, because a retry could write the record twice.
@@ -36,7 +36,7 @@ pub fn produce_one(kafka: &mut Kafka, topic: &str, message: &Message<'_>) -> Res
 ///
 /// # Errors
 /// See [`produce_one`].
-pub fn produce_batch(kafka: &Kafka, topic: &str, index: i32, batch: &[u8]) -> Result<i64, Failure> {
+pub(crate) fn produce_batch(kafka: &Kafka, topic: &str, index: i32, batch: &[u8]) -> Result<i64, Failure> {
     let what = format!("topic {topic}, partition {index}");
     let leader = kafka.cluster.leader(topic, index).map_err(|code| Failure::from_error_code(code, &what, None))?.id;
     let partition_data = vec![PartitionProduceData { index, records: Some(Records::Bytes(Cow::Borrowed(batch))) }];

@@ -4,21 +4,20 @@
 //! requests stay below the versions of the second (KIP-890). Its epoch bump per transaction would add nothing here,
 //! because each run gets a new epoch and uses it for one transaction.
 
-use crate::client::connection::{Kafka, To};
-use crate::client::records::transactions::{
+use crate::connection::{Kafka, To};
+use crate::records::transactions::{
     NOT_COMMITTABLE, call_transaction_coordinator, check, init_transactional_id, is_retriable,
 };
-use crate::failure::Failure;
-use crate::report::Reporter;
 use kq::api::add_partitions_to_txn::{AddPartitionsToTxn, AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
 use kq::api::end_txn::{EndTxn, EndTxnRequest};
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Last Produce version of the first protocol.
-pub const PRODUCE_VERSION_MAX: i16 = 11;
+pub(crate) const PRODUCE_VERSION_MAX: i16 = 11;
 /// Last AddPartitionsToTxn version for clients. Later versions are for brokers.
 const ADD_PARTITIONS_VERSION_MAX: i16 = 3;
 /// Last EndTxn version of the first protocol.

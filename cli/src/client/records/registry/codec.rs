@@ -1,9 +1,9 @@
 //! Decodes the keys and values of records to JSON, and encodes JSON, with the schemas of a registry or of files.
 
 use super::{Registry, optional};
-use crate::failure::{Failure, INVALID_SCHEMA, REGISTRY_AUTHORIZATION_FAILED, ROUTE_NOT_FOUND};
-use crate::report::Reporter;
-use kq::record::Record;
+use kq_base::record::Record;
+use kq_cli_base::failure::{Failure, INVALID_SCHEMA, REGISTRY_AUTHORIZATION_FAILED, ROUTE_NOT_FOUND};
+use kq_cli_base::report::Reporter;
 use kq_registry::frame::{Framed, KEY_HEADER, SchemaId, VALUE_HEADER};
 use kq_registry::{Omission, Parsed, PlainMessage, SchemaType};
 use serde_json::Value;
@@ -37,7 +37,7 @@ impl Part {
     }
 
     /// The value of that header in a record.
-    pub fn header_of<'a>(self, record: &Record<'a>) -> Option<&'a [u8]> {
+    pub(crate) fn header_of<'a>(self, record: &Record<'a>) -> Option<&'a [u8]> {
         record.headers.clone().filter(|(name, _)| *name == self.header()).last().and_then(|(_, value)| value)
     }
 
@@ -311,7 +311,7 @@ impl Encoder {
         if messages.len() < 2 {
             return Ok(());
         }
-        let names = kq::config::excerpt(&messages.join(", "));
+        let names = kq_config::excerpt(&messages.join(", "));
         Err(Failure::usage(format!("{} has several messages: {names}", self.name))
             .hint(format!("choose one with --{}-message", self.part.name())))
     }

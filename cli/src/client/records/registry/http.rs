@@ -1,13 +1,13 @@
 //! Requests to a schema registry: its URLs, TLS and credentials, retries, and its errors as failures.
 
-use crate::client::connection::{Settings, URL_SETTING};
-use crate::failure::{
+use crate::connection::{Settings, URL_SETTING};
+use kq_cli_base::failure::{
     Failure, INVALID_SCHEMA, Kind, NOT_SOFT_DELETED, REGISTRY_AUTHENTICATION_FAILED, REGISTRY_AUTHORIZATION_FAILED,
     REGISTRY_ERROR, REGISTRY_UNREACHABLE, ROUTE_NOT_FOUND,
 };
-use crate::wait::Wait;
-use kq::config::excerpt;
-use kq::config::security::{Credentials, Secret, TlsSettings, TrustStore};
+use kq_cli_base::wait::Wait;
+use kq_config::excerpt;
+use kq_config::security::{Credentials, Secret, TlsSettings, TrustStore};
 use kq_registry::Error;
 use reqwest::blocking::{Client, RequestBuilder};
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
@@ -120,7 +120,7 @@ impl Registry {
             }
             let origin = url.origin().ascii_serialization();
             let request = self.request(method.clone(), url, body)?.timeout(wait.left());
-            let blocked = crate::stall::blocked(format!("the schema registry at {origin} has not responded"));
+            let blocked = kq_cli_base::stall::blocked(format!("the schema registry at {origin} has not responded"));
             let failure = match send(request) {
                 Ok((status, answer)) => {
                     self.has_answered.store(true, Ordering::Relaxed);
@@ -133,7 +133,7 @@ impl Registry {
                 Err(error) => unreachable_registry(&origin, &*error),
             };
             drop(blocked);
-            crate::stall::retrying(wait.began(), crate::stall::describe(&failure));
+            kq_cli_base::stall::retrying(wait.began(), kq_cli_base::stall::describe(&failure));
             attempts += 1;
             self.current.store((index + 1) % self.urls.len(), Ordering::Relaxed);
             let has_tried_all = attempts % self.urls.len() == 0;
@@ -182,25 +182,26 @@ fn parse_url(text: &str) -> Result<Url, Failure> {
 }
 
 fn login(settings: &Settings) -> Result<Login, Failure> {
-    if settings.get(kq::declared!(Client, "basic.auth.credentials.source")) == Some("SASL_INHERIT") {
+    if settings.get(kq_config::declared!(Client, "basic.auth.credentials.source")) == Some("SASL_INHERIT") {
         return Ok(Login::OfBrokers(None));
     }
-    if let Some(pair) = settings.get(kq::declared!(Client, "basic.auth.user.info")) {
+    if let Some(pair) = settings.get(kq_config::declared!(Client, "basic.auth.user.info")) {
         let (user, password) =
             pair.split_once(':').ok_or_else(|| Failure::usage("basic.auth.user.info: expected USER:PASSWORD"))?;
         return Ok(Login::Basic(user.to_owned(), Secret::new(password)));
     }
     let hosts = || Login::OfBrokers(Some(settings.seeds.iter().map(|(host, _)| host.clone()).collect()));
     Ok(settings
-        .get(kq::declared!(Client, "bearer.auth.token"))
+        .get(kq_config::declared!(Client, "bearer.auth.token"))
         .map_or_else(hosts, |token| Login::Bearer(Secret::new(token))))
 }
 
 /// The brokers' TLS settings, with the registry's own truststore if it has one.
 fn tls_config(settings: &Settings) -> Result<rustls::ClientConfig, Failure> {
     let mut tls: TlsSettings = settings.security.config().tls.clone().unwrap_or_default();
-    if let Some(path) = settings.get(kq::declared!(Client, "schema.registry.ssl.truststore.location")) {
-        let password = settings.get(kq::declared!(Client, "schema.registry.ssl.truststore.password")).map(Secret::new);
+    if let Some(path) = settings.get(kq_config::declared!(Client, "schema.registry.ssl.truststore.location")) {
+        let password =
+            settings.get(kq_config::declared!(Client, "schema.registry.ssl.truststore.password")).map(Secret::new);
         tls.truststore = Some(TrustStore::File { path: path.to_owned(), password });
     }
     let config = kq_connect::tls::client_config(&tls);

@@ -6,10 +6,11 @@ mod text;
 
 pub use codec::{Decoded, Decoder, Encoder, Part, SchemaChoice};
 pub use http::Registry;
-pub use text::{difference, guess_type, parse_level, parse_type, read_schema, readable};
+pub(crate) use text::guess_type;
+pub use text::{difference, parse_level, parse_type, read_schema, readable};
 
-use crate::failure::{Failure, INVALID_SCHEMA, NOT_SOFT_DELETED, UNSUPPORTED_RULE};
-use kq::collections::CollectMap;
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::{Failure, INVALID_SCHEMA, NOT_SOFT_DELETED, UNSUPPORTED_RULE};
 use kq_registry::frame::SchemaId;
 use kq_registry::{Error, Origin, Parsed, Schema};
 use reqwest::Method;
@@ -41,7 +42,7 @@ impl SubjectVersion {
     ///
     /// # Errors
     /// The schema has an enabled rule that applies on write.
-    pub fn check_rules(&self) -> Result<(), Failure> {
+    pub(crate) fn check_rules(&self) -> Result<(), Failure> {
         let applies = |rule: &&Value| {
             rule["disabled"] != true
                 && !matches!(rule["mode"].as_str(), Some("READ" | "UPGRADE" | "DOWNGRADE" | "UPDOWN"))
@@ -50,7 +51,7 @@ impl SubjectVersion {
         let message = format!("{}@{} has a rule that kq does not apply", self.subject, self.version);
         let why = format!("the rule {} of type {} must run on write", rule["name"], rule["type"]);
         Err(Failure::new(UNSUPPORTED_RULE, message)
-            .because(kq::config::excerpt(&why))
+            .because(kq_config::excerpt(&why))
             .hint("produce with a serializer that runs the rule"))
     }
 }
@@ -66,13 +67,13 @@ pub struct Config {
 }
 
 /// Turns "not found" into `None`.
-pub fn optional<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
+pub(crate) fn optional<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
     result.map(Some).or_else(|failure| if failure.is_not_found() { Ok(None) } else { Err(failure) })
 }
 
 fn bad_answer(why: impl std::fmt::Display) -> Failure {
     Failure::new("BAD_ANSWER", "cannot decode the schema registry's response")
-        .because(kq::config::excerpt(&why.to_string()))
+        .because(kq_config::excerpt(&why.to_string()))
 }
 
 fn typed<T: DeserializeOwned>(value: Value) -> Result<T, Failure> {
@@ -171,7 +172,7 @@ impl Registry {
     }
 
     /// The other subjects that reference a version of this one.
-    pub fn referrers(&self, subject: &str) -> Result<BTreeSet<String>, Failure> {
+    pub(crate) fn referrers(&self, subject: &str) -> Result<BTreeSet<String>, Failure> {
         let mut names = BTreeSet::new();
         for version in self.versions(subject, false)? {
             let ids: Vec<i32> =

@@ -1,8 +1,8 @@
 //! The text of schemas for people: its file and type, a readable layout, and the difference between two.
 
-use crate::diff::unified;
-use crate::failure::Failure;
-use kq::config::text::Legacy;
+use kq_cli_base::diff::unified;
+use kq_cli_base::failure::Failure;
+use kq_config::text::Legacy;
 use kq_registry::api::Level;
 use kq_registry::{SCHEMA_BYTES_MAX, Schema, SchemaType};
 use serde_json::Value;
@@ -30,7 +30,7 @@ pub fn parse_level(text: &str) -> Result<Level, String> {
 }
 
 /// The type of a schema, from its file's extension or else from its text.
-pub fn guess_type(path: &Path, text: &str) -> SchemaType {
+pub(crate) fn guess_type(path: &Path, text: &str) -> SchemaType {
     match path.extension().and_then(|extension| extension.to_str()).map(str::to_ascii_lowercase).as_deref() {
         Some("avsc" | "avro") => SchemaType::Avro,
         Some("proto") => SchemaType::Protobuf,

@@ -1,21 +1,21 @@
 //! The acquisition locks of one share session, and the acknowledgements that have not been sent yet.
 
 use super::AcknowledgeType;
-use kq::types::{NodeId, TopicId};
+use kq_base::types::{NodeId, TopicId};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// A lock is renewed this many times per lock duration, so that one slow request does not lose it.
 const RENEWALS_PER_DURATION: u32 = 3;
 
-pub type TopicIdPartition = (TopicId, i32);
+pub(crate) type TopicIdPartition = (TopicId, i32);
 
 /// The ranges of each partition, ascending and without overlaps once they are taken from [`Locks`].
-pub type Acknowledgements = BTreeMap<TopicIdPartition, Vec<OffsetRange>>;
+pub(crate) type Acknowledgements = BTreeMap<TopicIdPartition, Vec<OffsetRange>>;
 
 /// Identifies one partition's part of one ShareFetch response. It distinguishes two deliveries of the same offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct AcquisitionId {
+pub(crate) struct AcquisitionId {
     pub leader: NodeId,
     pub partition: TopicIdPartition,
     pub sequence: u64,
@@ -23,7 +23,7 @@ pub struct AcquisitionId {
 
 /// Offsets with one acknowledgement type. Both ends are inclusive.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct OffsetRange {
+pub(crate) struct OffsetRange {
     pub first: i64,
     pub last: i64,
     pub kind: AcknowledgeType,
@@ -39,7 +39,7 @@ struct Lock {
 }
 
 #[derive(Default)]
-pub struct Locks {
+pub(crate) struct Locks {
     /// Ranges of unacknowledged offsets, by their last offset.
     held: BTreeMap<(TopicIdPartition, i64), Lock>,
     pending: Acknowledgements,
@@ -48,7 +48,7 @@ pub struct Locks {
 
 impl Locks {
     /// Adds a lock. Older locks and unsent acknowledgements that overlap it have expired on the leader.
-    pub fn acquire(&mut self, id: AcquisitionId, first: i64, last: i64, now: Instant, duration: Duration) {
+    pub(crate) fn acquire(&mut self, id: AcquisitionId, first: i64, last: i64, now: Instant, duration: Duration) {
         while let Some((key, _)) = self.next_lock(id.partition, first).filter(|(_, lock)| lock.first <= last) {
             self.held.remove(&key);
         }
@@ -60,18 +60,18 @@ impl Locks {
         self.held.insert((id.partition, last), lock);
     }
 
-    pub fn holds(&self, id: AcquisitionId, offset: i64) -> bool {
+    pub(crate) fn holds(&self, id: AcquisitionId, offset: i64) -> bool {
         self.find(id, offset).is_some()
     }
 
     /// Whether any record is still unacknowledged.
-    pub fn holds_any(&self) -> bool {
+    pub(crate) fn holds_any(&self) -> bool {
         !self.held.is_empty()
     }
 
     /// Queues an acknowledgement, unless its lock is lost: the leader would refuse it together with all others of
     /// the partition.
-    pub fn acknowledge(&mut self, id: AcquisitionId, range: OffsetRange, now: Instant) {
+    pub(crate) fn acknowledge(&mut self, id: AcquisitionId, range: OffsetRange, now: Instant) {
         let Some((key, lock)) = self.find(id, range.first).filter(|(key, _)| range.last <= key.1) else { return };
         if range.last < key.1 {
             self.held.insert(key, Lock { first: range.last + 1, ..lock });
@@ -92,15 +92,15 @@ impl Locks {
     }
 
     /// When the oldest unsent acknowledgement was queued.
-    pub fn pending_since(&self) -> Option<Instant> {
+    pub(crate) fn pending_since(&self) -> Option<Instant> {
         self.pending_since
     }
 
-    pub fn pending_partitions(&self) -> impl Iterator<Item = &TopicIdPartition> {
+    pub(crate) fn pending_partitions(&self) -> impl Iterator<Item = &TopicIdPartition> {
         self.pending.keys()
     }
 
-    pub fn take_pending(&mut self) -> Acknowledgements {
+    pub(crate) fn take_pending(&mut self) -> Acknowledgements {
         self.pending_since = None;
         let mut pending = std::mem::take(&mut self.pending);
         pending.retain(|_, ranges| !ranges.is_empty());
@@ -108,12 +108,12 @@ impl Locks {
         pending
     }
 
-    pub fn next_renewal(&self) -> Option<Instant> {
+    pub(crate) fn next_renewal(&self) -> Option<Instant> {
         self.held.values().filter_map(|lock| lock.renew_at).min()
     }
 
     /// The renewals of all locks, including those that are not due yet, so that they share a request.
-    pub fn renewals(&self) -> Acknowledgements {
+    pub(crate) fn renewals(&self) -> Acknowledgements {
         let mut renewals = Acknowledgements::new();
         for (&(partition, last), lock) in self.held.iter().filter(|(_, lock)| lock.renew_at.is_some()) {
             let range = OffsetRange { first: lock.first, last, kind: AcknowledgeType::Renew };
@@ -123,7 +123,7 @@ impl Locks {
     }
 
     /// Applies the response to [`Locks::renewals`]. The locks of `refused` partitions last until they expire.
-    pub fn renewed(&mut self, refused: &[TopicIdPartition], now: Instant, duration: Duration) {
+    pub(crate) fn renewed(&mut self, refused: &[TopicIdPartition], now: Instant, duration: Duration) {
         for ((partition, _), lock) in self.held.iter_mut().filter(|(_, lock)| lock.renew_at.is_some()) {
             if refused.contains(partition) {
                 lock.renew_at = None;
@@ -135,14 +135,14 @@ impl Locks {
     }
 
     /// Removes expired locks, and returns whether there were any.
-    pub fn expire(&mut self, now: Instant) -> bool {
+    pub(crate) fn expire(&mut self, now: Instant) -> bool {
         let before = self.held.len();
         self.held.retain(|_, lock| lock.expires_at > now);
         self.held.len() < before
     }
 
     /// Lets the locks of a partition that has moved expire at `deadline`.
-    pub fn end_partition_at(&mut self, partition: TopicIdPartition, deadline: Instant) {
+    pub(crate) fn end_partition_at(&mut self, partition: TopicIdPartition, deadline: Instant) {
         for (_, lock) in self.held.iter_mut().filter(|(key, _)| key.0 == partition) {
             lock.expires_at = lock.expires_at.min(deadline);
             lock.renew_at = None;
@@ -150,7 +150,7 @@ impl Locks {
     }
 
     /// Removes the locks of a partition that has moved, and returns whether there were any.
-    pub fn remove_partition(&mut self, partition: TopicIdPartition) -> bool {
+    pub(crate) fn remove_partition(&mut self, partition: TopicIdPartition) -> bool {
         let before = self.held.len();
         self.held.retain(|key, _| key.0 != partition);
         self.held.len() < before

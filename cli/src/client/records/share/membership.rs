@@ -3,13 +3,12 @@
 use super::locks::TopicIdPartition;
 use super::session::Session;
 use super::state::{Leader, Shared, is_fatal};
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
-use crate::stall;
+use crate::connection::{Kafka, To};
 use kq::api::share_fetch::ShareFetch;
 use kq::api::share_group_heartbeat::{ShareGroupHeartbeat, ShareGroupHeartbeatRequest};
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::stall;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -25,7 +24,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause after a failure, and the minimum interval between metadata refreshes.
 const RETRY_BACKOFF: Duration = Duration::from_millis(250);
 
-pub struct Membership {
+pub(crate) struct Membership {
     shared: Arc<Shared>,
     kafka: Kafka,
     coordinator: Option<NodeId>,
@@ -36,7 +35,7 @@ pub struct Membership {
 }
 
 impl Membership {
-    pub fn new(shared: Arc<Shared>) -> Membership {
+    pub(crate) fn new(shared: Arc<Shared>) -> Membership {
         Membership {
             kafka: Kafka::new(shared.settings.clone()),
             shared,
@@ -50,7 +49,7 @@ impl Membership {
 
     /// Sends heartbeats in quick succession until there is an assignment. The first response of a new group has none,
     /// and the regular interval is several seconds.
-    pub fn join(&mut self, stop: &AtomicBool) -> Result<(), Failure> {
+    pub(crate) fn join(&mut self, stop: &AtomicBool) -> Result<(), Failure> {
         let version = self.kafka.link(To::Any)?.connection().version_of::<ShareFetch>();
         if !version.is_ok_and(|version| version >= SHARE_FETCH_VERSION_MIN) {
             return Err(unsupported(None));
@@ -67,7 +66,7 @@ impl Membership {
     }
 
     /// Runs until the consumer closes. Then waits for the sessions to close, and leaves the group.
-    pub fn run(mut self) {
+    pub(crate) fn run(mut self) {
         let shared = Arc::clone(&self.shared);
         let mut heartbeat_at = Instant::now() + self.interval;
         let mut refresh_at = Instant::now();

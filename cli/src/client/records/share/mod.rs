@@ -12,9 +12,9 @@ mod state;
 
 pub use records::{RecordId, ShareRecord};
 
-use crate::client::connection::Settings;
-use crate::failure::Failure;
-use crate::report::Reporter;
+use crate::connection::Settings;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use locks::OffsetRange;
 use membership::Membership;
 use state::Shared;

@@ -2,10 +2,10 @@
 
 use super::AcknowledgeType;
 use super::locks::{AcquisitionId, OffsetRange};
-use crate::client::records::consumer::output::OutputRecord;
-use crate::failure::Failure;
+use crate::records::consumer::output::OutputRecord;
 use kq::api::share_fetch::AcquiredRecords;
-use kq::record::{batches, decode};
+use kq_base::record::{batches, decode};
+use kq_cli_base::failure::Failure;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use std::collections::VecDeque;
 use std::fmt;
@@ -75,7 +75,7 @@ impl ShareRecord<'_> {
 }
 
 /// One partition's part of a ShareFetch response.
-pub struct Acquisition {
+pub(crate) struct Acquisition {
     pub id: AcquisitionId,
     /// Ascending, and none is empty.
     pub ranges: Vec<AcquiredRecords>,
@@ -83,14 +83,14 @@ pub struct Acquisition {
 }
 
 impl Acquisition {
-    pub fn offsets(&self) -> usize {
+    pub(crate) fn offsets(&self) -> usize {
         let length = |range: &AcquiredRecords| range.last_offset.abs_diff(range.first_offset).saturating_add(1);
         usize::try_from(self.ranges.iter().map(length).fold(0, u64::saturating_add)).unwrap_or(usize::MAX)
     }
 
     /// Passes the acquired records to `visit`, and returns the acknowledgements of the other acquired offsets.
     /// Markers and compacted offsets are gaps. Corrupt batches are rejected, as by Kafka's consumer.
-    pub fn read(
+    pub(crate) fn read(
         &self,
         topic: &str,
         visit: &mut dyn FnMut(ShareRecord<'_>) -> Result<(), Failure>,
@@ -170,7 +170,7 @@ impl Cursor {
 mod tests {
     use super::AcknowledgeType::{Gap, Reject, Release};
     use super::*;
-    use kq::record::{Builder, Codec};
+    use kq_base::record::{Builder, Codec};
 
     fn batch(base: i64, records: usize, is_marker: bool) -> Vec<u8> {
         let mut builder = Builder::new(Codec::None, None);

@@ -6,15 +6,14 @@
 use super::locks::{Acknowledgements, AcquisitionId, TopicIdPartition};
 use super::records::Acquisition;
 use super::state::{Allowance, Shared, State};
-use crate::client::connection::{DISCONNECTED, Link};
-use crate::failure::Failure;
+use crate::connection::{DISCONNECTED, Link};
 use kq::api::share_acknowledge::{
     self, AcknowledgePartition, AcknowledgeTopic, ShareAcknowledge, ShareAcknowledgeRequest,
 };
 use kq::api::share_fetch::{self, FetchPartition, FetchTopic, ForgottenTopic, ShareFetch, ShareFetchRequest};
 use kq::client::{Broker, Verdict, verdict};
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -49,7 +48,7 @@ enum Step {
     Close(Acknowledgements),
 }
 
-pub struct Session {
+pub(crate) struct Session {
     shared: Arc<Shared>,
     leader: NodeId,
     link: Option<Link>,
@@ -66,7 +65,7 @@ pub struct Session {
 }
 
 impl Session {
-    pub fn new(shared: Arc<Shared>, leader: NodeId) -> Session {
+    pub(crate) fn new(shared: Arc<Shared>, leader: NodeId) -> Session {
         Session {
             shared,
             leader,
@@ -81,7 +80,7 @@ impl Session {
     }
 
     /// Runs until the consumer closes.
-    pub fn run(mut self) {
+    pub(crate) fn run(mut self) {
         while let Some(step) = self.next_step() {
             // Another leader may have waited for this one to take its turn.
             self.shared.changed.notify_all();
@@ -385,10 +384,10 @@ impl Session {
 }
 
 fn has_large_batch(bytes: &[u8]) -> bool {
-    let mut batches = kq::record::batches(bytes).map_while(Result::ok);
+    let mut batches = kq_base::record::batches(bytes).map_while(Result::ok);
     batches.any(|(header, batch)| {
         // kqd leaves out the records that were not acquired.
-        let record_bytes = (batch.len() - kq::record::HEADER_BYTES) / header.count.max(1) as usize;
+        let record_bytes = (batch.len() - kq_base::record::HEADER_BYTES) / header.count.max(1) as usize;
         header.last_offset_delta > 0 && record_bytes * (header.last_offset_delta as usize + 1) > SHARED_BATCH_BYTES_MAX
     })
 }

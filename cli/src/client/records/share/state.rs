@@ -3,14 +3,13 @@
 use super::Attempts;
 use super::locks::{Locks, TopicIdPartition};
 use super::records::Acquisition;
-use crate::client::connection::Settings;
-use crate::client::records::consumer::limits::Limits;
-use crate::failure::{Failure, Kind};
-use crate::password::random_bytes;
+use crate::connection::Settings;
+use crate::records::consumer::limits::Limits;
 use kq::client::Broker;
-use kq::error::ErrorCode;
-use kq::share::UNCOUNTED_MEMBER_PREFIX;
-use kq::types::{NodeId, Uuid};
+use kq_base::types::{ErrorCode, NodeId, Uuid};
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::password::random_bytes;
+use kq_share::UNCOUNTED_MEMBER_PREFIX;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -34,11 +33,11 @@ const FATAL: [ErrorCode; 6] = [
     ErrorCode::UnsupportedVersion,
 ];
 
-pub fn is_fatal(failure: &Failure) -> bool {
+pub(crate) fn is_fatal(failure: &Failure) -> bool {
     failure.is_authentication() || failure.kind == Kind::Usage || failure.is_any(&FATAL)
 }
 
-pub struct Shared {
+pub(crate) struct Shared {
     pub settings: Settings,
     pub limits: Limits,
     pub group: String,
@@ -50,7 +49,7 @@ pub struct Shared {
 }
 
 impl Shared {
-    pub fn new(settings: &Settings, group: &str, topic: &str, attempts: Attempts) -> Result<Shared, Failure> {
+    pub(crate) fn new(settings: &Settings, group: &str, topic: &str, attempts: Attempts) -> Result<Shared, Failure> {
         if group.trim().is_empty() {
             return Err(Failure::usage("the name of the share group is empty"));
         }
@@ -71,19 +70,19 @@ impl Shared {
         })
     }
 
-    pub fn lock(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits for a change, but not beyond `deadline`.
-    pub fn wait<'a>(&self, state: MutexGuard<'a, State>, deadline: Instant) -> MutexGuard<'a, State> {
+    pub(crate) fn wait<'a>(&self, state: MutexGuard<'a, State>, deadline: Instant) -> MutexGuard<'a, State> {
         let timeout = deadline.saturating_duration_since(Instant::now());
         self.changed.wait_timeout(state, timeout).unwrap_or_else(PoisonError::into_inner).0
     }
 }
 
 #[derive(Default)]
-pub struct State {
+pub(crate) struct State {
     /// Number of records that the caller still allows, including those in `acquired` and in fetches in flight.
     pub wanted: usize,
     /// Whether a fetch may exceed `wanted` to acquire the rest of a large batch.
@@ -101,7 +100,7 @@ pub struct State {
     retry_warned_at: Option<Instant>,
 }
 
-pub struct Leader {
+pub(crate) struct Leader {
     pub broker: Broker,
     /// The assigned partitions that this broker leads.
     pub partitions: BTreeSet<TopicIdPartition>,
@@ -117,7 +116,7 @@ pub struct Leader {
 }
 
 impl Leader {
-    pub fn new(broker: Broker, now: Instant) -> Leader {
+    pub(crate) fn new(broker: Broker, now: Instant) -> Leader {
         Leader {
             broker,
             partitions: BTreeSet::new(),
@@ -136,20 +135,20 @@ impl Leader {
 
 /// The limits of one fetch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Allowance {
+pub(crate) struct Allowance {
     pub records: usize,
     pub wait_ms_max: i32,
     pub whole_batches: bool,
 }
 
 impl State {
-    pub fn acquired_offsets(&self) -> usize {
+    pub(crate) fn acquired_offsets(&self) -> usize {
         self.acquired.iter().map(Acquisition::offsets).fold(0, usize::saturating_add)
     }
 
     /// The part of the demand that leader `id` may fetch now. All fetches together never exceed the demand, so
     /// leaders take turns if it is smaller than their number.
-    pub fn allowance(&self, id: NodeId, now: Instant) -> Option<Allowance> {
+    pub(crate) fn allowance(&self, id: NodeId, now: Instant) -> Option<Allowance> {
         let leader = self.leaders.get(&id).filter(|leader| leader.may_fetch(now))?;
         let reserved: usize = self.leaders.values().map(|leader| leader.reserved).sum();
         let free = self.wanted.saturating_sub(self.acquired_offsets()).saturating_sub(reserved);
@@ -174,7 +173,7 @@ impl State {
         })
     }
 
-    pub fn warn(&mut self, warning: String) {
+    pub(crate) fn warn(&mut self, warning: String) {
         if self.warnings.len() < WARNINGS_MAX && !self.warnings.contains(&warning) {
             self.warnings.push(warning);
         }
@@ -182,7 +181,7 @@ impl State {
 
     /// Records the failure of a request. The first of `failures` consecutive ones is routine, as after a leader
     /// change, and causes no warning.
-    pub fn request_failed(&mut self, failure: Failure, failures: u32) {
+    pub(crate) fn request_failed(&mut self, failure: Failure, failures: u32) {
         tracing::debug!("{failure}");
         self.is_metadata_stale = true;
         if is_fatal(&failure) {

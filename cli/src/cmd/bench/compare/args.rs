@@ -1,11 +1,10 @@
 //! Flags of `kq bench compare`, including those shared with `kq bench curves`.
 
 use crate::args::OutputArgs;
-use crate::perf::compare::bench::RunArgs;
-use crate::perf::compare::broker::Kind;
-use crate::perf::compare::day;
-use crate::perf::compare::rows::ROWS;
-use crate::perf::compare::trio;
+use kq_perf::compare::bench::RunArgs;
+use kq_perf::compare::broker::Kind;
+use kq_perf::compare::rows::ROWS;
+use kq_perf::compare::{day, trio};
 use std::path::PathBuf;
 
 /// Compare kqd with Apache Kafka on this machine, alternating the same workloads between them
@@ -17,7 +16,7 @@ use std::path::PathBuf;
         kq bench compare --row day     # events on a full, busy cluster; needs root\n  \
         kq bench compare --only kqd --row tiny --rounds 1   # one row, for profiling\n  \
         kq bench compare -o json --svg compare.svg > compare.json")]
-pub struct Args {
+pub(crate) struct Args {
     /// Run only this row (benchmark); may be repeated [default: all but the day rows]
     #[arg(long = "row", value_name = "NAME", value_parser = clap::builder::PossibleValuesParser::new(names()))]
     pub rows: Vec<String>,

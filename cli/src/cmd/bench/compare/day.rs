@@ -1,15 +1,15 @@
 //! Runs the `day` rows once for each broker, and joins the results.
 
 use super::Args;
-use crate::failure::Failure;
 use crate::output::Ui;
-use crate::perf::compare::bench::Bench;
-use crate::perf::compare::broker::Kind;
-use crate::perf::compare::child::check_interrupt;
-use crate::perf::compare::day::{self, Day, EventResult, Scale};
-use crate::perf::compare::report::Outcome;
-use crate::perf::compare::rows::Row;
-use crate::perf::compare::target::findings;
+use kq_cli_base::failure::Failure;
+use kq_perf::compare::bench::Bench;
+use kq_perf::compare::broker::Kind;
+use kq_perf::compare::child::check_interrupt;
+use kq_perf::compare::day::{self, Day, EventResult, Scale};
+use kq_perf::compare::report::Outcome;
+use kq_perf::compare::rows::Row;
+use kq_perf::compare::target::findings;
 
 /// The day rows selected on the command line.
 pub(super) fn selected_rows(args: &Args) -> Result<Vec<&'static Row>, Failure> {

@@ -5,33 +5,27 @@ mod args;
 mod day;
 mod table;
 
-use crate::perf::compare::limits;
-use crate::perf::compare::report;
-use crate::perf::compare::serial;
-use crate::perf::compare::steady;
-use crate::perf::compare::svg;
-use crate::perf::compare::trio;
-use crate::perf::compare::work;
-pub use args::Args;
-use kq::collections::SharedSort;
+pub(crate) use args::Args;
+use kq_base::collections::SharedSort;
+use kq_perf::compare::{limits, report, serial, steady, svg, trio, work};
 
-use crate::failure::{Failure, Kind as FailureKind};
 use crate::output::{Format, OutputSchema, Ui};
-use crate::perf::compare::bench::Bench;
-use crate::perf::compare::broker::Kind;
-use crate::perf::compare::child::check_interrupt;
-use crate::perf::compare::measure::Measure;
-use crate::perf::compare::plan::{ClusterWorkload, Workload};
-use crate::perf::compare::report::Outcome;
-use crate::perf::compare::rows::{ROWS, Row, execution_order};
-use crate::perf::compare::target::{Sample, findings};
-use crate::perf::compare::work::{ReusedSetups, RunningBrokers};
+use kq_cli_base::failure::{Failure, Kind as FailureKind};
+use kq_perf::compare::bench::Bench;
+use kq_perf::compare::broker::Kind;
+use kq_perf::compare::child::check_interrupt;
+use kq_perf::compare::measure::Measure;
+use kq_perf::compare::plan::{ClusterWorkload, Workload};
+use kq_perf::compare::report::Outcome;
+use kq_perf::compare::rows::{ROWS, Row, execution_order};
+use kq_perf::compare::target::{Sample, findings};
+use kq_perf::compare::work::{ReusedSetups, RunningBrokers};
 
-pub fn schema() -> OutputSchema {
+pub(crate) fn schema() -> OutputSchema {
     OutputSchema::Text(report::SCHEMA.to_owned())
 }
 
-pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
+pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let day_rows = day::selected_rows(args)?;
     let is_day = !day_rows.is_empty();
     let rows = if is_day { day_rows } else { selected_rows(args)? };

@@ -1,12 +1,12 @@
 //! The table of results.
 
 use crate::output::Column;
-use crate::perf::compare::report::{ReportLine, goal, shown, times};
-use crate::perf::compare::target::median;
+use kq_perf::compare::report::{ReportLine, goal, shown, times};
+use kq_perf::compare::target::median;
 use serde_json::json;
 
 /// The table's columns. This is a function because it is generic over the lifetime of the lines.
-pub fn columns<'a>() -> Vec<Column<ReportLine<'a>>> {
+pub(crate) fn columns<'a>() -> Vec<Column<ReportLine<'a>>> {
     vec![
         Column::new("row", "string: the row name, as accepted by --row", |line| json!(line.outcome.row.name)),
         Column::new("measure", "string: the metric", |line| json!(line.finding.measure.label_and_unit().0)),
@@ -29,9 +29,27 @@ pub fn columns<'a>() -> Vec<Column<ReportLine<'a>>> {
 mod tests {
     use super::*;
     use crate::output::section;
-    use crate::perf::compare::report::lines;
-    use crate::perf::compare::report::tests::outcomes;
     use expect_test::expect;
+    use kq_perf::compare::measure::Measure;
+    use kq_perf::compare::report::{Outcome, lines};
+    use kq_perf::compare::rows::ROWS;
+    use kq_perf::compare::target::{Sample, findings};
+
+    fn outcome(name: &str, kqd: &[Sample], kafka: &[Sample]) -> Outcome {
+        let row = ROWS.iter().find(|row| row.name == name).unwrap();
+        Outcome { row, findings: findings(kqd, kafka, row.targets), limit: None, notes: Vec::new() }
+    }
+
+    fn outcomes() -> Vec<Outcome> {
+        use Measure::*;
+        let tiny = |rate, p50, cpu| Sample::from([(RequestsPerSec, rate), (P50, p50), (CpuPerRequest, cpu)]);
+        let tiny_kqd = [tiny(100.0, 1.0, 4.0), tiny(300_000.0, 0.4, 3.0), tiny(200_000.0, 0.5, 3.5)];
+        vec![
+            outcome("tiny", &tiny_kqd, &[tiny(50_000.0, 2.0, 20.0), tiny(60_000.0, 1.0, 21.0)]),
+            outcome("16k-1", &[Sample::from([(MbPerSec, 100.0)])], &[Sample::from([(MbPerSec, 200.0)])]),
+            outcome("topic-list", &[Sample::from([(WholeProcess, 12.0)])], &[]),
+        ]
+    }
 
     #[test]
     fn the_table_shows_goals_and_with_wide_everything() {

@@ -1,7 +1,7 @@
 //! The file system of a directory, and the cluster and node that it belongs to.
 
-use kq::log::checkpoint::META_PROPERTIES;
 use kq_connect::mounts::Mount;
+use kq_log::checkpoint::META_PROPERTIES;
 use rustix::fs::statvfs;
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -28,7 +28,7 @@ pub struct Disk {
     pub is_for_logs: bool,
 }
 
-pub fn inspect(path: PathBuf) -> Disk {
+pub(crate) fn inspect(path: PathBuf) -> Disk {
     let there = path.ancestors().find(|path| path.is_dir()).unwrap_or(Path::new("/"));
     let there = fs::canonicalize(there).unwrap_or_else(|_| there.to_owned());
     let room = statvfs(&there).ok();

@@ -4,14 +4,14 @@ mod disk;
 mod network;
 mod ports;
 
-pub use disk::Disk;
-pub use network::{Firewall, HostNetwork, InspectNetwork};
-pub use ports::{NoConnection, ReleasePorts, TryConnect};
+pub(crate) use disk::Disk;
+pub(crate) use network::{Firewall, HostNetwork, InspectNetwork};
+pub(crate) use ports::{NoConnection, ReleasePorts, TryConnect};
 
 use super::service::Deployment;
 use super::{AgentRequest, Link, daemons};
-use crate::failure::Failure;
-use kq::collections::CollectMap;
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::Failure;
 use rustix::process::{Resource, getrlimit};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ const KERNEL: [&str; 3] = ["vm.swappiness", "fs.file-max", "net.core.somaxconn"]
 
 /// Request: inspect the host.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Inspect {
+pub(crate) struct Inspect {
     pub deployment: Deployment,
 }
 
@@ -97,7 +97,7 @@ fn clock_synchronized() -> Option<bool> {
 
 /// Request: set a kernel parameter immediately and persist it across reboots.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Tune {
+pub(crate) struct Tune {
     /// The `sysctl` name.
     pub name: String,
     pub value: u64,
@@ -129,13 +129,13 @@ impl AgentRequest for Tune {
 
 /// Request: read the host's clock, in microseconds since the Unix epoch.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Clock;
+pub(crate) struct Clock;
 
 impl AgentRequest for Clock {
     const NAME: &'static str = "clock";
     type Response = i64;
 
     fn handle(self, _: &mut Link) -> Result<i64, Failure> {
-        Ok(crate::time::now_us())
+        Ok(kq_cli_base::time::now_us())
     }
 }

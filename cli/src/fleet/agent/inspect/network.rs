@@ -1,10 +1,10 @@
 //! A host's view of the network: its own addresses, the addresses of the nodes' names, and its open ports.
 
 use super::ports;
-use crate::failure::Failure;
-use crate::fleet::agent::{AgentRequest, Link, daemons};
-use crate::fleet::host::each;
-use kq::collections::{CollectMap, CollectSet};
+use crate::agent::{AgentRequest, Link, daemons};
+use crate::host::each;
+use kq_base::collections::{CollectMap, CollectSet};
+use kq_cli_base::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -12,7 +12,7 @@ use std::net::{IpAddr, Ipv6Addr, ToSocketAddrs};
 
 /// Request: describe the host's network. [`super::ReleasePorts`] must follow.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct InspectNetwork {
+pub(crate) struct InspectNetwork {
     pub names: BTreeSet<String>,
     /// Ports to listen on, so that other hosts can test them. Those of a running kqd are left alone.
     pub ports: Vec<u16>,

@@ -1,8 +1,8 @@
 //! Port reachability checks: one host listens and the others connect.
 
-use crate::failure::Failure;
-use crate::fleet::agent::{AgentRequest, Link};
-use crate::fleet::host::each;
+use crate::agent::{AgentRequest, Link};
+use crate::host::each;
+use kq_cli_base::failure::Failure;
 use kq_connect::client::{ConnectError, connect};
 use rustix::net::sockopt::set_socket_linger;
 use rustix::net::{Shutdown, shutdown};
@@ -20,7 +20,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 static LISTENERS: Mutex<Vec<(Arc<TcpListener>, JoinHandle<()>)>> = Mutex::new(Vec::new());
 
 /// Listens on `port` until [`ReleasePorts`] or the agent's exit.
-pub fn listen(port: u16) -> io::Result<()> {
+pub(crate) fn listen(port: u16) -> io::Result<()> {
     let listener = Arc::new(TcpListener::bind(("::", port)).or_else(|_| TcpListener::bind(("0.0.0.0", port)))?);
     let shared = Arc::clone(&listener);
     let thread = std::thread::spawn(move || accept_until_shutdown(&shared));
@@ -46,7 +46,7 @@ fn accept_until_shutdown(listener: &TcpListener) {
 
 /// Request: close the listeners that [`listen`] opened. The ports are free when the response is sent.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct ReleasePorts;
+pub(crate) struct ReleasePorts;
 
 impl AgentRequest for ReleasePorts {
     const NAME: &'static str = "release-ports";
@@ -65,7 +65,7 @@ impl AgentRequest for ReleasePorts {
 
 /// Request: try to connect to each host and port.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct TryConnect(pub Vec<(String, u16)>);
+pub(crate) struct TryConnect(pub Vec<(String, u16)>);
 
 /// Why a connection has failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,13 +2,13 @@
 
 use super::Deployment;
 use super::prepare::ids;
-use crate::failure::{Failure, Kind};
-use crate::shell::quoted;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::shell::quoted;
 use std::io::{ErrorKind, Write};
 use std::process::{Command, Stdio};
 
 /// Adds or removes the crontab line, unless `dry_run` is set. Returns whether the crontab is in the wanted state.
-pub fn with_cron(deployment: &Deployment, wanted: bool, dry_run: bool) -> Result<bool, Failure> {
+pub(crate) fn with_cron(deployment: &Deployment, wanted: bool, dry_run: bool) -> Result<bool, Failure> {
     let mark = format!("# kqd of cluster {}", deployment.cluster);
     // Root must change the line that the cluster's user has added, instead of adding a second one.
     let has_mark = |user: &&str| {
@@ -64,7 +64,7 @@ fn cron_runs() -> bool {
 fn command(deployment: &Deployment, become_user: Option<&str>) -> String {
     let program = deployment.current().join("bin/kq");
     let words = [program, deployment.config(), deployment.stderr_file()].map(|path| quoted(&path.to_string_lossy()));
-    let run = format!("{} {} {} {}", words[0], crate::fleet::supervisor::FLAG, words[1], words[2]);
+    let run = format!("{} {} {} {}", words[0], crate::supervisor::FLAG, words[1], words[2]);
     let run = match become_user {
         Some(user) => {
             // The setpriv of CentOS 7 takes only numbers, and lacks --init-groups.

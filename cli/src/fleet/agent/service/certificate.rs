@@ -3,14 +3,14 @@
 use super::prepare::replace_private;
 use super::state::kqd;
 use super::{Deployment, http};
-use crate::failure::{Failure, Kind, TIMED_OUT};
-use crate::fleet::agent::{AgentRequest, Link};
-use crate::fleet::secrets::{AUTHORITY_FILE, KEY_STORE_FILE, Trust};
-use crate::wait::Wait;
-use kq::collections::CollectSet;
-use kq::config::Listener;
-use kq::config::security::{KeyStore, TlsSettings, TrustStore};
-use kq::health::RENEWAL_DAYS;
+use crate::agent::{AgentRequest, Link};
+use crate::secrets::{AUTHORITY_FILE, KEY_STORE_FILE, Trust};
+use kq_base::collections::CollectSet;
+use kq_base::monitoring::health::RENEWAL_DAYS;
+use kq_cli_base::failure::{Failure, Kind, TIMED_OUT};
+use kq_cli_base::wait::Wait;
+use kq_config::Listener;
+use kq_config::security::{KeyStore, TlsSettings, TrustStore};
 use rustls::client::{ResolvesClientCert, Resumption};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -65,7 +65,7 @@ impl AgentRequest for InspectCertificate {
 
 /// Request: replace the host's stores, which a running kqd then reloads. It holds a key, so it has no `Debug`.
 #[derive(Serialize, Deserialize)]
-pub struct InstallCertificate {
+pub(crate) struct InstallCertificate {
     pub deployment: Deployment,
     pub names: BTreeSet<String>,
     /// The CA's certificate in PEM format.
@@ -91,7 +91,7 @@ impl AgentRequest for InstallCertificate {
 
 /// Request: replace the host's trust store, which a running kqd then reloads.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct InstallTrust {
+pub(crate) struct InstallTrust {
     pub deployment: Deployment,
     /// The CAs' certificates in PEM format.
     pub authority: String,
@@ -108,7 +108,7 @@ impl AgentRequest for InstallTrust {
 
 /// Request: wait until every listener that uses the host's stores serves the certificate and trusts the CAs in them.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct AwaitCertificate {
+pub(crate) struct AwaitCertificate {
     pub deployment: Deployment,
     pub within: Duration,
 }
@@ -238,7 +238,7 @@ fn check_served(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fleet::secrets::Secrets;
+    use crate::secrets::Secrets;
 
     #[test]
     fn a_certificate_is_checked_for_its_issuer_names_and_expiry() {

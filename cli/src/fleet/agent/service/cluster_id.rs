@@ -3,15 +3,15 @@
 use super::prepare::replace_private;
 use super::stored::{has_partitions, identity, log_dirs};
 use super::{Deployment, http};
-use crate::failure::Failure;
-use crate::fleet::agent::{AgentRequest, Link};
+use crate::agent::{AgentRequest, Link};
+use kq_cli_base::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
 /// Request: record the ID of the cluster that the host's data belongs to, unless the host has recorded one. A host
 /// without data gets an empty file, which kqd fills even if it first starts at a boot.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct KeepClusterId(pub Deployment);
+pub(crate) struct KeepClusterId(pub Deployment);
 
 impl AgentRequest for KeepClusterId {
     const NAME: &'static str = "keep-cluster-id";
@@ -33,7 +33,7 @@ impl AgentRequest for KeepClusterId {
 
 /// Request: record this ID in place of any other.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct ReplaceClusterId(pub Deployment, pub String);
+pub(crate) struct ReplaceClusterId(pub Deployment, pub String);
 
 impl AgentRequest for ReplaceClusterId {
     const NAME: &'static str = "replace-cluster-id";

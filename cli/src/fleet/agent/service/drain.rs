@@ -2,9 +2,9 @@
 
 use super::state::{kqd, proc};
 use super::{Deployment, http};
-use crate::failure::Failure;
-use crate::fleet::agent::{AgentRequest, Link, daemons};
-use crate::wait::Wait;
+use crate::agent::{AgentRequest, Link, daemons};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::wait::Wait;
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 
@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Request: drain the running kqd, for at most `within`. It can be repeated.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Drain {
+pub(crate) struct Drain {
     pub place: Deployment,
     pub within: Duration,
 }

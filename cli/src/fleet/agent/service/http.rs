@@ -1,10 +1,10 @@
 //! Client for kqd's HTTP endpoints. It runs on kqd's host because `http.listener` is on loopback by default.
 
 use super::{Deployment, state};
-use crate::client::connection::host_port;
-use crate::failure::Failure;
-use crate::fleet::agent::daemons;
-use kq::config::BrokerSettings;
+use crate::agent::daemons;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::host_port;
+use kq_config::BrokerSettings;
 use reqwest::Method;
 use reqwest::blocking::Client;
 use reqwest::redirect::Policy;
@@ -15,14 +15,14 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 /// Failure code for an unreadable or invalid kqd configuration.
-pub const BAD_CONFIG: &str = "CONFIG";
+pub(crate) const BAD_CONFIG: &str = "CONFIG";
 /// Connect and read timeout. A healthy kqd responds immediately.
-pub const TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 /// A longer response body is truncated. The metrics of 10,000 partitions take several MiB.
 const BODY_BYTES_MAX: u64 = 256 << 20;
 
 /// Loads the settings from the deployed configuration file.
-pub fn settings(deployment: &Deployment) -> Result<BrokerSettings, Failure> {
+pub(crate) fn settings(deployment: &Deployment) -> Result<BrokerSettings, Failure> {
     let path = deployment.config();
     let wrong = |why: &dyn std::fmt::Display| {
         Failure::new(BAD_CONFIG, format!("cannot load {}", path.display()))
@@ -36,12 +36,12 @@ pub fn settings(deployment: &Deployment) -> Result<BrokerSettings, Failure> {
 
 /// Returns the status and body of a GET request, or `None` if there is no response. It blocks, so it must not be called
 /// inside a Tokio runtime.
-pub fn get(address: &(String, u16), page: &str) -> Option<(u16, String)> {
+pub(crate) fn get(address: &(String, u16), page: &str) -> Option<(u16, String)> {
     request(Method::GET, address, page)
 }
 
 /// Like [`get`], for a POST request without a body.
-pub fn post(address: &(String, u16), page: &str) -> Option<(u16, String)> {
+pub(crate) fn post(address: &(String, u16), page: &str) -> Option<(u16, String)> {
     request(Method::POST, address, page)
 }
 
@@ -75,7 +75,7 @@ fn client() -> Option<&'static Client> {
 }
 
 /// The HTTP address of the running kqd, if any. The configuration may have changed since kqd started.
-pub fn listener_address(deployment: &Deployment, settings: &BrokerSettings) -> Option<(String, u16)> {
+pub(crate) fn listener_address(deployment: &Deployment, settings: &BrokerSettings) -> Option<(String, u16)> {
     let running = state::service_status(deployment).running.filter(|running| running.outdated.is_some());
     let ports = running.map(|running| daemons::ports(&PathBuf::from(format!("/proc/{}", running.pid))));
     let ports = ports.unwrap_or_default();
@@ -93,12 +93,12 @@ pub fn listener_address(deployment: &Deployment, settings: &BrokerSettings) -> O
 
 /// Connects to a listener, or returns `None`. A timeout is needed because a hung process with a full accept queue never
 /// responds.
-pub fn connect(host: &str, port: u16) -> Option<TcpStream> {
+pub(crate) fn connect(host: &str, port: u16) -> Option<TcpStream> {
     kq_connect::client::connect((host, port), TIMEOUT, None).ok()
 }
 
 /// The address at which a listener is reachable from its own host.
-pub fn local(host: &str) -> &str {
+pub(crate) fn local(host: &str) -> &str {
     if host.is_empty() || host == "0.0.0.0" || host == "::" { "127.0.0.1" } else { host }
 }
 

@@ -6,8 +6,8 @@
 use super::Deployment;
 use super::prepare::other_user;
 use super::state::{start_ticks, uptime};
-use crate::failure::Failure;
-use crate::fleet::config_change::is_equivalent;
+use crate::config_change::is_equivalent;
+use kq_cli_base::failure::Failure;
 use rustix::process::Pid;
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -22,7 +22,7 @@ const TIMESTAMP_TOLERANCE: Duration = Duration::from_millis(20);
 
 /// The configuration of a running kqd.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct InEffect {
+pub(crate) struct InEffect {
     /// The last file content that was fully in effect, if it is known.
     pub text: Option<String>,
     /// False if `text` is unknown because the file was replaced, or if kqd may have applied parts of a later file.
@@ -75,7 +75,7 @@ impl InEffect {
     }
 
     /// Whether kqd needs neither a reload nor a restart for a file with this content.
-    pub fn satisfies(&self, file: Option<&str>) -> bool {
+    pub(crate) fn satisfies(&self, file: Option<&str>) -> bool {
         let text = self.text.as_deref();
         self.is_exact && (text == file || text.zip(file).is_some_and(|(text, file)| is_equivalent(text, file)))
     }

@@ -23,36 +23,39 @@ mod stop;
 mod stored;
 mod unit;
 
-pub use certificate::{AwaitCertificate, CertificateStatus, InspectCertificate, InstallCertificate, InstallTrust};
-pub use cluster_id::{KeepClusterId, ReplaceClusterId};
-pub use drain::Drain;
-pub use http::BAD_CONFIG;
-pub use in_effect::InEffect;
-pub use overrides::{ListOverrides, Overrides};
-pub use prepare::{Chown, FindOwnAddresses, FixOwnership, Ports, Prepare};
-pub use privacy::{CloseDirs, FindOpenDirs, OpenDir};
-pub use ready::{Probe, Ready};
-pub use recover::{RecoverQuorum, SetAside};
-pub use releases::{LastLines, Releases, VerifyRelease};
-pub use reload::{ConfigStatus, InspectConfig, RecordConfig, ReloadConfig, ReloadOutcome};
-pub use remove::Remove;
-pub use revision::{ReadRevision, ReadSecrets, WriteRevision};
-pub use run_as::InspectRunAs;
-pub use start::{AcceptsLostLogs, Start, StartAcceptingLostLogs};
+pub use certificate::InspectCertificate;
+pub(crate) use certificate::{AwaitCertificate, CertificateStatus, InstallCertificate, InstallTrust};
+pub(crate) use cluster_id::{KeepClusterId, ReplaceClusterId};
+pub(crate) use drain::Drain;
+pub(crate) use http::BAD_CONFIG;
+pub(crate) use in_effect::InEffect;
+pub(crate) use overrides::{ListOverrides, Overrides};
+pub(crate) use prepare::{Chown, FindOwnAddresses, FixOwnership, Ports, Prepare};
+pub(crate) use privacy::{CloseDirs, FindOpenDirs, OpenDir};
+pub(crate) use ready::{Probe, Ready};
+pub(crate) use recover::{RecoverQuorum, SetAside};
+pub(crate) use releases::{LastLines, Releases, VerifyRelease};
+pub(crate) use reload::{ConfigStatus, InspectConfig, RecordConfig, ReloadConfig, ReloadOutcome};
+pub(crate) use remove::Remove;
+pub(crate) use revision::{ReadRevision, ReadSecrets, WriteRevision};
+pub(crate) use run_as::InspectRunAs;
+pub(crate) use start::{AcceptsLostLogs, Start, StartAcceptingLostLogs};
 pub(super) use state::kqd;
-pub use state::{CONFIG_CHANGED, Config, Running, ServiceStatus, State};
-pub use stop::{Stop, StopOutcome};
-pub use stored::{AssessLoss, ExportMetadata, InspectData, MetadataCopy, PartitionSample, StoredData};
-pub use unit::{Boot, Install};
+pub(crate) use state::{CONFIG_CHANGED, Config};
+pub use state::{Running, ServiceStatus, State};
+pub(crate) use stop::{Stop, StopOutcome};
+pub(crate) use stored::{AssessLoss, ExportMetadata, MetadataCopy, PartitionSample};
+pub use stored::{InspectData, StoredData};
+pub(crate) use unit::{Boot, Install};
 
-use crate::fleet::topology::{Node, Topology};
+use crate::topology::{Node, Topology};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
 /// The configuration file in a `deploy_dir`.
-pub const CONFIG: &str = "config/server.properties";
+pub(crate) const CONFIG: &str = "config/server.properties";
 /// File mode of the configuration. It may contain secrets, so only kqd's user can read it.
-pub const CONFIG_MODE: u32 = 0o600;
+pub(crate) const CONFIG_MODE: u32 = 0o600;
 
 /// The directories, user and service manager of kqd on one host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -99,7 +102,7 @@ impl Deployment {
     }
 
     /// Whether a node is deployed in this directory of this machine.
-    pub fn is_in(deploy_dir: &Path) -> bool {
+    pub(crate) fn is_in(deploy_dir: &Path) -> bool {
         deploy_dir.join(CONFIG).exists()
     }
 
@@ -109,12 +112,12 @@ impl Deployment {
     }
 
     /// The file that captures kqd's stderr: output from before `server.log` is opened, and the reason for an exit.
-    pub fn stderr_file(&self) -> PathBuf {
+    pub(crate) fn stderr_file(&self) -> PathBuf {
         self.log_dir.join("kqd.err")
     }
 
     /// A marker file that exists while kqd is stopped for a restart.
-    pub fn restart_marker(&self) -> PathBuf {
+    pub(crate) fn restart_marker(&self) -> PathBuf {
         self.deploy_dir.join("config/restarting")
     }
 

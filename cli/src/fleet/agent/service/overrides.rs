@@ -1,12 +1,12 @@
 //! Lists the dynamic overrides that apply to a node. The request runs on a host, because the operator's machine may be
 //! unable to reach the client ports.
 
-use crate::client::admin::configs::{Documented, Entity, Source, describe_configs};
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
-use crate::fleet::agent::{AgentRequest, Link};
-use crate::fleet::topology::BrokerAccess;
-use kq::config::Source::{DynamicBroker, DynamicDefaultBroker};
+use crate::agent::{AgentRequest, Link};
+use crate::topology::BrokerAccess;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::{Documented, Entity, Source, describe_configs};
+use kq_client::connection::Kafka;
+use kq_config::Source::{DynamicBroker, DynamicDefaultBroker};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Request: list the dynamic broker configs.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct ListOverrides {
+pub(crate) struct ListOverrides {
     pub access: BrokerAccess,
     /// The node's id, if it is a broker.
     pub broker: Option<i32>,
@@ -23,7 +23,7 @@ pub struct ListOverrides {
 
 /// The names of the settings that are set dynamically.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Overrides {
+pub(crate) struct Overrides {
     /// For all brokers.
     pub cluster: Vec<String>,
     /// For this broker.

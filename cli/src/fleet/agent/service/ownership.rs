@@ -1,18 +1,17 @@
 //! Identifies the files that belong to kq or kqd. A cluster's directories may predate it and contain unrelated files.
 
 use super::Deployment;
-use kq::config::REMOTE_CACHE_DIR;
-use kq::log::checkpoint::{CLEAN_SHUTDOWN, META_PROPERTIES, WRITE_AHEAD_PREFIX};
-use kq::log::{METADATA_FILE, is_deleted_dir, parse_dir_name};
-use std::fs;
-use std::io;
+use kq_config::REMOTE_CACHE_DIR;
+use kq_log::checkpoint::{CLEAN_SHUTDOWN, META_PROPERTIES, WRITE_AHEAD_PREFIX};
+use kq_log::{METADATA_FILE, is_deleted_dir, parse_dir_name};
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 /// Prefix of the file in which `kqd --recover-quorum` saves the old metadata.
 const METADATA_BACKUP: &str = "metadata-before-recovery-";
 
 /// Whether this entry of a data directory was created by kqd.
-pub fn is_data(path: &Path) -> bool {
+pub(crate) fn is_data(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let name = name.strip_suffix(".tmp").unwrap_or(&name);
     let of_partition = parse_dir_name(name).is_some() && path.join(METADATA_FILE).is_file();
@@ -24,7 +23,7 @@ pub fn is_data(path: &Path) -> bool {
 }
 
 /// Whether this entry of the server log directory was written by kqd.
-pub fn is_log(path: &Path) -> bool {
+pub(crate) fn is_log(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     name.starts_with("server.log") || name.starts_with("kqd.err")
 }
@@ -38,7 +37,7 @@ fn is_deployed(path: &Path) -> bool {
 ///
 /// # Errors
 /// The directory cannot be read.
-pub fn find_foreign_entry(deployment: &Deployment, directory: &Path) -> io::Result<Option<PathBuf>> {
+pub(crate) fn find_foreign_entry(deployment: &Deployment, directory: &Path) -> io::Result<Option<PathBuf>> {
     let of_data = deployment.storage_dirs().iter().any(|dir| dir == directory);
     let of_log = deployment.log_dir == directory;
     let below = |path: &Path| deployment.directories().any(|own| own.starts_with(path));

@@ -1,13 +1,12 @@
 //! Prepares a host for deployment: the user, the directories and the ports.
 
-use super::Deployment;
 use super::ownership::find_foreign_entry;
 use super::state::kqd;
-use super::{privacy, unit};
-use crate::failure::{Failure, Kind};
-use crate::fleet::agent::{AgentRequest, Link, daemons};
-use kq::log::checkpoint::META_PROPERTIES;
-use kq::log::parse_dir_name;
+use super::{Deployment, privacy, unit};
+use crate::agent::{AgentRequest, Link, daemons};
+use kq_cli_base::failure::{Failure, Kind};
+use kq_log::checkpoint::META_PROPERTIES;
+use kq_log::parse_dir_name;
 use rustix::fs::{Access, access};
 use rustix::process::Pid;
 use serde::{Deserialize, Serialize};
@@ -22,7 +21,7 @@ use tempfile::NamedTempFile;
 
 /// Request: create the cluster's user and directories.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Prepare {
+pub(crate) struct Prepare {
     pub place: Deployment,
     /// Only report what is missing.
     pub dry_run: bool,
@@ -121,10 +120,10 @@ fn is_locked_by(dir: &Path, pid: Pid) -> bool {
 /// The data directories in the deployed configuration, beginning with that of the metadata log.
 pub(super) fn log_dirs(deployment: &Deployment) -> Vec<PathBuf> {
     let entries = kq_connect::input::read_properties(&deployment.config()).unwrap_or_default();
-    let dirs = entries.iter().rfind(|entry| entry.key == kq::declared!(Broker, "log.dirs"));
+    let dirs = entries.iter().rfind(|entry| entry.key == kq_config::declared!(Broker, "log.dirs"));
     let dirs: Vec<PathBuf> =
-        dirs.into_iter().flat_map(|dirs| kq::config::setting::list(&dirs.value)).map(PathBuf::from).collect();
-    let metadata_dir = crate::fleet::topology::metadata_dir_of(&entries).map(|dir| deployment.deploy_dir.join(dir));
+        dirs.into_iter().flat_map(|dirs| kq_config::setting::list(&dirs.value)).map(PathBuf::from).collect();
+    let metadata_dir = crate::topology::metadata_dir_of(&entries).map(|dir| deployment.deploy_dir.join(dir));
     ::kqd::with_metadata_dir(&dirs, metadata_dir.as_deref())
 }
 
@@ -213,7 +212,7 @@ fn chown_recursive(path: &Path, uid: u32, gid: u32) -> io::Result<()> {
 }
 
 /// The uid and primary gid of a user. Uses `id` so that any user database works.
-pub fn ids(user: &str) -> Option<(u32, u32)> {
+pub(crate) fn ids(user: &str) -> Option<(u32, u32)> {
     let number = |flag: &str| {
         let output = Command::new("id").args([flag, "--", user]).output().ok()?;
         String::from_utf8(output.stdout).ok()?.trim().parse().ok()
@@ -222,7 +221,7 @@ pub fn ids(user: &str) -> Option<(u32, u32)> {
 }
 
 /// The uid and gid of the cluster's user, if that is not the agent's user.
-pub fn other_user(deployment: &Deployment) -> io::Result<Option<(u32, u32)>> {
+pub(crate) fn other_user(deployment: &Deployment) -> io::Result<Option<(u32, u32)>> {
     let Some(user) = &deployment.user else { return Ok(None) };
     let ids =
         ids(user).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("user {user} does not exist")))?;
@@ -258,7 +257,7 @@ fn add_user(user: &str, home: &Path) -> Result<(), Failure> {
 /// Request: give the cluster's files to its user, since kqd may have last run as a different one. Creates nothing,
 /// because a missing directory may belong to an unmounted disk.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct FixOwnership(pub Deployment);
+pub(crate) struct FixOwnership(pub Deployment);
 
 impl AgentRequest for FixOwnership {
     const NAME: &'static str = "hand-over";
@@ -301,7 +300,7 @@ impl AgentRequest for FixOwnership {
 
 /// Request: make the cluster's user the owner of a file or directory.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Chown {
+pub(crate) struct Chown {
     pub place: Deployment,
     pub path: PathBuf,
 }
@@ -319,7 +318,7 @@ impl AgentRequest for Chown {
 
 /// Request: check that the ports are free. Skipped while the cluster's own kqd is running.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Ports {
+pub(crate) struct Ports {
     pub place: Deployment,
     pub ports: Vec<u16>,
 }
@@ -348,7 +347,7 @@ impl AgentRequest for Ports {
 
 /// Request: list the addresses of this name that belong to the host.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct FindOwnAddresses(pub String);
+pub(crate) struct FindOwnAddresses(pub String);
 
 impl AgentRequest for FindOwnAddresses {
     const NAME: &'static str = "find-own-addresses";

@@ -2,8 +2,8 @@
 
 use super::Deployment;
 use super::ownership::find_foreign_entry;
-use crate::failure::Failure;
-use crate::fleet::agent::{AgentRequest, Link};
+use crate::agent::{AgentRequest, Link};
+use kq_cli_base::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, DirBuilder, Permissions};
 use std::io;
@@ -16,7 +16,7 @@ const OTHER_USERS: u32 = 0o007;
 
 /// Request: list the directories for records and logs that every user may enter. Makes no changes.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct FindOpenDirs(pub Deployment);
+pub(crate) struct FindOpenDirs(pub Deployment);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OpenDir {
@@ -37,7 +37,7 @@ impl AgentRequest for FindOpenDirs {
 
 /// Request: close those of the open directories that are not shared. That hides the files below them too.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct CloseDirs(pub Deployment);
+pub(crate) struct CloseDirs(pub Deployment);
 
 impl AgentRequest for CloseDirs {
     const NAME: &'static str = "close-dirs";

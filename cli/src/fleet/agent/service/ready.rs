@@ -3,11 +3,11 @@
 use super::http::{self, local};
 use super::state::{kqd, supervisor_pid};
 use super::{Deployment, ServiceStatus, unit};
-use crate::failure::{Failure, Kind, PROBE_FAILED, TIMED_OUT};
-use crate::fleet::agent::{AgentRequest, Link};
-use crate::wait::Wait;
-use kq::collections::CollectSet;
-use kq::placement::redundancy::WAITING_DOES_NOT_HELP;
+use crate::agent::{AgentRequest, Link};
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::{Failure, Kind, PROBE_FAILED, TIMED_OUT};
+use kq_cli_base::wait::Wait;
+use kq_placement::redundancy::WAITING_DOES_NOT_HELP;
 use reqwest::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -26,7 +26,7 @@ const LISTED_TOPICS_MAX: usize = 5;
 
 /// Request: wait until kqd is serving clients.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Ready {
+pub(crate) struct Ready {
     pub place: Deployment,
     /// Maximum time to wait.
     pub within: Duration,
@@ -51,7 +51,7 @@ impl AgentRequest for Ready {
             let ready = match &pages {
                 // An isolated node has started, and may be waiting for the nodes that this plan starts next.
                 Some(address) => http::get(address, "/readyz").is_some_and(|(status, text)| {
-                    status == StatusCode::OK || text.starts_with(kq::health::OUT_OF_SERVICE)
+                    status == StatusCode::OK || text.starts_with(kq_base::monitoring::health::OUT_OF_SERVICE)
                 }),
                 None => settings.listeners.iter().all(|l| http::connect(local(&l.host), l.port).is_some()),
             };
@@ -116,15 +116,14 @@ fn hint_for(words: &str) -> &'static str {
 /// The last line that kqd wrote to stderr since it was started.
 fn last_stderr_line(deployment: &Deployment) -> Option<String> {
     let stderr = fs::read_to_string(deployment.stderr_file()).ok()?;
-    let line = stderr
-        .lines()
-        .rfind(|line| !line.trim().is_empty() && !line.starts_with(crate::fleet::supervisor::LINE_PREFIX))?;
+    let line =
+        stderr.lines().rfind(|line| !line.trim().is_empty() && !line.starts_with(crate::supervisor::LINE_PREFIX))?;
     Some(line.trim().trim_start_matches("kqd: ").to_owned())
 }
 
 /// Request: wait until a probe succeeds.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Probe {
+pub(crate) struct Probe {
     place: Deployment,
     page: String,
     within: Duration,
@@ -132,12 +131,12 @@ pub struct Probe {
 
 impl Probe {
     /// The pre-restart probe: whether the broker can be stopped safely.
-    pub fn before(deployment: &Deployment, within: Duration) -> Probe {
+    pub(crate) fn before(deployment: &Deployment, within: Duration) -> Probe {
         Probe { place: deployment.clone(), page: "/probe/pre-restart".into(), within }
     }
 
     /// The post-restart probe: whether the broker has caught up.
-    pub fn after(deployment: &Deployment, within: Duration) -> Probe {
+    pub(crate) fn after(deployment: &Deployment, within: Duration) -> Probe {
         Probe { place: deployment.clone(), page: "/probe/post-restart".into(), within }
     }
 }

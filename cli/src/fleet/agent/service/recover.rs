@@ -5,22 +5,21 @@ use super::ownership::is_data;
 use super::prepare::other_user;
 use super::state::{kqd, supervisor_pid};
 use super::stored::identity;
-use crate::failure::{Failure, Kind};
-use crate::fleet::agent::{AgentRequest, Link};
-use crate::time::now_ms;
-use kq::collections::SharedSort;
-use kq::log::checkpoint::META_PROPERTIES;
+use crate::agent::{AgentRequest, Link};
+use kq_base::collections::SharedSort;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_cli_base::time::now_ms;
+use kq_log::checkpoint::META_PROPERTIES;
 use serde::{Deserialize, Serialize};
-use std::fs;
-use std::io;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
+use std::{fs, io};
 
 /// Request: run `kqd --recover-quorum` as the cluster's user.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct RecoverQuorum {
+pub(crate) struct RecoverQuorum {
     pub deployment: Deployment,
     /// The nodes that have their data. The first one becomes the only voter.
     pub survivors: Vec<i32>,
@@ -70,7 +69,7 @@ impl RecoverQuorum {
 /// Request: move the data of any other cluster into a subdirectory, which kqd ignores. A data directory may be a mount
 /// point, so it cannot be renamed itself.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct SetAside {
+pub(crate) struct SetAside {
     pub deployment: Deployment,
     /// The cluster whose data stays in place.
     pub cluster_id: String,

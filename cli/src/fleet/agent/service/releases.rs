@@ -1,9 +1,9 @@
 //! Requests about a host's installed releases and the end of its server log.
 
 use super::Deployment;
-use crate::failure::{Failure, Kind};
-use crate::fleet::agent::{AgentRequest, Link};
-use crate::fleet::release::{Home, Version, damaged};
+use crate::agent::{AgentRequest, Link};
+use crate::release::{Home, Version, damaged};
+use kq_cli_base::failure::{Failure, Kind};
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// Request: list the installed releases, newest first.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Releases(pub Deployment);
+pub(crate) struct Releases(pub Deployment);
 
 impl AgentRequest for Releases {
     const NAME: &'static str = "releases";
@@ -28,7 +28,7 @@ impl AgentRequest for Releases {
 
 /// Request: verify that a release is installed and intact. Sent before a broker is stopped to switch to it.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct VerifyRelease {
+pub(crate) struct VerifyRelease {
     pub place: Deployment,
     pub version: Version,
 }
@@ -61,7 +61,7 @@ impl AgentRequest for VerifyRelease {
 
 /// Request: read the last lines of `server.log`.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct LastLines {
+pub(crate) struct LastLines {
     pub place: Deployment,
     /// Maximum number of lines.
     pub count: usize,

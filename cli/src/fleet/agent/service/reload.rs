@@ -3,9 +3,9 @@
 use super::http::{self, BAD_CONFIG, local};
 use super::state::{CONFIG_CHANGED, kqd, proc, service_status};
 use super::{Deployment, InEffect};
-use crate::failure::Failure;
-use crate::fleet::agent::{AgentRequest, Link, daemons};
-use crate::fleet::config_change::diff;
+use crate::agent::{AgentRequest, Link, daemons};
+use crate::config_change::diff;
+use kq_cli_base::failure::Failure;
 use rustix::process::Pid;
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -18,11 +18,11 @@ const INVALID_CONFIG: u16 = 422;
 
 /// Request: report the configuration file and the configuration of the running kqd. Makes no changes.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct InspectConfig(pub Deployment);
+pub(crate) struct InspectConfig(pub Deployment);
 
 /// The configuration of a node.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct ConfigStatus {
+pub(crate) struct ConfigStatus {
     /// The content of the file, if there is one.
     pub file: Option<String>,
     /// `None` if kqd is not running.
@@ -33,12 +33,12 @@ pub struct ConfigStatus {
 
 impl ConfigStatus {
     /// The content that the running kqd has in effect if that is known, or else the content of the file.
-    pub fn current(&self) -> Option<&str> {
+    pub(crate) fn current(&self) -> Option<&str> {
         self.in_effect.as_ref().and_then(|in_effect| in_effect.text.as_deref()).or(self.file.as_deref())
     }
 
     /// Predicts whether kqd needs a restart after it was asked to reload a file with the content `wanted`.
-    pub fn needs_restart(&self, wanted: &str) -> bool {
+    pub(crate) fn needs_restart(&self, wanted: &str) -> bool {
         let Some(in_effect) = &self.in_effect else { return false };
         let is_live = |text: &str| self.can_reload && diff(text, wanted).iter().all(|change| !change.needs_restart);
         !in_effect.satisfies(Some(wanted)) && !in_effect.text.as_deref().is_some_and(is_live)
@@ -63,7 +63,7 @@ impl AgentRequest for InspectConfig {
 
 /// Request: record the configuration of the running kqd, if there is one, before its file is replaced.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct RecordConfig(pub Deployment);
+pub(crate) struct RecordConfig(pub Deployment);
 
 impl AgentRequest for RecordConfig {
     const NAME: &'static str = "record-config";
@@ -76,11 +76,11 @@ impl AgentRequest for RecordConfig {
 
 /// Request: have kqd reload its configuration file. It can be repeated.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct ReloadConfig(pub Deployment);
+pub(crate) struct ReloadConfig(pub Deployment);
 
 /// The result of [`ReloadConfig`].
 #[derive(Debug, Serialize, Deserialize)]
-pub enum ReloadOutcome {
+pub(crate) enum ReloadOutcome {
     NotRunning,
     /// kqd has read the file. These are the names of the settings that differed.
     Reloaded {

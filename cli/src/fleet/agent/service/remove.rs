@@ -4,21 +4,20 @@ use super::Deployment;
 use super::ownership::{is_data, is_log};
 use super::state::{kqd, supervisor_pid};
 use super::unit::Install;
-use crate::failure::Failure;
-use crate::fleet::agent::{AgentRequest, Link};
-use kq::log::checkpoint::META_PROPERTIES;
-use kq::log::parse_dir_name;
+use crate::agent::{AgentRequest, Link};
+use kq_cli_base::failure::Failure;
+use kq_log::checkpoint::META_PROPERTIES;
+use kq_log::parse_dir_name;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
-use std::fs;
-use std::io;
 use std::path::Path;
 use std::time::Duration;
+use std::{fs, io};
 
 /// Request: remove the cluster from this host.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Remove {
+pub(crate) struct Remove {
     pub place: Deployment,
     /// Keep the data directories.
     pub keep_data: bool,

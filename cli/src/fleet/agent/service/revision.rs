@@ -1,11 +1,11 @@
 //! Reads and writes a host's revision of the topology.
 
 use super::{CONFIG, Deployment};
-use crate::failure::{Failure, TOPOLOGY_ERROR};
-use crate::fleet::agent::{AgentRequest, Link};
-use crate::fleet::revision::Revision;
-use crate::fleet::topology::shared::placeholder;
-use kq::collections::CollectMap;
+use crate::agent::{AgentRequest, Link};
+use crate::revision::Revision;
+use crate::topology::shared::placeholder;
+use kq_base::collections::CollectMap;
+use kq_cli_base::failure::{Failure, TOPOLOGY_ERROR};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -16,7 +16,7 @@ const FILE: &str = "config/topology.json";
 
 /// Request: read the revision in this `deploy_dir`.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct ReadRevision(pub PathBuf);
+pub(crate) struct ReadRevision(pub PathBuf);
 
 impl AgentRequest for ReadRevision {
     const NAME: &'static str = "read-revision";
@@ -36,7 +36,7 @@ impl AgentRequest for ReadRevision {
 
 /// Request: store a revision, unless the node is not deployed on this host.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct WriteRevision {
+pub(crate) struct WriteRevision {
     pub deployment: Deployment,
     pub revision: Revision,
 }
@@ -58,7 +58,7 @@ impl AgentRequest for WriteRevision {
 
 /// Request: find the values in the host's configuration that these placeholders stand for.
 #[derive(Serialize, Deserialize)]
-pub struct ReadSecrets {
+pub(crate) struct ReadSecrets {
     pub deploy_dir: PathBuf,
     /// The key of the fingerprints.
     pub key: String,

@@ -1,19 +1,19 @@
 //! Finds the user that kqd has run as on a host, so that a command from another login does not change it.
 
 use super::{Deployment, unit};
-use crate::failure::Failure;
-use crate::fleet::agent::{AgentRequest, Link, facts};
-use kq::log::checkpoint::META_PROPERTIES;
+use crate::agent::{AgentRequest, Link, facts};
+use kq_cli_base::failure::Failure;
+use kq_log::checkpoint::META_PROPERTIES;
 use serde::{Deserialize, Serialize};
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
 /// Request: report how kqd is set up to run.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct InspectRunAs(pub Deployment);
+pub(crate) struct InspectRunAs(pub Deployment);
 
 #[derive(Debug, Serialize, Deserialize)]
-pub struct RunAs {
+pub(crate) struct RunAs {
     /// `None` on a host without the cluster.
     pub user: Option<String>,
     /// Whether the host has the cluster's configuration.

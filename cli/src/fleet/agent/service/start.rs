@@ -3,9 +3,9 @@
 use super::state::{kqd, service_status, supervisor_pid};
 use super::unit::start_unit;
 use super::{Deployment, prepare, privacy};
-use crate::failure::Failure;
-use crate::fleet::agent::{AgentRequest, Link};
-use kq::log::checkpoint::META_PROPERTIES;
+use crate::agent::{AgentRequest, Link};
+use kq_cli_base::failure::Failure;
+use kq_log::checkpoint::META_PROPERTIES;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io;
@@ -22,7 +22,7 @@ const UNIT_START_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Request: start kqd. It keeps running after the agent exits.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Start(pub Deployment);
+pub(crate) struct Start(pub Deployment);
 
 impl AgentRequest for Start {
     const NAME: &'static str = "start";
@@ -35,7 +35,7 @@ impl AgentRequest for Start {
 
 /// Request: like [`Start`], but with `--accept-lost-logs`. Restarts after a crash or a reboot do not get the flag.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct StartAcceptingLostLogs(pub Deployment);
+pub(crate) struct StartAcceptingLostLogs(pub Deployment);
 
 impl AgentRequest for StartAcceptingLostLogs {
     const NAME: &'static str = "start-accepting-lost-logs";
@@ -52,7 +52,7 @@ impl AgentRequest for StartAcceptingLostLogs {
 
 /// Request: report whether kqd is running with `--accept-lost-logs`.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct AcceptsLostLogs(pub Deployment);
+pub(crate) struct AcceptsLostLogs(pub Deployment);
 
 impl AgentRequest for AcceptsLostLogs {
     const NAME: &'static str = "accepts-lost-logs";
@@ -116,7 +116,7 @@ fn spawn_supervisor(deployment: &Deployment, flag: Option<&str>) -> io::Result<(
     let program = fs::canonicalize(deployment.current())?.join("bin/kq");
     let mut command = Command::new(program);
     command
-        .arg(crate::fleet::supervisor::FLAG)
+        .arg(crate::supervisor::FLAG)
         .arg(deployment.config())
         .arg(deployment.stderr_file())
         .args(flag)

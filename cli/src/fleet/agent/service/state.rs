@@ -2,9 +2,9 @@
 
 use super::prepare::ids;
 use super::{Deployment, InEffect};
-use crate::failure::Failure;
-use crate::fleet::agent::{AgentRequest, Link};
-use crate::time::since_boot_s;
+use crate::agent::{AgentRequest, Link};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::since_boot_s;
 use rustix::process::Pid;
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// The value of [`Running::outdated`] if only the configuration differs from what is deployed.
-pub const CONFIG_CHANGED: &str = "its configuration was changed";
+pub(crate) const CONFIG_CHANGED: &str = "its configuration was changed";
 
 /// Request: report the service status.
 #[derive(Debug, Serialize, Deserialize)]
@@ -52,7 +52,7 @@ impl ServiceStatus {
     ///
     /// # Errors
     /// The release or the configuration is missing.
-    pub fn require_deployed(&self, deployment: &Deployment) -> Result<(), Failure> {
+    pub(crate) fn require_deployed(&self, deployment: &Deployment) -> Result<(), Failure> {
         if self.whole {
             return Ok(());
         }
@@ -76,7 +76,7 @@ impl AgentRequest for State {
 
 /// Request: read the configuration file. The response is `None` if there is none.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Config(pub Deployment);
+pub(crate) struct Config(pub Deployment);
 
 impl AgentRequest for Config {
     const NAME: &'static str = "config";
@@ -88,7 +88,7 @@ impl AgentRequest for Config {
 }
 
 /// Collects the service status.
-pub fn service_status(deployment: &Deployment) -> ServiceStatus {
+pub(crate) fn service_status(deployment: &Deployment) -> ServiceStatus {
     let release = fs::read_link(deployment.current()).ok().as_deref().and_then(last_part);
     let disk = deployment.data_dirs.first().and_then(|dir| rustix::fs::statvfs(existing(dir)).ok());
     ServiceStatus {
@@ -131,7 +131,7 @@ fn running(deployment: &Deployment, pid: Pid, current: Option<&str>) -> Option<R
 }
 
 /// The pid of the cluster's kqd on this host.
-pub fn kqd(deployment: &Deployment) -> Option<Pid> {
+pub(crate) fn kqd(deployment: &Deployment) -> Option<Pid> {
     let config = deployment.config();
     process(|words| {
         Path::new(&words[0]).file_name().is_some_and(|name| name == "kqd")
@@ -140,9 +140,9 @@ pub fn kqd(deployment: &Deployment) -> Option<Pid> {
 }
 
 /// The pid of the supervisor, which is used instead of systemd.
-pub fn supervisor_pid(deployment: &Deployment) -> Option<Pid> {
+pub(crate) fn supervisor_pid(deployment: &Deployment) -> Option<Pid> {
     let config = deployment.config();
-    process(|words| words.len() > 2 && words[1] == crate::fleet::supervisor::FLAG && Path::new(&words[2]) == config)
+    process(|words| words.len() > 2 && words[1] == crate::supervisor::FLAG && Path::new(&words[2]) == config)
 }
 
 /// The first process whose arguments satisfy `wanted`. The slice is never empty.

@@ -6,11 +6,11 @@ use super::state::{kqd, proc, supervisor_pid};
 use super::stored::has_partitions;
 use super::unit::{UNIT, is_ours, systemctl};
 use super::{Deployment, http};
-use crate::failure::{Failure, Kind, TIMED_OUT};
-use crate::fleet::agent::{AgentRequest, Link};
-use crate::wait::Wait;
-use kq::log::checkpoint::CLEAN_SHUTDOWN;
+use crate::agent::{AgentRequest, Link};
+use kq_cli_base::failure::{Failure, Kind, TIMED_OUT};
+use kq_cli_base::wait::Wait;
 use kq_connect::mounts::Mount;
+use kq_log::checkpoint::CLEAN_SHUTDOWN;
 use rustix::process::{Signal, kill_process};
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -23,7 +23,7 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Request: stop kqd and wait until it has exited.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Stop {
+pub(crate) struct Stop {
     pub place: Deployment,
     /// Maximum time to wait.
     pub within: Duration,
@@ -39,7 +39,7 @@ pub struct Stop {
 
 /// How kqd has ended.
 #[derive(Debug, Serialize, Deserialize)]
-pub enum StopOutcome {
+pub(crate) enum StopOutcome {
     /// Every log directory has the clean shutdown marker.
     Clean,
     /// A marker is missing, as after a crash or with a failed disk.

@@ -3,14 +3,14 @@
 
 use super::Deployment;
 use super::ownership::is_data;
-use crate::failure::{Failure, Kind};
-use crate::fleet::agent::{AgentRequest, Link};
-use crate::fleet::host::Agent;
-use kq::collections::CollectMap;
-use kq::log::checkpoint::{META_PROPERTIES, MetaProperties};
-use kq::log::parse_dir_name;
-use kq::meta::{Image, METADATA_TOPIC, directory};
-use kq::types::Uuid;
+use crate::agent::{AgentRequest, Link};
+use crate::host::Agent;
+use kq_base::collections::CollectMap;
+use kq_base::types::Uuid;
+use kq_cli_base::failure::{Failure, Kind};
+use kq_log::checkpoint::{META_PROPERTIES, MetaProperties};
+use kq_log::parse_dir_name;
+use kq_meta::{Image, METADATA_TOPIC, directory};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -105,7 +105,7 @@ impl AgentRequest for InspectData {
 /// Request: find the partitions that lose records if only these brokers keep their data, according to this host's
 /// metadata. Makes no changes.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct AssessLoss {
+pub(crate) struct AssessLoss {
     pub deployment: Deployment,
     /// The ID of each surviving node, with the IDs of its directories.
     pub survivors: Vec<(i32, Vec<String>)>,
@@ -113,7 +113,7 @@ pub struct AssessLoss {
 
 /// The result of [`AssessLoss`].
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Loss {
+pub(crate) struct Loss {
     /// Partitions without a surviving replica.
     pub without_replica: PartitionSample,
     /// Partitions whose surviving replicas are neither in the ISR nor in the ELR.
@@ -125,7 +125,7 @@ pub struct Loss {
 
 /// A number of partitions, and the names of the first ones.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct PartitionSample {
+pub(crate) struct PartitionSample {
     pub count: usize,
     pub names: Vec<String>,
     /// The lost brokers that have the records which these partitions may lack.
@@ -149,14 +149,14 @@ impl AgentRequest for AssessLoss {
 
 /// Request: send the metadata as one file. Its content precedes the response, in frames that end with an empty one.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct ExportMetadata(pub Deployment);
+pub(crate) struct ExportMetadata(pub Deployment);
 
 impl ExportMetadata {
     /// Sends the request and returns the file, which holds the SCRAM credentials.
     ///
     /// # Errors
     /// The metadata cannot be read, or the connection is broken.
-    pub fn fetch(&self, agent: &mut Agent) -> Result<Vec<u8>, Failure> {
+    pub(crate) fn fetch(&self, agent: &mut Agent) -> Result<Vec<u8>, Failure> {
         agent.begin(self)?;
         let mut content = Vec::new();
         let mut frame = Vec::new();
@@ -210,7 +210,7 @@ fn data_dirs(deployment: &Deployment) -> Vec<PathBuf> {
     [dirs, added].concat()
 }
 
-pub fn log_dirs(deployment: &Deployment) -> Vec<String> {
+pub(crate) fn log_dirs(deployment: &Deployment) -> Vec<String> {
     data_dirs(deployment).iter().map(|dir| dir.to_string_lossy().into_owned()).collect()
 }
 
@@ -252,7 +252,7 @@ fn assess(image: &Image, survivors: &BTreeMap<i32, Vec<Uuid>>) -> Loss {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::meta::MetadataRecord;
+    use kq_meta::MetadataRecord;
 
     #[test]
     fn a_replica_survives_only_with_its_directory() {
@@ -285,7 +285,7 @@ mod tests {
         for index in 0..2 {
             image.apply(&MetadataRecord::new_partition(topic, index, vec![1, 2, 3], vec![1, 2, 3], vec![dir; 3]));
         }
-        image.apply(&kq::meta::commit_set_record(topic, 1, &[1, 2, 3]));
+        image.apply(&kq_meta::commit_set_record(topic, 1, &[1, 2, 3]));
 
         let alone = assess(&image, &BTreeMap::from([(1, vec![dir])])).unsynced;
         assert_eq!(alone.names, ["orders-1"]);

@@ -1,17 +1,17 @@
 //! Runs kqd under systemd: generates its unit file and calls `systemctl`.
 
 use super::Deployment;
-use crate::failure::{Failure, Kind, UNIT_ERROR};
-use crate::fleet::agent::{AgentRequest, Link};
-use crate::time::STOP_TIMEOUT;
-use kq::collections::CollectSet;
+use crate::agent::{AgentRequest, Link};
+use kq_base::collections::CollectSet;
+use kq_cli_base::failure::{Failure, Kind, UNIT_ERROR};
+use kq_cli_base::time::STOP_TIMEOUT;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-pub const UNIT: &str = "kqd.service";
+pub(crate) const UNIT: &str = "kqd.service";
 /// The directory for administrator-installed units.
 const UNITS: &str = "/etc/systemd/system";
 /// The drop-in for a single start. A reboot clears `/run`, and the name sorts after an administrator's drop-ins.
@@ -118,7 +118,7 @@ fn quote_path(path: &Path) -> String {
 
 /// Request: install or update the systemd unit.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Install {
+pub(crate) struct Install {
     pub place: Deployment,
     /// Only report whether a change is needed.
     pub dry_run: bool,
@@ -156,7 +156,7 @@ impl Install {
     ///
     /// # Errors
     /// `systemctl` fails or the file cannot be removed.
-    pub fn uninstall(deployment: &Deployment) -> Result<(), Failure> {
+    pub(crate) fn uninstall(deployment: &Deployment) -> Result<(), Failure> {
         let path = Path::new(UNITS).join(UNIT);
         if !is_ours(deployment) {
             return Ok(());
@@ -170,7 +170,7 @@ impl Install {
 
 /// Request: enable or disable starting kqd at boot.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Boot {
+pub(crate) struct Boot {
     pub place: Deployment,
     /// True to enable, false to disable.
     pub wanted: bool,
@@ -205,7 +205,7 @@ impl AgentRequest for Boot {
 ///
 /// # Errors
 /// The unit is missing, the drop-in cannot be written or removed, or `systemctl` fails.
-pub fn start_unit(deployment: &Deployment, flag: Option<&str>) -> Result<(), Failure> {
+pub(crate) fn start_unit(deployment: &Deployment, flag: Option<&str>) -> Result<(), Failure> {
     if !is_ours(deployment) {
         return Err(missing());
     }
@@ -253,25 +253,25 @@ fn remove_single_start() -> Result<(), Failure> {
 }
 
 /// Whether the unit exists and belongs to this cluster. A host has only one kqd unit.
-pub fn is_ours(deployment: &Deployment) -> bool {
+pub(crate) fn is_ours(deployment: &Deployment) -> bool {
     let text = fs::read_to_string(Path::new(UNITS).join(UNIT));
     text.is_ok_and(|text| text.contains(&format!("# {}\n", owner(deployment))))
 }
 
 /// Whether the host has a unit that only root can read, which may be this cluster's.
-pub fn is_unreadable() -> bool {
+pub(crate) fn is_unreadable() -> bool {
     let path = Path::new(UNITS).join(UNIT);
     path.exists() && fs::File::open(path).is_err()
 }
 
 /// The unit's `User`.
-pub fn user() -> Option<String> {
+pub(crate) fn user() -> Option<String> {
     let text = fs::read_to_string(Path::new(UNITS).join(UNIT)).ok()?;
     text.lines().find_map(|line| line.strip_prefix("User=")).map(str::to_owned)
 }
 
 /// Whether the unit is active or in transition.
-pub fn is_active(deployment: &Deployment) -> bool {
+pub(crate) fn is_active(deployment: &Deployment) -> bool {
     if !is_ours(deployment) {
         return false;
     }
@@ -282,13 +282,13 @@ pub fn is_active(deployment: &Deployment) -> bool {
 }
 
 /// The failure for a unit that is missing or belongs to another deployment.
-pub fn missing() -> Failure {
+pub(crate) fn missing() -> Failure {
     let message = format!("{UNITS}/{UNIT} is missing or belongs to another kqd deployment");
     Failure { kind: Kind::Preflight, ..Failure::new(UNIT_ERROR, message) }.hint("`kq cluster deploy` installs it")
 }
 
 /// The reason why the unit failed, if it did.
-pub fn failure_reason() -> Option<String> {
+pub(crate) fn failure_reason() -> Option<String> {
     let asked = ["show", "--property=SubState,Result,ExecMainStatus", UNIT];
     let output = Command::new("systemctl").args(asked).output().ok()?;
     let output = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -298,7 +298,7 @@ pub fn failure_reason() -> Option<String> {
 }
 
 /// Runs `systemctl` and waits for it to exit.
-pub fn systemctl(args: &[&str]) -> Result<(), Failure> {
+pub(crate) fn systemctl(args: &[&str]) -> Result<(), Failure> {
     let command = format!("systemctl {}", args.join(" "));
     let failed = |why: &dyn std::fmt::Display| {
         Failure { kind: Kind::Remote, ..Failure::new("SYSTEMD", format!("`{command}` failed")) }

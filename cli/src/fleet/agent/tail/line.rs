@@ -12,12 +12,12 @@ use super::Level;
 const TIMESTAMP_BYTES: usize = 24;
 
 /// The timestamp of a line, if it has one. Timestamps sort as bytes.
-pub fn timestamp(line: &[u8]) -> Option<&[u8]> {
+pub(crate) fn timestamp(line: &[u8]) -> Option<&[u8]> {
     split(line).map(|(timestamp, _)| timestamp)
 }
 
 /// The level of a line. A line without one counts as a debug message.
-pub fn level(line: &[u8]) -> Level {
+pub(crate) fn level(line: &[u8]) -> Level {
     let rest = split(line).map_or(&[][..], |(_, rest)| rest);
     let rest = rest.strip_prefix(b"\",\"level\":\"").unwrap_or(rest).trim_ascii_start();
     let names = [("ERROR", Level::Error), ("WARN", Level::Warn), ("INFO", Level::Info)];

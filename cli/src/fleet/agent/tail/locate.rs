@@ -1,12 +1,11 @@
 //! Finds the `server.log` of a broker that `kq cluster` did not start.
 
-use crate::failure::Failure;
-use crate::fleet::agent::daemons::kqd_processes;
-use crate::fleet::agent::{AgentRequest, Link};
+use crate::agent::daemons::kqd_processes;
+use crate::agent::{AgentRequest, Link};
+use kq_cli_base::failure::Failure;
 use serde::{Deserialize, Serialize};
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 const SERVER_LOG: &str = "server.log";
 /// A file below the user's home directory that holds the log directory of the last `kafka-server-start.sh`.
@@ -14,7 +13,7 @@ const RECORD: &str = ".local/state/kq/server-log-dir";
 
 /// Request: find the server log. The response is `expected` if there is no other.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct LocateLog {
+pub(crate) struct LocateLog {
     pub expected: PathBuf,
     /// `expected` comes from the topology, so it is used whenever it exists.
     pub is_configured: bool,
@@ -43,7 +42,7 @@ impl LocateLog {
 
 /// Request: report whether the agent's user lacks the permission to read this file.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct IsDenied(pub PathBuf);
+pub(crate) struct IsDenied(pub PathBuf);
 
 impl AgentRequest for IsDenied {
     const NAME: &'static str = "is-denied";

@@ -6,14 +6,15 @@ mod locate;
 mod seek;
 mod series;
 
-pub use line::timestamp;
-pub use locate::{IsDenied, LocateLog, record_log_dir};
-pub use series::copy_end;
+pub(crate) use line::timestamp;
+pub use locate::record_log_dir;
+pub(crate) use locate::{IsDenied, LocateLog};
+pub(crate) use series::copy_end;
 
 use super::{AgentRequest, Link};
-use crate::failure::Failure;
-use crate::pattern::{Regex, compile};
-use crate::wait;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::pattern::{Regex, compile};
+use kq_cli_base::wait;
 use serde::{Deserialize, Serialize};
 use series::{OpenLogFile, newer, series};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -47,7 +48,7 @@ pub struct Tail {
 }
 
 /// The severity of a log message.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum)]
 pub enum Level {
     /// All messages
     #[default]
@@ -69,7 +70,7 @@ pub struct LogPosition {
 
 /// Header sent before each frame of complete lines. The final header has `last` set and no frame follows it.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct Batch {
+pub(crate) struct Batch {
     /// The position after these lines.
     pub place: LogPosition,
     /// All existing lines have been sent; these lines are new.

@@ -7,7 +7,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 
 /// Returns the index in `files` (newest first) and the offset at which to start reading.
-pub fn start(files: &[OpenLogFile], filter: &Filter<'_>) -> io::Result<(usize, u64)> {
+pub(crate) fn start(files: &[OpenLogFile], filter: &Filter<'_>) -> io::Result<(usize, u64)> {
     let question = filter.request;
     let mut wanted = question.lines.unwrap_or(usize::MAX);
     if question.lines.is_none() && question.since.is_none() {
@@ -67,7 +67,8 @@ impl ReverseLines<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Level, Tail, series::series};
+    use super::super::series::series;
+    use super::super::{Level, Tail};
     use super::*;
     use std::path::Path;
 

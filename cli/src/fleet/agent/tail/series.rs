@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// An open log file, identified by its inode so that renames do not matter.
-pub struct OpenLogFile {
+pub(crate) struct OpenLogFile {
     pub file: File,
     pub inode: u64,
 }
@@ -20,7 +20,7 @@ fn open(path: &Path) -> io::Result<Option<OpenLogFile>> {
 }
 
 /// Opens all files, newest first. A concurrent rotation neither skips nor duplicates a file.
-pub fn series(path: &Path) -> io::Result<Vec<OpenLogFile>> {
+pub(crate) fn series(path: &Path) -> io::Result<Vec<OpenLogFile>> {
     let mut files: Vec<OpenLogFile> = Vec::new();
     for n in 0.. {
         let name = match n {
@@ -43,7 +43,7 @@ pub fn series(path: &Path) -> io::Result<Vec<OpenLogFile>> {
 }
 
 /// The file that follows `current`, or `None` if `current` is the newest.
-pub fn newer(path: &Path, current: &OpenLogFile) -> io::Result<Option<OpenLogFile>> {
+pub(crate) fn newer(path: &Path, current: &OpenLogFile) -> io::Result<Option<OpenLogFile>> {
     match open(path)? {
         Some(newest) if newest.inode != current.inode => {}
         _ => return Ok(None),
@@ -55,7 +55,7 @@ pub fn newer(path: &Path, current: &OpenLogFile) -> io::Result<Option<OpenLogFil
 }
 
 /// Copies the last lines of the series to `out`, oldest first, up to `bytes_max`.
-pub fn copy_end(path: &Path, bytes_max: u64, out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn copy_end(path: &Path, bytes_max: u64, out: &mut dyn Write) -> io::Result<()> {
     let mut parts = Vec::new();
     let mut left = bytes_max;
     for OpenLogFile { file, .. } in series(path)? {

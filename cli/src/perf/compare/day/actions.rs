@@ -1,9 +1,9 @@
 //! Counts automatic actions: those that kqd logs, and the changes of leaders and ISRs that no operation explains.
 
-use crate::perf::compare::measure::Measure;
-use crate::perf::compare::target::Sample;
+use crate::compare::measure::Measure;
+use crate::compare::target::Sample;
 use kq::client::Partition;
-use kq::types::NodeId;
+use kq_base::types::NodeId;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 

@@ -1,7 +1,7 @@
 //! Undoes changes to the machine. A separate process does so, because kq may be killed or get a second Ctrl-C.
 
-use crate::failure::Failure;
-use crate::perf::compare::child::wait;
+use crate::compare::child::wait;
+use kq_cli_base::failure::Failure;
 use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
@@ -17,13 +17,13 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 pub(super) struct Cleanup(Child);
 
 impl Cleanup {
-    pub fn start() -> Result<Cleanup, Failure> {
+    pub(crate) fn start() -> Result<Cleanup, Failure> {
         let mut command = Command::new("sh");
         command.args(["-c", SCRIPT]).stdin(Stdio::piped()).stdout(Stdio::null()).process_group(0);
         command.spawn().map(Cleanup).map_err(|error| Failure::new("CHILD", "cannot start sh").because(error))
     }
 
-    pub fn add(&mut self, command: &str) -> Result<(), Failure> {
+    pub(crate) fn add(&mut self, command: &str) -> Result<(), Failure> {
         assert!(!command.contains('\n'), "a cleanup command has one line");
         let input = self.0.stdin.as_mut().expect("the pipe is open until the drop");
         let line = format!("{command}\n");

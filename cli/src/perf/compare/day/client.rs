@@ -2,14 +2,13 @@
 //!
 //! The producer and consumer of `client::records` would add their batching, decoding and backoff to the measured waits.
 
-use crate::client::connection::{FETCH_VERSION_MAX, Kafka, To};
-use crate::failure::{Failure, PROTOCOL_ERROR};
-use crate::perf::compare::child::{check_interrupt, pause};
-use crate::perf::compare::readiness::{Acks, write_batch};
+use crate::compare::child::{check_interrupt, pause};
+use crate::compare::readiness::{Acks, write_batch};
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
-use kq::error::ErrorCode;
-use kq::record::batches;
-use kq::types::NodeId;
+use kq_base::record::batches;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::{Failure, PROTOCOL_ERROR};
+use kq_client::connection::{FETCH_VERSION_MAX, Kafka, To};
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
@@ -53,13 +52,13 @@ pub(super) fn check_code(code: i16, subject: &str) -> Result<(), Failure> {
 }
 
 impl PartitionClient {
-    pub fn new(bootstrap: &str, topic: &'static str, partition: i32) -> PartitionClient {
+    pub(crate) fn new(bootstrap: &str, topic: &'static str, partition: i32) -> PartitionClient {
         let mut settings = metadata_client(bootstrap).settings().clone();
-        settings.set_default(kq::declared!(Client, "client.id"), CLIENT_ID);
+        settings.set_default(kq_config::declared!(Client, "client.id"), CLIENT_ID);
         PartitionClient { kafka: Kafka::new(settings), topic, partition, leader: None }
     }
 
-    pub fn produce(&mut self, batch: &[u8], acks: Acks) -> Result<(), Failure> {
+    pub(crate) fn produce(&mut self, batch: &[u8], acks: Acks) -> Result<(), Failure> {
         let topic = self.topic;
         let partition = self.partition;
         self.with_leader(|kafka, _| write_batch(kafka, topic, partition, batch, acks))
@@ -67,7 +66,7 @@ impl PartitionClient {
 
     /// Passes the batches at `offset` to `on_batch`, advances `offset`, and returns the high watermark. An offset
     /// that is out of range is reset to 0.
-    pub fn fetch(&mut self, offset: &mut i64, mut on_batch: impl FnMut(&[u8])) -> Result<i64, Failure> {
+    pub(crate) fn fetch(&mut self, offset: &mut i64, mut on_batch: impl FnMut(&[u8])) -> Result<i64, Failure> {
         let wanted = FetchPartition {
             partition: self.partition,
             fetch_offset: *offset,

@@ -2,21 +2,21 @@
 
 use super::actions::{Intent, Operation, is_logged_action};
 use super::hosts::Hosts;
-use crate::client::admin::demotion::list_demotions;
-use crate::client::admin::moves::elect_leaders;
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::procedures::demotion::set_demoted;
-use crate::failure::Failure;
-use crate::perf::compare::bench::Bench;
-use crate::perf::compare::broker::{Broker, BrokerSetup, Kind, PROBE, cannot_write};
-use crate::perf::compare::broker_config::{NodePorts, allocate_ports};
-use crate::perf::compare::child::{check_interrupt, pause};
-use crate::perf::compare::disk::{copy, recreate_dir};
-use crate::perf::compare::plan::Durability;
-use crate::perf::compare::readiness::ReadinessCheck;
-use crate::perf::compare::trio::BROKERS;
+use crate::compare::bench::Bench;
+use crate::compare::broker::{Broker, BrokerSetup, Kind, PROBE, cannot_write};
+use crate::compare::broker_config::{NodePorts, allocate_ports};
+use crate::compare::child::{check_interrupt, pause};
+use crate::compare::disk::{copy, recreate_dir};
+use crate::compare::plan::Durability;
+use crate::compare::readiness::ReadinessCheck;
+use crate::compare::trio::BROKERS;
 use kq::client::Partition;
-use kq::types::NodeId;
+use kq_base::types::NodeId;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::demotion::list_demotions;
+use kq_client::admin::moves::elect_leaders;
+use kq_client::connection::{Kafka, TopicPartition};
+use kq_client::procedures::demotion::set_demoted;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -61,7 +61,7 @@ pub(super) struct DayCluster<'a> {
 }
 
 impl<'a> DayCluster<'a> {
-    pub fn start(bench: &'a Bench<'a>, kind: Kind, logs: &Path) -> Result<DayCluster<'a>, Failure> {
+    pub(crate) fn start(bench: &'a Bench<'a>, kind: Kind, logs: &Path) -> Result<DayCluster<'a>, Failure> {
         let hosts = Hosts::create(&bench.work)?;
         let ports = allocate_ports(BROKERS)?;
         let nodes = (0..ports.len()).map(|at| Node::new(bench, kind, &hosts, &ports, at, logs));
@@ -82,13 +82,13 @@ impl<'a> DayCluster<'a> {
     }
 
     /// The admin client, with a new deadline.
-    pub fn admin(&mut self) -> &mut Kafka {
+    pub(crate) fn admin(&mut self) -> &mut Kafka {
         self.admin.reset_deadline();
         &mut self.admin
     }
 
     /// Polls until `is_done` returns true. Its errors are retried.
-    pub fn wait_for(
+    pub(crate) fn wait_for(
         &mut self,
         goal: &str,
         is_done: impl FnMut(&mut Self) -> Result<bool, Failure>,
@@ -97,7 +97,7 @@ impl<'a> DayCluster<'a> {
     }
 
     /// Runs `work`, and records that the changes which `intent` implies are not automatic meanwhile.
-    pub fn operate<T>(&mut self, intent: Intent, work: impl FnOnce(&mut Self) -> T) -> T {
+    pub(crate) fn operate<T>(&mut self, intent: Intent, work: impl FnOnce(&mut Self) -> T) -> T {
         let began = Instant::now();
         let result = work(self);
         self.operations.push(Operation { intent, period: began..Instant::now() });
@@ -105,7 +105,7 @@ impl<'a> DayCluster<'a> {
     }
 
     /// Stops a broker, and waits until the cluster has noticed.
-    pub fn stop(&mut self, id: NodeId, shutdown: Shutdown) -> Result<(), Failure> {
+    pub(crate) fn stop(&mut self, id: NodeId, shutdown: Shutdown) -> Result<(), Failure> {
         self.stopped_peak_mib = self.peak_memory_mib();
         let process = self.nodes.iter_mut().find(|node| node.setup.id == id).and_then(|node| node.process.take());
         let process = process.ok_or_else(|| Failure::new("BROKER", format!("broker {id} is not running")))?;
@@ -119,7 +119,7 @@ impl<'a> DayCluster<'a> {
     }
 
     /// Starts the stopped broker, and waits until it is in all of its ISRs.
-    pub fn rejoin(&mut self) -> Result<(), Failure> {
+    pub(crate) fn rejoin(&mut self) -> Result<(), Failure> {
         self.launch_stopped()?;
         self.wait_within(REJOIN_TIMEOUT, "the restarted broker to rejoin the ISRs", |cluster| {
             Ok(cluster.partitions_where(Partition::is_under_replicated)?.is_empty())
@@ -128,7 +128,7 @@ impl<'a> DayCluster<'a> {
 
     /// Returns to running brokers, full ISRs and preferred leaders, so that one event does not distort the next. A
     /// broker that has exited by itself is restarted, and reported as a failure.
-    pub fn restore(&mut self) -> Result<(), Failure> {
+    pub(crate) fn restore(&mut self) -> Result<(), Failure> {
         check_interrupt(&self.bench.stop)?;
         let exits = self.check_exits();
         self.launch_stopped()?;
@@ -139,7 +139,7 @@ impl<'a> DayCluster<'a> {
     }
 
     /// kqd's log messages about automatic actions since the last call.
-    pub fn take_logged_actions(&mut self) -> Vec<String> {
+    pub(crate) fn take_logged_actions(&mut self) -> Vec<String> {
         let mut messages = Vec::new();
         for node in &mut self.nodes {
             for line in node.logged_actions().iter().skip(node.reported_actions) {
@@ -150,13 +150,13 @@ impl<'a> DayCluster<'a> {
         messages
     }
 
-    pub fn reset_peak_memory(&mut self) {
+    pub(crate) fn reset_peak_memory(&mut self) {
         self.stopped_peak_mib = 0.0;
         self.processes().for_each(Broker::reset_peak_memory);
     }
 
     /// The highest resident memory of any broker since the reset.
-    pub fn peak_memory_mib(&self) -> f64 {
+    pub(crate) fn peak_memory_mib(&self) -> f64 {
         self.processes().map(|process| process.memory_mib().1).fold(self.stopped_peak_mib, f64::max)
     }
 

@@ -1,24 +1,23 @@
 //! Performs each event of the day, and verifies that it took place.
 
-use super::Scale;
 use super::actions::Intent;
 use super::cluster::{DayCluster, Shutdown};
 use super::fill::{BULK, COMPACTED, EXPIRING, HISTORY, INGEST, LOAD_PARTITIONS, MOVED, OBSOLETE, replicas};
 use super::heavy_load::{WriteJob, read_from_start};
-use super::mixed_load;
 use super::rows::Event;
-use crate::client::admin::configs::{Change, Entity, ValidateOnly, alter_configs};
-use crate::client::admin::moves::{ReplicationFactorPolicy, alter_reassignments};
-use crate::client::connection::TopicPartition;
-use crate::client::procedures::scrub::Scrub;
-use crate::failure::Failure;
-use crate::perf::compare::load::MB;
-use crate::perf::compare::measure::Measure;
-use crate::perf::compare::readiness::{Acks, delete_topic};
-use crate::perf::compare::target::Sample;
-use crate::perf::compare::trio::BROKERS;
-use kq::collections::CollectMap;
-use kq::types::NodeId;
+use super::{Scale, mixed_load};
+use crate::compare::load::MB;
+use crate::compare::measure::Measure;
+use crate::compare::readiness::{Acks, delete_topic};
+use crate::compare::target::Sample;
+use crate::compare::trio::BROKERS;
+use kq_base::collections::CollectMap;
+use kq_base::types::NodeId;
+use kq_cli_base::failure::Failure;
+use kq_client::admin::configs::{Change, Entity, ValidateOnly, alter_configs};
+use kq_client::admin::moves::{ReplicationFactorPolicy, alter_reassignments};
+use kq_client::connection::TopicPartition;
+use kq_client::procedures::scrub::Scrub;
 use std::collections::BTreeMap;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -95,7 +94,7 @@ fn bulk_load(cluster: &DayCluster<'_>, scale: Scale) -> Result<f64, Failure> {
 /// A quarter of the records and the active segments remain.
 fn compact(cluster: &mut DayCluster<'_>) -> Result<(), Failure> {
     let before = smallest_size(cluster, COMPACTED)?;
-    set_config(cluster, COMPACTED, kq::declared!(Topic, "cleanup.policy"), "compact")?;
+    set_config(cluster, COMPACTED, kq_config::declared!(Topic, "cleanup.policy"), "compact")?;
     await_size(cluster, COMPACTED, before / 2)
 }
 
@@ -126,7 +125,7 @@ fn expire_and_delete(cluster: &mut DayCluster<'_>) -> Result<(), Failure> {
     let obsolete = smallest_size(cluster, OBSOLETE)?;
     let free_before = free_bytes(cluster)?;
 
-    set_config(cluster, EXPIRING, kq::declared!(Topic, "retention.ms"), "1")?;
+    set_config(cluster, EXPIRING, kq_config::declared!(Topic, "retention.ms"), "1")?;
     delete_topic(cluster.admin(), OBSOLETE)?;
     await_size(cluster, EXPIRING, expiring / 4)?;
     await_size(cluster, OBSOLETE, 0)?;

@@ -5,18 +5,18 @@ use super::client::{check_code, metadata_client, retry};
 use super::cluster::DayCluster;
 use super::heavy_load::{BATCH_BYTES, WriteJob};
 use super::light_clients::{ACKS_ALL_TOPIC, ACKS_ONE_TOPIC};
-use crate::client::admin::topics::create::create_topic;
-use crate::client::connection::{Kafka, OFFSET_COMMIT_VERSION_MAX, To};
-use crate::failure::Failure;
-use crate::perf::compare::disk::evict_from_page_cache;
-use crate::perf::compare::groups::run_threads;
-use crate::perf::compare::trio::BROKERS;
-use crate::report::Reporter;
+use crate::compare::disk::evict_from_page_cache;
+use crate::compare::groups::run_threads;
+use crate::compare::trio::BROKERS;
 use kq::api::create_topics::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig};
 use kq::api::offset_commit::{
     OffsetCommit, OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use kq::types::NodeId;
+use kq_base::types::NodeId;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_client::admin::topics::create::create_topic;
+use kq_client::connection::{Kafka, OFFSET_COMMIT_VERSION_MAX, To};
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
@@ -124,7 +124,7 @@ fn create(kafka: &mut Kafka, job: &WriteJob, layout: Layout) -> Result<(), Failu
     if layout == Layout::Segmented {
         let bytes = (u64::from(job.batches_per_partition / SEGMENTS) * BATCH_BYTES).max(SEGMENT_BYTES_MIN);
         configs.push(CreatableTopicConfig {
-            name: kq::declared!(Topic, "segment.bytes").into(),
+            name: kq_config::declared!(Topic, "segment.bytes").into(),
             value: Some(bytes.to_string().into()),
         });
     }

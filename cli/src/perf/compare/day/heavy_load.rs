@@ -1,12 +1,12 @@
 //! The clients that move many bytes: writers of prebuilt batches, and readers that do not decode records.
 
 use super::client::{PartitionClient, retry};
-use crate::failure::Failure;
-use crate::perf::compare::child::pause;
-use crate::perf::compare::groups::run_threads;
-use crate::perf::compare::readiness::Acks;
-use crate::time::now_ms;
-use kq::record::{Builder, Codec};
+use crate::compare::child::pause;
+use crate::compare::groups::run_threads;
+use crate::compare::readiness::Acks;
+use kq_base::record::{Builder, Codec};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_ms;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
@@ -34,7 +34,7 @@ pub(super) struct WriteJob {
 
 impl WriteJob {
     /// A job at full speed with acks=all.
-    pub fn new(topic: &'static str, partitions: u32, batches_per_partition: u32) -> WriteJob {
+    pub(crate) fn new(topic: &'static str, partitions: u32, batches_per_partition: u32) -> WriteJob {
         WriteJob {
             topic,
             partitions,
@@ -47,7 +47,7 @@ impl WriteJob {
     }
 
     /// Returns the acknowledged bytes.
-    pub fn run(&self, bootstrap: &str, stop: &AtomicBool) -> Result<u64, Failure> {
+    pub(crate) fn run(&self, bootstrap: &str, stop: &AtomicBool) -> Result<u64, Failure> {
         let batches: Vec<Vec<u8>> = (0..self.distinct_batches).map(build_batch).collect();
         let writers = WRITERS_MAX.min(self.partitions as usize);
         let began = Instant::now();

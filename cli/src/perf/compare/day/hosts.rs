@@ -2,12 +2,12 @@
 
 use super::Scale;
 use super::cleanup::Cleanup;
-use crate::failure::Failure;
-use crate::perf::compare::child::{last_lines, pause, run};
-use crate::perf::compare::device;
-use crate::perf::compare::disk::sync_filesystem;
-use crate::perf::compare::trio::BROKERS;
-use crate::shell::quoted;
+use crate::compare::child::{last_lines, pause, run};
+use crate::compare::device;
+use crate::compare::disk::sync_filesystem;
+use crate::compare::trio::BROKERS;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::shell::quoted;
 use std::net::Ipv4Addr;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -57,7 +57,7 @@ pub(super) struct Hosts {
 ///
 /// # Errors
 /// Names the first requirement that is not met.
-pub(crate) fn require_support(work: &Path, scale: Scale) -> Result<(), Failure> {
+pub fn require_support(work: &Path, scale: Scale) -> Result<(), Failure> {
     if !rustix::process::geteuid().is_root() {
         return Err(unsupported("root, to create volumes and network namespaces").hint("run the command with sudo"));
     }
@@ -83,12 +83,12 @@ pub(crate) fn require_support(work: &Path, scale: Scale) -> Result<(), Failure> 
 
 impl Host {
     /// The broker's log directory.
-    pub fn data(&self) -> PathBuf {
+    pub(crate) fn data(&self) -> PathBuf {
         self.mount_point.join("data")
     }
 
     /// The words that run a program on this host, with the same process ID.
-    pub fn wrapper(&self) -> Vec<String> {
+    pub(crate) fn wrapper(&self) -> Vec<String> {
         let processes = format!("{}/cgroup.procs", self.cgroup);
         let network = format!("--net=/run/netns/{}", self.name);
         let words = ["sh", "-c", r#"echo $$ >"$0" && exec "$@""#, processes.as_str(), "nsenter", network.as_str()];
@@ -96,7 +96,7 @@ impl Host {
     }
 
     /// Has another program of this host write and sync a file on its volume, and removes the file.
-    pub fn write_file(&self, megabytes: u32, stop: &AtomicBool) -> Result<(), Failure> {
+    pub(crate) fn write_file(&self, megabytes: u32, stop: &AtomicBool) -> Result<(), Failure> {
         let script = format!(r#"dd if=/dev/zero of="$0" bs=1000000 count={megabytes} conv=fsync && rm "$0""#);
         let wrapper = self.wrapper();
         let mut command = Command::new(&wrapper[0]);
@@ -110,12 +110,12 @@ impl Host {
         Err(failure)
     }
 
-    pub fn free_bytes(&self) -> Result<u64, Failure> {
+    pub(crate) fn free_bytes(&self) -> Result<u64, Failure> {
         free_bytes(&self.mount_point)
     }
 
     /// The directories of a topic's partitions, including those that are renamed for deletion.
-    pub fn partition_dirs(&self, topic: &str) -> Vec<PathBuf> {
+    pub(crate) fn partition_dirs(&self, topic: &str) -> Vec<PathBuf> {
         let prefix = format!("{topic}-");
         let entries = std::fs::read_dir(self.data()).into_iter().flatten().flatten();
         let matching = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(&prefix));
@@ -123,7 +123,7 @@ impl Host {
     }
 
     /// The size of a topic's segments, including those that are renamed for deletion.
-    pub fn topic_bytes(&self, topic: &str) -> u64 {
+    pub(crate) fn topic_bytes(&self, topic: &str) -> u64 {
         let files = self.partition_dirs(topic).into_iter().flat_map(std::fs::read_dir).flatten().flatten();
         let segments = files.filter(|file| file.file_name().to_string_lossy().contains(".log"));
         segments.filter_map(|file| file.metadata().ok()).map(|metadata| metadata.len()).sum()
@@ -132,7 +132,7 @@ impl Host {
 
 impl Hosts {
     /// Creates the hosts. Only their memory is limited yet.
-    pub fn create(work: &Path) -> Result<Hosts, Failure> {
+    pub(crate) fn create(work: &Path) -> Result<Hosts, Failure> {
         let mut hosts = Hosts { all: Vec::new(), cleanup: Cleanup::start()? };
         let bridge = format!("kqday{}", std::process::id());
         hosts.add_bridge(&bridge)?;
@@ -150,7 +150,7 @@ impl Hosts {
     }
 
     /// Limits the volumes, and both directions of the links.
-    pub fn limit(&mut self) -> Result<(), Failure> {
+    pub(crate) fn limit(&mut self) -> Result<(), Failure> {
         for Host { name, device, .. } in &self.all {
             // Cgroup v1 charges writeback to the root cgroup, so the device's limits have to be set there.
             for (direction, rate) in [("read", READ_BYTES_PER_SEC), ("write", WRITE_BYTES_PER_SEC)] {
@@ -165,12 +165,12 @@ impl Hosts {
     }
 
     /// A counter of the bytes read from all volumes.
-    pub fn read_bytes(&self) -> Option<f64> {
+    pub(crate) fn read_bytes(&self) -> Option<f64> {
         self.all.iter().map(|host| device::read_bytes(&host.device)).sum()
     }
 
     /// Writes the dirty pages of all volumes. A sync cannot be interrupted, so each runs on its own thread.
-    pub fn sync(&self, stop: &AtomicBool) -> Result<(), Failure> {
+    pub(crate) fn sync(&self, stop: &AtomicBool) -> Result<(), Failure> {
         let dirs = self.all.iter().map(|host| host.mount_point.clone());
         let threads: Vec<_> = dirs.map(|dir| thread::spawn(move || sync_filesystem(&dir))).collect();
         let began = Instant::now();

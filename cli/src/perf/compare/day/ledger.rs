@@ -22,31 +22,31 @@ pub(super) struct Ledger {
 }
 
 impl Ledger {
-    pub fn new(origin: Instant, interval: Duration) -> Ledger {
+    pub(crate) fn new(origin: Instant, interval: Duration) -> Ledger {
         Ledger { origin, interval, acknowledged: Vec::new(), consumed: Vec::new() }
     }
 
     /// A copy without the deliveries, for reading the partition again.
-    pub fn unread(&self) -> Ledger {
+    pub(crate) fn unread(&self) -> Ledger {
         Ledger { acknowledged: self.acknowledged.clone(), ..Ledger::new(self.origin, self.interval) }
     }
 
-    pub fn due_at(&self, serial: usize) -> Instant {
+    pub(crate) fn due_at(&self, serial: usize) -> Instant {
         self.origin + self.interval * serial as u32
     }
 
     /// The records that are due, but not acknowledged.
-    pub fn pending(&self, now: Instant) -> Range<usize> {
+    pub(crate) fn pending(&self, now: Instant) -> Range<usize> {
         self.acknowledged.len()..self.due_before(now)
     }
 
     /// Acknowledges the pending records below `end`.
-    pub fn acknowledge(&mut self, end: usize, now: Instant) {
+    pub(crate) fn acknowledge(&mut self, end: usize, now: Instant) {
         self.acknowledged.resize(end, now);
     }
 
     /// Ignores duplicates, and serial numbers that cannot have been sent.
-    pub fn consume(&mut self, serial: usize, now: Instant) {
+    pub(crate) fn consume(&mut self, serial: usize, now: Instant) {
         if serial >= self.due_before(now) {
             return;
         }
@@ -57,19 +57,19 @@ impl Ledger {
     }
 
     /// Whether each record that was due before `time` has been acknowledged, and is either consumed or lost.
-    pub fn is_settled(&self, time: Instant) -> bool {
+    pub(crate) fn is_settled(&self, time: Instant) -> bool {
         self.acknowledged.len().min(self.consumed.len()) >= self.due_before(time)
     }
 
     /// The number of lost records among those that were acknowledged in `period`.
-    pub fn lost(&self, period: &Range<Instant>) -> usize {
+    pub(crate) fn lost(&self, period: &Range<Instant>) -> usize {
         let records = self.acknowledged.iter().zip(&self.consumed);
         records.filter(|(acknowledged, consumed)| period.contains(*acknowledged) && consumed.is_none()).count()
     }
 
     /// The waits of the records that were due in `period`. A record that is still waiting counts until `now`. A lost
     /// record has no wait for its consumer.
-    pub fn waits(&self, stage: Stage, period: &Range<Instant>, now: Instant) -> Vec<Duration> {
+    pub(crate) fn waits(&self, stage: Stage, period: &Range<Instant>, now: Instant) -> Vec<Duration> {
         let wait = |serial: usize| -> Option<Duration> {
             let end = match stage {
                 Stage::Acknowledged => self.acknowledged.get(serial).copied().unwrap_or(now),

@@ -2,14 +2,14 @@
 
 use super::client::{PartitionClient, retry};
 use super::ledger::{Ledger, Stage};
-use crate::failure::Failure;
-use crate::perf::compare::child::pause;
-use crate::perf::compare::measure::Measure;
-use crate::perf::compare::readiness::Acks;
-use crate::perf::compare::target::Sample;
-use crate::perf::compare::trio::BROKERS;
-use crate::time::now_ms;
-use kq::record::{Builder, Codec, decode};
+use crate::compare::child::pause;
+use crate::compare::measure::Measure;
+use crate::compare::readiness::Acks;
+use crate::compare::target::Sample;
+use crate::compare::trio::BROKERS;
+use kq_base::record::{Builder, Codec, decode};
+use kq_cli_base::failure::Failure;
+use kq_cli_base::time::now_ms;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -41,7 +41,7 @@ pub(super) struct LightClients {
 }
 
 impl LightClients {
-    pub fn start(bootstrap: &str) -> LightClients {
+    pub(crate) fn start(bootstrap: &str) -> LightClients {
         let mut clients = LightClients { flows: Vec::new(), threads: Vec::new() };
         for (topic, acks) in [(ACKS_ONE_TOPIC, Acks::One), (ACKS_ALL_TOPIC, Acks::All)] {
             for partition in 0..i32::from(BROKERS) {
@@ -56,7 +56,7 @@ impl LightClients {
     }
 
     /// Waits until every record that was due before `time` is either consumed or known to be lost.
-    pub fn await_delivery(&self, time: Instant, stop: &AtomicBool) -> Result<(), Failure> {
+    pub(crate) fn await_delivery(&self, time: Instant, stop: &AtomicBool) -> Result<(), Failure> {
         while let Some(flow) = self.flows.iter().find(|flow| !flow.ledger().is_settled(time)) {
             if time.elapsed() > DELIVERY_TIMEOUT {
                 return Err(flow.undelivered());
@@ -67,7 +67,7 @@ impl LightClients {
     }
 
     /// The 99th percentile and the maximum of the waits of the records that were due in `period`.
-    pub fn waits(&self, period: &Range<Instant>) -> Sample {
+    pub(crate) fn waits(&self, period: &Range<Instant>) -> Sample {
         let now = Instant::now();
         let mut sample = Sample::new();
         for (acks, stage, p99, longest) in [
@@ -87,7 +87,7 @@ impl LightClients {
     }
 
     /// The records that were acknowledged in `period`, and that the consumers have missed.
-    pub fn losses(&self, period: &Range<Instant>) -> Sample {
+    pub(crate) fn losses(&self, period: &Range<Instant>) -> Sample {
         let mut sample = Sample::new();
         for flow in &self.flows {
             let measure = match flow.acks {
@@ -100,7 +100,7 @@ impl LightClients {
     }
 
     /// Stops the clients, and replaces their deliveries with the records that the partitions hold now, up to `time`.
-    pub fn read_again(&mut self, bootstrap: &str, time: Instant, stop: &AtomicBool) -> Result<(), Failure> {
+    pub(crate) fn read_again(&mut self, bootstrap: &str, time: Instant, stop: &AtomicBool) -> Result<(), Failure> {
         self.stop();
         for flow in &self.flows {
             let mut ledger = flow.ledger().unread();

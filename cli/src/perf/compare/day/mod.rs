@@ -11,10 +11,10 @@ mod hosts;
 mod ledger;
 mod light_clients;
 mod mixed_load;
-pub(crate) mod rows;
+pub mod rows;
 mod watcher;
 
-pub(crate) use hosts::require_support;
+pub use hosts::require_support;
 
 use super::bench::Bench;
 use super::broker::Kind;
@@ -24,9 +24,9 @@ use super::measure::Measure;
 use super::plan::Workload;
 use super::rows::Row;
 use super::target::Sample;
-use crate::failure::Failure;
-use crate::report::Reporter;
 use cluster::DayCluster;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use light_clients::LightClients;
 use rows::Event;
 use std::ops::Range;
@@ -41,7 +41,7 @@ const QUOTED_MESSAGES_MAX: usize = 10;
 
 /// The size of the data as a fraction of its full size.
 #[derive(Clone, Copy)]
-pub(crate) struct Scale(pub f64);
+pub struct Scale(pub f64);
 
 impl Scale {
     fn of(self, full: u32) -> u32 {
@@ -50,7 +50,7 @@ impl Scale {
 }
 
 /// The parameters that both products share.
-pub(crate) struct Day<'a> {
+pub struct Day<'a> {
     pub rows: &'a [&'static Row],
     pub scale: Scale,
     /// The directory that keeps the brokers' logs.
@@ -58,7 +58,7 @@ pub(crate) struct Day<'a> {
 }
 
 /// The result of one event on one product. A failed event has figures too.
-pub(crate) struct EventResult {
+pub struct EventResult {
     pub row: &'static Row,
     pub sample: Sample,
     pub notes: Vec<String>,
@@ -71,7 +71,7 @@ pub(crate) struct EventResult {
 ///
 /// # Errors
 /// Fails if the cluster cannot be set up, the final count of lost records fails, or the user interrupts.
-pub(crate) fn run(
+pub fn run(
     reporter: &dyn Reporter,
     bench: &Bench<'_>,
     day: &Day<'_>,

@@ -1,13 +1,13 @@
 //! The events of the day and their targets.
 
-use crate::perf::compare::broker::Kind;
-use crate::perf::compare::measure::Measure::{self, *};
-use crate::perf::compare::plan::Workload;
-use crate::perf::compare::rows::{Row, row};
-use crate::perf::compare::target::Goal::{self, AtMostPlus, Within};
+use crate::compare::broker::Kind;
+use crate::compare::measure::Measure::{self, *};
+use crate::compare::plan::Workload;
+use crate::compare::rows::{Row, row};
+use crate::compare::target::Goal::{self, AtMostPlus, Within};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Event {
+pub enum Event {
     Backfill,
     BulkLoad,
     Compaction,
@@ -23,7 +23,7 @@ pub(crate) enum Event {
 }
 
 /// The name that selects all day rows.
-pub(crate) const WHOLE_DAY: &str = "day";
+pub const WHOLE_DAY: &str = "day";
 
 const WAIT_MARGIN_MS: f64 = 500.0;
 const NEAR_KAFKA: Goal = AtMostPlus(1.0, WAIT_MARGIN_MS);
@@ -105,15 +105,15 @@ pub(crate) const ROWS: &[Row] = &[
 ];
 
 /// The day rows among `names`.
-pub(crate) fn select(names: &[String]) -> Vec<&'static Row> {
+pub fn select(names: &[String]) -> Vec<&'static Row> {
     ROWS.iter().filter(|row| names.iter().any(|name| name == WHOLE_DAY || name == row.name)).collect()
 }
 
-pub(crate) fn names() -> impl Iterator<Item = &'static str> {
+pub fn names() -> impl Iterator<Item = &'static str> {
     std::iter::once(WHOLE_DAY).chain(ROWS.iter().map(|row| row.name))
 }
 
-pub(crate) fn runs_on(row: &Row, kind: Kind) -> bool {
+pub fn runs_on(row: &Row, kind: Kind) -> bool {
     kind == Kind::Kqd || row.kafka_rounds_max > 0
 }
 

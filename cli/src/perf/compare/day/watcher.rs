@@ -2,9 +2,9 @@
 
 use super::actions::{Change, transitions};
 use super::client::metadata_client;
-use crate::client::connection::TopicPartition;
-use crate::perf::compare::child::pause;
+use crate::compare::child::pause;
 use kq::client::Partition;
+use kq_client::connection::TopicPartition;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,7 +21,7 @@ pub(super) struct Watcher {
 }
 
 impl Watcher {
-    pub fn start(bootstrap: &str) -> Watcher {
+    pub(crate) fn start(bootstrap: &str) -> Watcher {
         let (sender, changes) = channel();
         let stop = Arc::new(AtomicBool::new(false));
         let thread_stop = Arc::clone(&stop);
@@ -31,7 +31,7 @@ impl Watcher {
     }
 
     /// The changes since the last call.
-    pub fn take_changes(&self) -> Vec<Change> {
+    pub(crate) fn take_changes(&self) -> Vec<Change> {
         self.changes.try_iter().collect()
     }
 }

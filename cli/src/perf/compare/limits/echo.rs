@@ -1,10 +1,10 @@
 //! Baseline for small requests: a server that only reads each request and writes a fixed response.
 
 use super::{failed, pair};
-use crate::client::connection::Stream;
-use crate::failure::Failure;
-use crate::perf::engine::{Engine, Load};
-use crate::perf::outbox::Outbox;
+use crate::engine::{Engine, Load};
+use crate::outbox::Outbox;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::Stream;
 use rustix::event::{Timespec, epoll};
 use std::collections::VecDeque;
 use std::io::{ErrorKind, Read, Write};
@@ -21,7 +21,7 @@ const READ_BYTES: usize = 64 << 10;
 ///
 /// # Errors
 /// Fails on socket errors.
-pub fn requests_per_sec(
+pub(crate) fn requests_per_sec(
     (request_bytes, answer_bytes): (u32, u32),
     connections: u16,
     in_flight: u16,

@@ -51,7 +51,7 @@ pub fn shown(measure: Measure, value: Option<f64>) -> String {
 }
 
 /// All metrics of one run, on one line.
-pub(crate) fn sample_text(sample: &Sample) -> String {
+pub fn sample_text(sample: &Sample) -> String {
     let values: Vec<String> = sample
         .iter()
         .map(|(measure, value)| format!("{} {}", measure.label_and_unit().0, measure.show(*value)))
@@ -181,4 +181,4 @@ pub fn remarks(outcomes: &[Outcome]) -> Vec<String> {
 }
 
 #[cfg(test)]
-pub mod tests;
+pub(crate) mod tests;

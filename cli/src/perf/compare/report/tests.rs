@@ -1,17 +1,17 @@
 //! Tests of the report formats, using fixed numbers.
 
 use super::*;
-use crate::perf::compare::rows::ROWS;
-use crate::perf::compare::target::{Sample, findings};
+use crate::compare::rows::ROWS;
+use crate::compare::target::{Sample, findings};
 use expect_test::expect;
 
-pub fn outcome(name: &str, kqd: &[Sample], kafka: &[Sample]) -> Outcome {
+pub(crate) fn outcome(name: &str, kqd: &[Sample], kafka: &[Sample]) -> Outcome {
     let row = ROWS.iter().find(|row| row.name == name).unwrap();
     Outcome { row, findings: findings(kqd, kafka, row.targets), limit: None, notes: Vec::new() }
 }
 
 /// Three rows with fixed numbers.
-pub fn outcomes() -> Vec<Outcome> {
+pub(crate) fn outcomes() -> Vec<Outcome> {
     use Measure::*;
     let tiny = |rate, p50, cpu| Sample::from([(RequestsPerSec, rate), (P50, p50), (CpuPerRequest, cpu)]);
     let mut first = outcome(

@@ -1,18 +1,18 @@
 //! A local cluster of three kqd or three Kafka brokers.
 
-use crate::client::connection::Kafka;
-use crate::failure::Failure;
-use crate::perf::compare::bench::Bench;
-use crate::perf::compare::broker::{Broker, BrokerSetup, Kind, PROBE};
-use crate::perf::compare::broker_config::allocate_ports;
-use crate::perf::compare::child::pause;
-use crate::perf::compare::load::LoadTarget;
-use crate::perf::compare::plan::Durability;
-use crate::perf::compare::process::ThreadTime;
-use crate::perf::compare::readiness::{ReadinessCheck, client};
-use crate::perf::compare::shared::{KAFKA_SETTINGS, await_idle};
+use crate::compare::bench::Bench;
+use crate::compare::broker::{Broker, BrokerSetup, Kind, PROBE};
+use crate::compare::broker_config::allocate_ports;
+use crate::compare::child::pause;
+use crate::compare::load::LoadTarget;
+use crate::compare::plan::Durability;
+use crate::compare::process::ThreadTime;
+use crate::compare::readiness::{ReadinessCheck, client};
+use crate::compare::shared::{KAFKA_SETTINGS, await_idle};
 use kq::client::Partition;
-use kq::types::NodeId;
+use kq_base::types::NodeId;
+use kq_cli_base::failure::Failure;
+use kq_client::connection::Kafka;
 use std::ffi::OsString;
 use std::time::{Duration, Instant};
 
@@ -24,7 +24,7 @@ const IN_SYNC_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A cluster under test. Stopped brokers are `None` in `brokers`.
-pub struct LocalCluster {
+pub(crate) struct LocalCluster {
     pub kind: Kind,
     brokers: Vec<Option<Broker>>,
     /// Deletes the files, after `brokers` has been dropped.
@@ -79,7 +79,7 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Fails if one of them does not become ready.
-    pub fn start(
+    pub(crate) fn start(
         bench: &Bench<'_>,
         kind: Kind,
         durability: Durability,
@@ -115,12 +115,12 @@ impl LocalCluster {
     }
 
     /// The running brokers.
-    pub fn up(&self) -> impl Iterator<Item = &Broker> {
+    pub(crate) fn up(&self) -> impl Iterator<Item = &Broker> {
         self.brokers.iter().flatten()
     }
 
     /// The IDs of the running brokers.
-    pub fn ids_up(&self) -> Vec<NodeId> {
+    pub(crate) fn ids_up(&self) -> Vec<NodeId> {
         let up = self.setups.iter().zip(&self.brokers).filter(|(_, broker)| broker.is_some());
         up.map(|(site, _)| site.id).collect()
     }
@@ -129,7 +129,7 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Does not fail for loopback addresses.
-    pub fn client(&self) -> Result<Kafka, Failure> {
+    pub(crate) fn client(&self) -> Result<Kafka, Failure> {
         let up: Vec<String> = self.up().map(Broker::bootstrap).collect();
         client(up.join(","))
     }
@@ -138,7 +138,7 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Fails if the metadata is unavailable or the partition does not exist.
-    pub fn partition(&self, topic: &str, index: usize) -> Result<Partition, Failure> {
+    pub(crate) fn partition(&self, topic: &str, index: usize) -> Result<Partition, Failure> {
         let mut kafka = self.client()?;
         kafka.require_topics(&[topic])?;
         let found = kafka.topic(topic)?.partitions.get(index).cloned();
@@ -146,7 +146,7 @@ impl LocalCluster {
     }
 
     /// Kills a broker with SIGKILL.
-    pub fn kill(&mut self, id: NodeId) {
+    pub(crate) fn kill(&mut self, id: NodeId) {
         if let Some(at) = self.index_of(id) {
             drop(self.brokers[at].take());
         }
@@ -156,7 +156,7 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Fails if it does not exit in time.
-    pub fn stop(&mut self, bench: &Bench<'_>, id: NodeId) -> Result<(), Failure> {
+    pub(crate) fn stop(&mut self, bench: &Bench<'_>, id: NodeId) -> Result<(), Failure> {
         let broker = self.index_of(id).and_then(|at| self.brokers[at].take());
         broker.map_or(Ok(()), |broker| broker.stop(bench))
     }
@@ -165,7 +165,7 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Fails on timeout.
-    pub fn await_in_sync(&self, bench: &Bench<'_>, topic: &str) -> Result<(), Failure> {
+    pub(crate) fn await_in_sync(&self, bench: &Bench<'_>, topic: &str) -> Result<(), Failure> {
         let end = Instant::now() + IN_SYNC_TIMEOUT;
         let mut kafka = self.client()?;
         loop {

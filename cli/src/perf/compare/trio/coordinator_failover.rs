@@ -3,17 +3,16 @@
 
 use super::cluster::LocalCluster;
 use super::kcat::{KcatProducer, longest_gap};
-use crate::client::connection::To;
-use crate::failure::Failure;
-use crate::perf::compare::bench::Bench;
-use crate::perf::compare::child::{KillOnDrop, pause};
-use crate::perf::compare::load::LoadTarget;
-use crate::perf::compare::measure::Measure::*;
-use crate::perf::compare::readiness::make_topic;
-use crate::perf::compare::target::Sample;
+use crate::compare::bench::Bench;
+use crate::compare::child::{KillOnDrop, pause};
+use crate::compare::load::LoadTarget;
+use crate::compare::measure::Measure::*;
+use crate::compare::readiness::make_topic;
+use crate::compare::target::Sample;
 use kq::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
+use kq_client::connection::To;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -64,7 +63,7 @@ impl Member {
 }
 
 /// Kills the group's coordinator and measures the longest time during which any member could not commit.
-pub fn measure_failover(bench: &Bench<'_>, fleet: &mut LocalCluster, members: u32) -> Result<Sample, Failure> {
+pub(crate) fn measure_failover(bench: &Bench<'_>, fleet: &mut LocalCluster, members: u32) -> Result<Sample, Failure> {
     make_topic(&mut fleet.client()?, TOPIC, members)?;
     let bootstrap = fleet.bootstrap();
     let _writer = KcatProducer::start(&bootstrap, TOPIC)?;

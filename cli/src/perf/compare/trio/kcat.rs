@@ -1,8 +1,8 @@
 //! Runs `kcat` as an unmodified librdkafka producer with default settings, and records when each record is
 //! acknowledged.
 
-use crate::failure::Failure;
-use crate::perf::compare::child::KillOnDrop;
+use crate::compare::child::KillOnDrop;
+use kq_cli_base::failure::Failure;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{ChildStdin, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,7 +18,7 @@ const VALUE_BYTES: usize = 1100;
 const KEYS: u64 = 64;
 
 /// A `kcat` process that produces records until it is dropped.
-pub struct KcatProducer {
+pub(crate) struct KcatProducer {
     acknowledged: Arc<Mutex<Vec<Instant>>>,
     stop: Arc<AtomicBool>,
     feeder: Option<JoinHandle<()>>,
@@ -30,7 +30,7 @@ impl KcatProducer {
     ///
     /// # Errors
     /// Fails if `kcat` is not installed.
-    pub fn start(bootstrap: &str, topic: &str) -> Result<KcatProducer, Failure> {
+    pub(crate) fn start(bootstrap: &str, topic: &str) -> Result<KcatProducer, Failure> {
         let mut command = Command::new("kcat");
         // `-vvv` makes kcat report the delivery of every record.
         command.args(["-P", "-vvv", "-K:", "-b", bootstrap, "-t", topic]);
@@ -61,7 +61,7 @@ impl KcatProducer {
     }
 
     /// The acknowledgement times, oldest first.
-    pub fn acknowledged(&self) -> Vec<Instant> {
+    pub(crate) fn acknowledged(&self) -> Vec<Instant> {
         self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
@@ -88,7 +88,7 @@ fn feed(mut stdin: ChildStdin, ends: &AtomicBool) {
 }
 
 /// The longest gap between events that ends after `since`, including the gap from the last event to `now`.
-pub fn longest_gap(events: &[Instant], since: Instant, now: Instant) -> Duration {
+pub(crate) fn longest_gap(events: &[Instant], since: Instant, now: Instant) -> Duration {
     let ends = events.iter().skip(1).copied().chain([now]);
     let gaps = events.iter().zip(ends).filter(|(_, end)| *end > since);
     gaps.map(|(begin, end)| end.saturating_duration_since(*begin)).max().unwrap_or(now - since)

@@ -2,18 +2,17 @@
 //! and idle resource usage.
 
 use super::cluster::LocalCluster;
-use crate::client::connection::{Kafka, To};
-use crate::failure::Failure;
-use crate::perf::compare::bench::Bench;
-use crate::perf::compare::broker::Broker;
-use crate::perf::compare::child::pause;
-use crate::perf::compare::load::LoadTarget;
-use crate::perf::compare::measure::Measure::*;
-use crate::perf::compare::readiness::{client, create};
-use crate::perf::compare::target::Sample;
+use crate::compare::bench::Bench;
+use crate::compare::broker::Broker;
+use crate::compare::child::pause;
+use crate::compare::load::LoadTarget;
+use crate::compare::measure::Measure::*;
+use crate::compare::readiness::{client, create};
+use crate::compare::target::Sample;
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
-use kq::error::ErrorCode;
-use kq::types::NodeId;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_cli_base::failure::Failure;
+use kq_client::connection::{Kafka, To};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -30,14 +29,18 @@ const IDLE_SAMPLE_TIME: Duration = Duration::from_secs(20);
 const LATEST: i64 = -1;
 
 /// Creates a topic and waits until all its partitions have a leader.
-pub fn measure_creation(bench: &Bench<'_>, fleet: &LocalCluster, partitions: u32) -> Result<Sample, Failure> {
+pub(crate) fn measure_creation(bench: &Bench<'_>, fleet: &LocalCluster, partitions: u32) -> Result<Sample, Failure> {
     let began = Instant::now();
     make(bench, fleet, partitions)?;
     Ok(Sample::from([(LeadersElected, began.elapsed().as_secs_f64() * 1e3)]))
 }
 
 /// Kills a broker and waits until all partitions have a leader among the remaining brokers.
-pub fn measure_reelection(bench: &Bench<'_>, fleet: &mut LocalCluster, partitions: u32) -> Result<Sample, Failure> {
+pub(crate) fn measure_reelection(
+    bench: &Bench<'_>,
+    fleet: &mut LocalCluster,
+    partitions: u32,
+) -> Result<Sample, Failure> {
     make(bench, fleet, partitions)?;
     fleet.await_in_sync(bench, TOPIC)?;
     pause(SETTLE_TIME, &bench.stop)?;
@@ -50,7 +53,7 @@ pub fn measure_reelection(bench: &Bench<'_>, fleet: &mut LocalCluster, partition
 
 /// Measures the memory of empty brokers and their idle CPU usage with `partitions` partitions. Reports the maximum over
 /// the brokers.
-pub fn idle(bench: &Bench<'_>, fleet: &LocalCluster, partitions: u32) -> Result<Sample, Failure> {
+pub(crate) fn idle(bench: &Bench<'_>, fleet: &LocalCluster, partitions: u32) -> Result<Sample, Failure> {
     pause(Duration::from_secs(1), &bench.stop)?;
     let memory = fleet.up().map(|broker| broker.memory_mib().0).fold(0.0, f64::max);
     make(bench, fleet, partitions)?;

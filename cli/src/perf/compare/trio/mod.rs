@@ -9,7 +9,8 @@ mod perf_tools;
 pub mod rows;
 mod syncs;
 
-pub use cluster::{BROKERS, LocalCluster};
+pub use cluster::BROKERS;
+pub(crate) use cluster::LocalCluster;
 
 use super::broker::{Broker, BrokerSetup, Kind};
 use super::child::pause;
@@ -17,14 +18,13 @@ use super::load::{Length, produce};
 use super::measure::Measure::*;
 use super::plan::{ClusterWorkload, Durability, Produce, ToolSetup};
 use super::readiness::{make_topic, with_new_topic};
-use super::serial;
-use super::steady;
 use super::target::Sample;
 use super::throughput::{prepare_page_cache, prepare_produce};
 use super::warm_up::measure_warm;
-use crate::failure::Failure;
-use crate::perf::compare::bench::Bench;
+use super::{serial, steady};
+use crate::compare::bench::Bench;
 use kcat::{KcatProducer, longest_gap};
+use kq_cli_base::failure::Failure;
 use std::time::{Duration, Instant};
 
 const TOPIC: &str = "compare";
@@ -38,7 +38,7 @@ const ACK_GAP_MAX: Duration = Duration::from_millis(250);
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A Kafka cluster that has run a produce workload.
-pub struct WarmCluster {
+pub(crate) struct WarmCluster {
     cluster: LocalCluster,
     /// The latest workload and its result.
     load: WarmLoad,
@@ -57,7 +57,7 @@ enum WarmLoad {
 ///
 /// # Errors
 /// Fails if a broker or the workload fails.
-pub fn sample(
+pub(crate) fn sample(
     bench: &Bench<'_>,
     kind: Kind,
     work: ClusterWorkload,

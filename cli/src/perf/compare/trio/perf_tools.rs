@@ -1,20 +1,20 @@
 //! The `tools` rows: Kafka's performance tools against three brokers with their default settings.
 
 use super::{BROKERS, LocalCluster};
-use crate::failure::Failure;
-use crate::perf::compare::bench::Bench;
-use crate::perf::compare::broker::{Broker, Kind};
-use crate::perf::compare::broker_config::allocate_ports;
-use crate::perf::compare::device::count_writes;
-use crate::perf::compare::measure::Measure::*;
-use crate::perf::compare::plan::{Durability, ToolSetup};
-use crate::perf::compare::readiness::with_new_topic;
-use crate::perf::compare::secure::listener_settings;
-use crate::perf::compare::target::Sample;
-use crate::perf::compare::throughput::prepare_page_cache;
-use crate::perf::compare::tools::{consumer_tool, producer_tool};
-use crate::perf::compare::warm_up::warm_up;
-use kq::config::SecurityProtocol;
+use crate::compare::bench::Bench;
+use crate::compare::broker::{Broker, Kind};
+use crate::compare::broker_config::allocate_ports;
+use crate::compare::device::count_writes;
+use crate::compare::measure::Measure::*;
+use crate::compare::plan::{Durability, ToolSetup};
+use crate::compare::readiness::with_new_topic;
+use crate::compare::secure::listener_settings;
+use crate::compare::target::Sample;
+use crate::compare::throughput::prepare_page_cache;
+use crate::compare::tools::{consumer_tool, producer_tool};
+use crate::compare::warm_up::warm_up;
+use kq_cli_base::failure::Failure;
+use kq_config::SecurityProtocol;
 
 const PARTITIONS: u32 = 30;
 const RECORD_BYTES: u32 = 1024;

@@ -1,13 +1,13 @@
 //! The rows of the three-broker comparison: replication factor 3, `min.insync.replicas` 2, acks=all.
 
-use crate::perf::compare::measure::Measure::{self, *};
-use crate::perf::compare::plan::{ClusterWorkload, Durability, Produce, ToolSetup, Workload};
-use crate::perf::compare::rows::{
+use crate::compare::measure::Measure::{self, *};
+use crate::compare::plan::{ClusterWorkload, Durability, Produce, ToolSetup, Workload};
+use crate::compare::rows::{
     LARGE, MANY, PACED, Row, SERIAL_PARTITIONS, SIXTEEN, THREAD_OVERHEAD_TARGET, TINY, row, serial_row, steady_row,
 };
-use crate::perf::compare::serial::MANY_CORES;
-use crate::perf::compare::steady::RECORDS_PER_SEC;
-use crate::perf::compare::target::Goal::{self, AtLeast, AtMost, AtMostPlus, Minimum, Within};
+use crate::compare::serial::MANY_CORES;
+use crate::compare::steady::RECORDS_PER_SEC;
+use crate::compare::target::Goal::{self, AtLeast, AtMost, AtMostPlus, Minimum, Within};
 
 /// Partition count of the `kill` row.
 const VERY_MANY: u32 = 3_000;

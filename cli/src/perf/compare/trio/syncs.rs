@@ -2,14 +2,14 @@
 //! counts.
 
 use super::LocalCluster;
-use crate::failure::Failure;
-use crate::perf::compare::bench::Bench;
-use crate::perf::compare::broker::cannot_write;
-use crate::perf::compare::child::{last_lines, run};
-use crate::perf::compare::load::LoadTarget;
-use crate::perf::compare::measure::Measure::*;
-use crate::perf::compare::readiness::make_topic;
-use crate::perf::compare::target::Sample;
+use crate::compare::bench::Bench;
+use crate::compare::broker::cannot_write;
+use crate::compare::child::{last_lines, run};
+use crate::compare::load::LoadTarget;
+use crate::compare::measure::Measure::*;
+use crate::compare::readiness::make_topic;
+use crate::compare::target::Sample;
+use kq_cli_base::failure::Failure;
 use serde_json::Value;
 use std::process::Command;
 use std::time::Duration;

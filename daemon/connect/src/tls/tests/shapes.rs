@@ -5,7 +5,7 @@ use crate::tls::rules::Role;
 use crate::tls::store::{StoreFiles, Stores};
 use crate::tls::trust::Trust;
 use crate::tls::{config, explain, pem, webpki_client_config, webpki_roots};
-use kq::config::security::{ClientAuth, KeyStore, Secret, TlsSettings, TrustStore};
+use kq_config::security::{ClientAuth, KeyStore, Secret, TlsSettings, TrustStore};
 use rustls::pki_types::{ServerName, UnixTime};
 use rustls::sign::CertifiedKey;
 use std::sync::Arc;

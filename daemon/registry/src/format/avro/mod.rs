@@ -22,7 +22,7 @@ const TYPE_ALIASES_MAX: usize = 10_000;
 
 type Properties = Map<String, Value>;
 
-pub(super) struct Avro {
+pub(crate) struct Avro {
     root: Type,
     named: Vec<Named>,
     by_name: HashMap<String, usize>,

@@ -12,12 +12,12 @@ const SAMPLE_DEPTH_MAX: usize = 16;
 const SAMPLE_VALUES_MAX: usize = 1000;
 
 impl JsonSchema {
-    pub fn decode_text(&self, payload: &[u8]) -> Result<String, String> {
+    pub(crate) fn decode_text(&self, payload: &[u8]) -> Result<String, String> {
         let raw: &RawValue = serde_json::from_slice(payload).map_err(|error| format!("invalid JSON: {error}"))?;
         Ok(tokens(raw.get()).collect())
     }
 
-    pub fn encode_text(&self, text: &str, out: &mut Vec<u8>) -> Result<(), String> {
+    pub(crate) fn encode_text(&self, text: &str, out: &mut Vec<u8>) -> Result<(), String> {
         let value = parse_json(text)?;
         check_keys(text)?;
         self.validate(&value)?;
@@ -26,7 +26,7 @@ impl JsonSchema {
     }
 
     /// A small record to edit. It may miss constraints such as `pattern`.
-    pub fn sample(&self) -> Value {
+    pub(crate) fn sample(&self) -> Value {
         self.sample_of(&self.bundle, 0, &mut 0)
     }
 

@@ -5,9 +5,9 @@ mod codec;
 mod compat;
 mod from_json;
 mod limits;
-pub mod omission;
+pub(crate) mod omission;
 mod options;
-pub mod plain;
+pub(crate) mod plain;
 mod print;
 mod sample;
 #[cfg(test)]
@@ -29,7 +29,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 /// The file name that Confluent's registry gives a schema.
 const FILE_NAME: &str = "default";
 
-pub(super) struct Protobuf {
+pub(crate) struct Protobuf {
     file: FileDescriptor,
     /// The full names of the map entries that are printed as `message` blocks.
     explicit_entries: HashSet<String>,

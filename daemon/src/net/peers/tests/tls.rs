@@ -2,8 +2,8 @@
 
 use super::{Harness, frame, listener, reply};
 use crate::net::tls_tests::trusting_node;
-use kq::engine::Channel;
-use kq::event::{DisconnectReason, Level};
+use kq_base::event::{DisconnectReason, Level};
+use kq_step::Channel;
 use rustls::{ServerConnection, StreamOwned};
 use std::io::{ErrorKind, Read};
 use std::net::TcpStream;

@@ -1,15 +1,15 @@
-//! Elections among replicas that are back from a crash (rule 12). The [comparison](crate::meta::comparison) chooses the
+//! Elections among replicas that are back from a crash (rule 12). The [comparison](crate::comparison) chooses the
 //! leader. This file gives it the brokers' reports, and waits a while for the replicas that are missing.
 
 use super::{ElectionMode, ElectionResult, PartitionChangeBuilder};
-use crate::collections::SharedSort;
-use crate::meta::NO_LEADER;
-use crate::meta::comparison::{self, LogEnd, Outcome, Replica};
-use crate::types::NodeId;
+use crate::NO_LEADER;
+use crate::comparison::{self, LogEnd, Outcome, Replica};
+use kq_base::collections::SharedSort;
+use kq_base::types::NodeId;
 
 impl PartitionChangeBuilder<'_> {
     /// Whether a member of the ISR or ELR reports its log end, as it does from a crash until it leads or has caught up.
-    pub fn has_crashed(&self, id: NodeId) -> bool {
+    pub(crate) fn has_crashed(&self, id: NodeId) -> bool {
         let was_member = self.current.isr.contains(&id) || self.current.elr.contains(&id);
         was_member && id != self.current.leader && self.policy.logs.end(id, (self.topic, self.index)).is_some()
     }

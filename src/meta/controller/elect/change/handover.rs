@@ -1,17 +1,17 @@
 //! Keeps a working leader until it offers its partition, because it alone may have records written with `acks=1`.
 
 use super::{ElectionResult, PartitionChangeBuilder};
-use crate::meta::handover::{Offer, OfferKind};
-use crate::planted::Flaw;
-use crate::types::{NodeId, Partition, TopicId, Uuid};
+use crate::handover::{Offer, OfferKind};
+use kq_base::simulation::Flaw;
+use kq_base::types::{NodeId, Partition, TopicId, Uuid};
 
 impl PartitionChangeBuilder<'_> {
-    pub fn partition(&self) -> (TopicId, Partition) {
+    pub(crate) fn partition(&self) -> (TopicId, Partition) {
         (self.topic, self.index)
     }
 
     /// Whether the leader has to offer the partition before it is replaced.
-    pub fn has_working_leader(&self, may_lead: &dyn Fn(NodeId, Uuid) -> bool) -> bool {
+    pub(crate) fn has_working_leader(&self, may_lead: &dyn Fn(NodeId, Uuid) -> bool) -> bool {
         let leader = self.current.leader;
         !Flaw::HandoverSkipped.is_planted()
             && self.isr.contains(&leader)

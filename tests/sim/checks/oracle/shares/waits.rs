@@ -5,8 +5,8 @@
 
 use super::{Event, Hold, Request, Shares, Tenure};
 use crate::checks::oracle::{ExpectedPartition, Oracle, PartitionId, key_of};
-use kq::share::partition::AcknowledgeType;
-use kq::types::{Millis, Offset, Partition};
+use kq_base::types::{Millis, Offset, Partition};
+use kq_share::partition::AcknowledgeType;
 use std::collections::BTreeMap;
 
 /// How a value names a null key.

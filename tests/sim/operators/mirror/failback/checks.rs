@@ -5,10 +5,9 @@ use super::workload::{Model, schema_text};
 use super::{COMPACTED, NODES, PARTITIONS, PLAIN, Pair, Place, SCHEMAS, SIDES, Side, other};
 use crate::checks::invariants::{compare, compare_keys, outcomes};
 use crate::world::storage::Content;
-use kq::error::ErrorCode;
 use kq::mirror::failback::saved_topic;
-use kq::record::decode;
-use kq::types::Offset;
+use kq_base::record::decode;
+use kq_base::types::{ErrorCode, Offset};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 

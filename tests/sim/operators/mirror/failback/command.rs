@@ -9,7 +9,7 @@ use kq::api::manage_switch::ManageSwitch;
 use kq::api::produce::{CONDITIONAL_CLIENT, Produce, ProduceRequest};
 use kq::client::{Connection, Handshake, Response};
 use kq::mirror::failback::{self, Clusters, Entry, Error, Failback, Options, Step};
-use kq::types::{Millis, NodeId};
+use kq_base::types::{Millis, NodeId};
 use std::collections::BTreeSet;
 
 /// Longer than a fetch of the command waits.

@@ -24,11 +24,10 @@ use kq::api::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
 };
 use kq::api::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
-use kq::error::ErrorCode;
-use kq::record::{Builder, Codec};
-use kq::txn::Protocol;
-use kq::types::{Offset, ProducerId};
-use kq::wire::{Message, Records};
+use kq_base::record::{Builder, Codec};
+use kq_base::types::{ErrorCode, Offset, ProducerId};
+use kq_base::wire::{Message, Records};
+use kq_txn::Protocol;
 use std::collections::BTreeSet;
 
 const CONSUMER_GROUP: &str = "consumers";

@@ -6,7 +6,7 @@ use super::requests::{GROUPS, Transaction};
 use super::settings::Settings;
 use super::{COMPACTED, PARTITIONS, PLAIN, Pair, Place, SCHEMAS, Side};
 use crate::checks::invariants::outcomes;
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 

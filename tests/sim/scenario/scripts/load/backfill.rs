@@ -5,7 +5,7 @@ use crate::scenario::Scenario;
 use crate::workloads::consumer::{Backfill, Consumer};
 use crate::world::client_conn::AnyClient;
 use crate::world::links::Side;
-use kq::types::Millis;
+use kq_base::types::Millis;
 use std::ops::Range;
 
 const SETUP: Setup = Setup { partitions: &[1], disk_bytes_per_ms: 4_000..16_000, fetch_bytes: 32 << 10 };

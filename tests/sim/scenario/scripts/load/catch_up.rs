@@ -5,7 +5,7 @@ use super::{LIVE_TOPIC, Setup, play};
 use crate::scenario::Scenario;
 use crate::world::Cluster;
 use crate::world::links::Side;
-use kq::types::{Millis, NodeId};
+use kq_base::types::{Millis, NodeId};
 use std::ops::Range;
 
 /// With three partitions, both other brokers lead a part of each topic.

@@ -7,8 +7,8 @@ use crate::workloads::client::frame;
 use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
 use kq::api::alter_demotion::AlterDemotionRequest;
-use kq::engine::Input;
-use kq::types::{Millis, NodeId};
+use kq_base::types::{Millis, NodeId};
+use kq_step::Input;
 use std::ops::Range;
 
 /// The devices have spare bandwidth, so followers lag by one fetch and sync, far less than the 300 ms that a stop waits.

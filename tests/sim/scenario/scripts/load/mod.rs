@@ -23,7 +23,7 @@ use crate::workloads::topic;
 use crate::world::client_conn::AnyClient;
 use crate::world::links::{Links, Side};
 use crate::world::{Cluster, FOREVER_MS};
-use kq::types::Millis;
+use kq_base::types::Millis;
 use std::ops::Range;
 
 /// The factor by which timers are slower. The stall timeout is then 1,500 ms, far above the fraction of a second that a

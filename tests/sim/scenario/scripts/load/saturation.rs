@@ -6,7 +6,7 @@ use crate::scenario::Scenario;
 use crate::workloads::producer::{Producer, Schedule};
 use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
-use kq::types::Millis;
+use kq_base::types::Millis;
 use std::ops::Range;
 
 /// Either may be the bottleneck. A leader sends each byte twice, and flow control is sized for links of at least 3 MB/s.

@@ -1,9 +1,9 @@
 //! What an operator does to the files of a stopped broker.
 
 use crate::world::host::Host;
-use kq::log::memory::MemoryDisk;
-use kq::log::{Disk, DiskFile, DiskResult};
-use kq::types::Offset;
+use kq_base::types::Offset;
+use kq_log::memory::MemoryDisk;
+use kq_log::{Disk, DiskFile, DiskResult};
 use std::collections::BTreeMap;
 
 pub const PARTITION_DIR: &str = "topic-0-0";

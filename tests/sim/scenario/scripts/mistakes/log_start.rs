@@ -7,8 +7,8 @@ use crate::scenario::scripts::{NODES, one_partition, run};
 use crate::world::bucket::GRACE_MS;
 use crate::world::host::{Host, StopKind};
 use crate::world::{Cluster, FOREVER_MS};
-use kq::log::checkpoint::LOG_STARTS;
-use kq::types::Offset;
+use kq_base::types::Offset;
+use kq_log::checkpoint::LOG_STARTS;
 
 /// Old files are deleted, including the leader epochs. The broker must repair its log.
 pub fn deleted_old_files(scenario: Scenario) -> Result<(), String> {

@@ -9,9 +9,9 @@ use crate::world::Cluster;
 use crate::world::host::StopKind;
 use kq::api::incremental_alter_configs::{AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest};
 use kq::api::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use kq::record::{Builder, Codec, HEADER_BYTES};
-use kq::types::ProducerId;
-use kq::wire::Records;
+use kq_base::record::{Builder, Codec, HEADER_BYTES};
+use kq_base::types::ProducerId;
+use kq_base::wire::Records;
 
 const TOPIC_RESOURCE: i8 = 2;
 
@@ -133,7 +133,7 @@ fn copy_disk_and_go_on(cluster: &mut Cluster) -> Files {
 
 /// Runs the only broker with other files below `prefix`, through a restart and a power cut, and then restores its own.
 fn stay_offline_with(cluster: &mut Cluster, prefix: &str, files: &Files) {
-    let dir = cluster.hosts[0].disks.iter().position(|disk| kq::log::Disk::is_dir(disk, PARTITION_DIR)).unwrap_or(0);
+    let dir = cluster.hosts[0].disks.iter().position(|disk| kq_log::Disk::is_dir(disk, PARTITION_DIR)).unwrap_or(0);
     let own = cluster.restart_victim_after(|host| exchange(&host.disks[dir], prefix, files));
     for _ in 0..2 {
         let ms = cluster.rng.below(150);

@@ -17,7 +17,7 @@ use crate::scenario::Scenario;
 use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
 use crate::world::host::Host;
-use kq::types::Offset;
+use kq_base::types::Offset;
 
 /// More records than two segments hold.
 const RECORDS: Offset = 200;

@@ -6,9 +6,9 @@ use crate::scenario::Scenario;
 use crate::world::client_conn::AnyClient;
 use crate::world::host::StopKind;
 use crate::world::{Cluster, FOREVER_MS};
-use kq::log::Disk;
-use kq::record::batches;
-use kq::types::Offset;
+use kq_base::record::batches;
+use kq_base::types::Offset;
+use kq_log::Disk;
 
 /// An unclean election has passed over the records.
 pub fn moved_replica(scenario: Scenario) -> Result<(), String> {

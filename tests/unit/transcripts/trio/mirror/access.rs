@@ -8,8 +8,8 @@ use kq::api::create_acls::{AclCreation, CreateAcls, CreateAclsRequest};
 use kq::api::delete_acls::{DeleteAcls, DeleteAclsFilter, DeleteAclsRequest};
 use kq::api::describe_acls::{DescribeAcls, DescribeAclsRequest};
 use kq::api::describe_mirrors::{DescribeMirrors, DescribeMirrorsRequest};
-use kq::error::ErrorCode;
-use kq::security::acl::{CLUSTER_NAME, Operation, PatternType, Permission, ResourceKind};
+use kq_base::types::ErrorCode;
+use kq_security::acl::{CLUSTER_NAME, Operation, PatternType, Permission, ResourceKind};
 
 /// The tests' own connections are anonymous, and the mirror connects as `mirror`.
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\

@@ -8,7 +8,7 @@ use kq::api::alter_mirror::MirrorAction;
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use kq::api::incremental_alter_configs::*;
 use kq::api::metadata::{Metadata, MetadataRequest};
-use kq::engine::Flaw;
+use kq_base::simulation::Flaw;
 
 /// Kafka's resource type for topics.
 const TOPIC: i8 = 2;

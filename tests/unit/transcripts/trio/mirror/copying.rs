@@ -9,9 +9,9 @@ use kq::api::Api;
 use kq::api::alter_mirror::MirrorAction;
 use kq::api::api_versions::ApiVersions;
 use kq::api::fetch::{Fetch, FetchRequest};
-use kq::record::{Builder, Codec};
-use kq::txn::Protocol;
-use kq::types::Offset;
+use kq_base::record::{Builder, Codec};
+use kq_base::types::Offset;
+use kq_txn::Protocol;
 use std::collections::BTreeMap;
 
 #[test]
@@ -183,7 +183,7 @@ fn a_gap_can_be_wider_than_a_batch() {
             bytes[..8].copy_from_slice(&GAP.to_be_bytes());
             data.high_watermark = GAP + 1;
             data.last_stable_offset = GAP + 1;
-            data.records = Some(kq::wire::Records::Bytes(bytes.into()));
+            data.records = Some(kq_base::wire::Records::Bytes(bytes.into()));
         }
     });
     pair.write(&["b"]);

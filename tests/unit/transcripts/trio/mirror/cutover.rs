@@ -8,10 +8,9 @@ use crate::trio::transactions::producer::{Producer, find_coordinator};
 use crate::trio::world::{Hold, World};
 use kq::api::alter_mirror::MirrorAction;
 use kq::api::metadata::Metadata;
-use kq::engine::Channel;
-use kq::error::ErrorCode;
-use kq::txn::Protocol;
-use kq::types::Offset;
+use kq_base::types::{ErrorCode, Offset};
+use kq_step::Channel;
+use kq_txn::Protocol;
 
 /// Writes to `t` as producer 0 in epoch 0, as the first producer of any cluster does.
 fn write_as_first_producer(world: &mut World, sequence: i32, value: &str) -> Result<Offset, ErrorCode> {

@@ -6,7 +6,7 @@ use crate::trio::world::{World, call};
 use kq::api::alter_client_quotas::{AlterClientQuotas, AlterClientQuotasRequest, EntityData, EntryData, OpData};
 use kq::api::alter_mirror::MirrorAction;
 use kq::api::describe_client_quotas::{DescribeClientQuotas, DescribeClientQuotasRequest};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 
 /// A rate of 0 deletes the user's quota.
 fn set(world: &mut World, rates: &[(&'static str, i32)]) {

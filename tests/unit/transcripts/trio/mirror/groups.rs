@@ -9,8 +9,8 @@ use kq::api::alter_mirror::MirrorAction;
 use kq::api::consumer_group_heartbeat::{ConsumerGroupHeartbeat, ConsumerGroupHeartbeatRequest};
 use kq::api::offset_commit::*;
 use kq::api::offset_fetch::{OffsetFetch, OffsetFetchRequest, OffsetFetchRequestTopic};
-use kq::txn::Protocol;
-use kq::types::Offset;
+use kq_base::types::Offset;
+use kq_txn::Protocol;
 
 /// Commits an offset of `g` at the source, and returns the target's after some syncs.
 fn sync(pair: &mut Pair, offset: Offset) -> Offset {

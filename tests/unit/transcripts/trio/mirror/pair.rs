@@ -8,13 +8,12 @@ use kq::api::Api;
 use kq::api::alter_mirror::{AlterMirror, AlterMirrorRequest, MirrorAction, MirrorSetting, MirrorSkip};
 use kq::api::describe_mirrors::*;
 use kq::api::fetch::{Fetch, PartitionData};
-use kq::engine::Input;
-use kq::error::ErrorCode;
-use kq::mirror::{SourceEvent, SourceId, SourceRequest, check_response};
-use kq::record::{BatchHeader, batches};
-use kq::types::{ConnId, Millis, NodeId, Offset, Uuid};
-use kq::wire::header::{RequestHeader, decode_response, encode_response};
-use kq::wire::{Message, Reader, Records, Writer};
+use kq::mirror::check_response;
+use kq_base::record::{BatchHeader, batches};
+use kq_base::types::{ConnId, ErrorCode, Millis, NodeId, Offset, Uuid};
+use kq_base::wire::header::{RequestHeader, decode_response, encode_response};
+use kq_base::wire::{Message, Reader, Records, Writer};
+use kq_step::{Input, SourceEvent, SourceId, SourceRequest};
 use std::collections::BTreeMap;
 
 pub const NAME: &str = "old";
@@ -241,7 +240,6 @@ impl Pair {
                 self.sent.push(Sent { at: self.target.now, key, version, frame });
             }
             SourceRequest::Close { id } => self.close((node, starts, id)),
-            other => panic!("the test cannot perform {other:?}"),
         }
     }
 

@@ -7,7 +7,7 @@ use kq::api::alter_share_group_offsets::*;
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use kq::api::describe_share_group_offsets::*;
 use kq::api::incremental_alter_configs::*;
-use kq::types::Offset;
+use kq_base::types::Offset;
 
 /// Kafka's resource type for groups.
 const GROUP: i8 = 32;

@@ -9,11 +9,10 @@ use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use kq::api::metadata::{Metadata, MetadataRequest, MetadataResponseTopic};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
-use kq::engine::ConnectionFact;
-use kq::error::ErrorCode;
-use kq::record::{BatchHeader, Builder, Codec, batches, decode};
-use kq::types::{ConnId, NodeId, Offset};
-use kq::wire::Records;
+use kq_base::record::{BatchHeader, Builder, Codec, batches, decode};
+use kq_base::types::{ConnId, ErrorCode, NodeId, Offset};
+use kq_base::wire::Records;
+use kq_step::ConnectionFact;
 
 /// Length of the batch prefix that a leader sets: base offset, length and epoch.
 const STAMPED_BYTES: usize = 16;

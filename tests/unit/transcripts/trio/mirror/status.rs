@@ -6,7 +6,7 @@ use crate::trio::IDS;
 use crate::trio::monitoring::scrape;
 use kq::api::alter_mirror::{AlterMirrorRequest, MirrorAction};
 use kq::api::fetch::Fetch;
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 
 #[test]
 fn the_status_has_the_lag_the_last_contact_and_the_last_syncs() {

@@ -5,7 +5,7 @@ use super::requests::connect;
 use crate::trio::world::call;
 use kq::api::alter_mirror::{AlterMirrorRequest, MirrorAction};
 use kq::api::manage_switch::{ABORT, BEGIN, LIFT_FENCE, ManageSwitch, ManageSwitchRequest, PROMOTE};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
 
 fn step(pair: &mut Pair, action: i8, epoch: i64, fenced: &[&str]) -> ErrorCode {
     let name = request(MirrorAction::Promote).name;

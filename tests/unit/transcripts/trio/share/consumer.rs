@@ -5,11 +5,10 @@ use kq::api::share_acknowledge::{
     self, AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest, ShareAcknowledgeResponse,
 };
 use kq::api::share_fetch::{self, FetchPartition, FetchTopic, PartitionData, ShareFetchRequest, ShareFetchResponse};
-use kq::error::ErrorCode;
-use kq::record;
-use kq::share::partition::AcknowledgeType;
-use kq::types::{ConnId, NodeId, Offset};
-use kq::wire::Message;
+use kq_base::record;
+use kq_base::types::{ConnId, ErrorCode, NodeId, Offset};
+use kq_base::wire::Message;
+use kq_share::partition::AcknowledgeType;
 
 pub const VERSION: i16 = 2;
 /// `ShareAcquireMode` in which `MaxRecords` is strict (KIP-1206).

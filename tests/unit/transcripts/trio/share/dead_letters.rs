@@ -8,11 +8,11 @@ use crate::trio::monitoring::scrape;
 use crate::trio::transactions::producer::Producer;
 use crate::trio::world::Hold;
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
-use kq::engine::Channel;
-use kq::record::{self, Codec};
-use kq::share::partition::AcknowledgeType::{Accept, Reject, Release};
-use kq::txn::Protocol;
-use kq::types::NodeId;
+use kq_base::record::{self, Codec};
+use kq_base::types::NodeId;
+use kq_share::partition::AcknowledgeType::{Accept, Reject, Release};
+use kq_step::Channel;
+use kq_txn::Protocol;
 
 const TOPIC: &str = "dlq.a";
 const TOPIC_NAME: (&str, &str) = ("errors.deadletterqueue.topic.name", TOPIC);

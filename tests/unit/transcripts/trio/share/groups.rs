@@ -16,10 +16,9 @@ use kq::api::describe_share_group_offsets::{
 };
 use kq::api::list_groups::{ListGroups, ListGroupsRequest};
 use kq::api::update_features::{FeatureUpdateKey, UpdateFeatures, UpdateFeaturesRequest};
-use kq::engine::Channel;
-use kq::error::ErrorCode;
-use kq::share::partition::AcknowledgeType::Accept;
-use kq::types::{NodeId, Offset, Uuid};
+use kq_base::types::{ErrorCode, NodeId, Offset, Uuid};
+use kq_share::partition::AcknowledgeType::Accept;
+use kq_step::Channel;
 
 /// UpdateFeatures' upgrade type for a downgrade that loses no metadata.
 const SAFE_DOWNGRADE: i8 = 2;

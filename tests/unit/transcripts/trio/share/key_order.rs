@@ -3,9 +3,9 @@
 use super::consumer::Consumer;
 use super::{World, call_at, configure, one_node, produce_batch, three_nodes};
 use kq::api::alter_demotion::{AlterDemotion, AlterDemotionRequest};
-use kq::record::Codec;
-use kq::share::partition::AcknowledgeType::Accept;
-use kq::types::NodeId;
+use kq_base::record::Codec;
+use kq_base::types::NodeId;
+use kq_share::partition::AcknowledgeType::Accept;
 
 const ORDERED: (&str, &str) = ("share.ordering", "key");
 

@@ -26,10 +26,9 @@ use kq::api::incremental_alter_configs::{
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use kq::api::produce::ProduceRequest;
 use kq::api::share_group_heartbeat::{ShareGroupHeartbeat, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
-use kq::error::ErrorCode;
-use kq::record::{Builder, Codec};
-use kq::share::SHARE_STATE_TOPIC;
-use kq::types::{NodeId, Offset, Partition, TopicId};
+use kq_base::record::{Builder, Codec};
+use kq_base::types::{ErrorCode, NodeId, Offset, Partition, TopicId};
+use kq_share::SHARE_STATE_TOPIC;
 
 /// Kafka's resource type for group configs.
 const GROUP_RESOURCE: i8 = 32;

@@ -5,10 +5,10 @@ use super::{EARLIEST, Group, call_at, configure, one_node, produce, produce_batc
 use crate::trio::transactions::producer::{Producer, produce_reply, topic_data};
 use kq::api::delete_records::{DeleteRecords, DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use kq::api::share_fetch::ShareFetchRequest;
-use kq::error::ErrorCode;
-use kq::record::{Builder, Codec};
-use kq::share::partition::AcknowledgeType::{Accept, Release, Renew};
-use kq::txn::Protocol;
+use kq_base::record::{Builder, Codec};
+use kq_base::types::ErrorCode;
+use kq_share::partition::AcknowledgeType::{Accept, Release, Renew};
+use kq_txn::Protocol;
 
 #[test]
 fn the_first_fetch_resolves_and_stores_the_start_offset() {

@@ -4,10 +4,10 @@ use super::consumer::{Acquired, Consumer, VERSION};
 use super::{Roles, World, one_node, produce, three_nodes};
 use crate::trio::world::Hold;
 use kq::api::share_fetch::{ForgottenTopic, ShareFetchRequest};
-use kq::engine::Channel;
-use kq::error::ErrorCode;
-use kq::share::partition::AcknowledgeType::{Accept, Release};
-use kq::share::session::FINAL_EPOCH;
+use kq_base::types::ErrorCode;
+use kq_share::partition::AcknowledgeType::{Accept, Release};
+use kq_share::session::FINAL_EPOCH;
+use kq_step::Channel;
 
 #[test]
 fn fetches_and_acknowledgements_advance_one_epoch() {

@@ -7,11 +7,10 @@ use kq::api::delete_topics::{DeleteTopics, DeleteTopicsRequest};
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use kq::api::read_share_group_state::{self, ReadShareGroupState, ReadShareGroupStateRequest, ReadStateData};
 use kq::api::write_share_group_state::{self, WriteShareGroupState, WriteShareGroupStateRequest, WriteStateData};
-use kq::engine::Channel;
-use kq::error::ErrorCode;
-use kq::share::SHARE_STATE_TOPIC;
-use kq::share::partition::AcknowledgeType::{Accept, Release};
-use kq::types::{Epoch, NodeId};
+use kq_base::types::{Epoch, ErrorCode, NodeId};
+use kq_share::SHARE_STATE_TOPIC;
+use kq_share::partition::AcknowledgeType::{Accept, Release};
+use kq_step::Channel;
 
 const PRUNE_OFTEN: &str = "share.coordinator.state.topic.prune.interval.ms=2000\n\
                            share.coordinator.cold.partition.snapshot.interval.ms=2000\n";

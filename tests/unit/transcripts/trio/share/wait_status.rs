@@ -4,7 +4,7 @@ use super::consumer::Consumer;
 use super::{call_at, configure, one_node, produce};
 use crate::trio::monitoring::scrape;
 use kq::api::describe_share_waits::{DescribeShareWaits, DescribeShareWaitsRequest};
-use kq::share::partition::AcknowledgeType::{Accept, Release};
+use kq_share::partition::AcknowledgeType::{Accept, Release};
 
 #[test]
 fn a_backoff_that_outlasts_the_retention_is_counted_and_warned_of() {

@@ -3,10 +3,9 @@
 use super::World;
 use super::producer::result_of;
 use kq::api::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
-use kq::error::ErrorCode;
-use kq::record::{self, Marker};
-use kq::types::{NodeId, Offset, ProducerId};
-use kq::wire::Message;
+use kq_base::record::{self, Marker};
+use kq_base::types::{ErrorCode, NodeId, Offset, ProducerId};
+use kq_base::wire::Message;
 use std::collections::{BTreeSet, VecDeque};
 
 pub const FETCH_VERSION: i16 = 12;

@@ -8,10 +8,10 @@ use crate::trio::world::Hold;
 use kq::api::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use kq::api::delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse};
 use kq::api::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use kq::engine::Channel;
-use kq::error::ErrorCode;
-use kq::txn::{Protocol, STATE_TOPIC};
-use kq::wire::Message;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Message;
+use kq_step::Channel;
+use kq_txn::{Protocol, STATE_TOPIC};
 
 #[test]
 fn the_first_use_enables_transactions_on_a_node_without_configuration() {

@@ -9,9 +9,9 @@ mod writes;
 use super::IDS;
 use super::world::World;
 use kq::api::create_topics::*;
-use kq::txn::Protocol;
-use kq::types::{Millis, NodeId};
-use kq::wire::Message;
+use kq_base::types::{Millis, NodeId};
+use kq_base::wire::Message;
+use kq_txn::Protocol;
 
 const PROTOCOLS: [Protocol; 2] = [Protocol::V1, Protocol::V2];
 /// Long enough for markers to be written, and for followers to learn the high watermark.

@@ -9,11 +9,10 @@ use kq::api::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse}
 use kq::api::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use kq::api::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
 use kq::api::txn_offset_commit::*;
-use kq::error::ErrorCode;
-use kq::record::{Builder, Codec};
-use kq::txn::Protocol;
-use kq::types::{ConnId, Millis, NodeId, Offset, ProducerId};
-use kq::wire::{Message, Records};
+use kq_base::record::{Builder, Codec};
+use kq_base::types::{ConnId, ErrorCode, Millis, NodeId, Offset, ProducerId};
+use kq_base::wire::{Message, Records};
+use kq_txn::Protocol;
 
 /// No test runs this long.
 const TRANSACTION_TIMEOUT_MS: i32 = 900_000;

@@ -6,10 +6,10 @@ use super::{PROTOCOLS, Roles, World, one_node, three_nodes};
 use crate::trio::world::Hold;
 use kq::api::fetch::{FetchRequest, FetchResponse};
 use kq::api::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic};
-use kq::engine::Channel;
-use kq::txn::Protocol;
-use kq::types::Offset;
-use kq::wire::Message;
+use kq_base::types::Offset;
+use kq_base::wire::Message;
+use kq_step::Channel;
+use kq_txn::Protocol;
 
 const LATEST: i64 = -1;
 const MAX_TIMESTAMP: i64 = -3;

@@ -6,12 +6,11 @@ use super::{PROTOCOLS, Roles, World, one_node, three_nodes};
 use crate::trio::world::Hold;
 use kq::api::describe_producers::{DescribeProducersRequest, DescribeProducersResponse, ProducerState, TopicRequest};
 use kq::api::write_txn_markers::*;
-use kq::engine::Channel;
-use kq::error::ErrorCode;
-use kq::record::Marker;
-use kq::txn::Protocol;
-use kq::types::NodeId;
-use kq::wire::Message;
+use kq_base::record::Marker;
+use kq_base::types::{ErrorCode, NodeId};
+use kq_base::wire::Message;
+use kq_step::Channel;
+use kq_txn::Protocol;
 
 /// The result of DescribeProducers.
 pub fn producers(world: &mut World, (leader, topic): (NodeId, &'static str)) -> Vec<ProducerState> {

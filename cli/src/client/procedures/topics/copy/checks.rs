@@ -3,14 +3,14 @@
 use super::placement::KeyPlacement;
 use super::target::{BYTES_MAX, DIFFERENCE_MS_MAX, FUTURE_MS_MAX, PAST_MS_MAX, TIMESTAMP_TYPE, Target};
 use super::{Ranges, Resumption, Side, schemas, size};
-use crate::client::records::consumer::limits::Limits;
-use crate::client::records::consumer::reader::read_ranges;
-use crate::client::records::registry::Part;
-use crate::failure::Failure;
-use crate::loss::{Loss, LossKind};
-use crate::time::{format_time, now_ms};
-use kq::declared;
-use kq::record::Record;
+use crate::records::consumer::limits::Limits;
+use crate::records::consumer::reader::read_ranges;
+use crate::records::registry::Part;
+use kq_base::record::Record;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::{Loss, LossKind};
+use kq_cli_base::time::{format_time, now_ms};
+use kq_config::declared;
 use kq_registry::frame::{Framed, SchemaId};
 use std::collections::BTreeSet;
 

@@ -12,11 +12,11 @@ pub use size::find_loss;
 pub use target::Target;
 pub use transfer::{Progress, transfer};
 
-use crate::client::connection::{Kafka, TopicPartition};
-use crate::client::records::consumer::limits::{Limits, OutOfRange};
-use crate::client::records::consumer::offset_resolver::OffsetResolver;
-use crate::client::records::consumer::range::{self, Point};
-use crate::failure::Failure;
+use crate::connection::{Kafka, TopicPartition};
+use crate::records::consumer::limits::{Limits, OutOfRange};
+use crate::records::consumer::offset_resolver::OffsetResolver;
+use crate::records::consumer::range::{self, Point};
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeMap;
 use std::ops::Range;
 

@@ -3,17 +3,17 @@
 
 use super::Side;
 use super::checks::{SAMPLE_BYTES, SAMPLE_OFFSETS};
-use crate::client::records::consumer::limits::Limits;
-use crate::client::records::consumer::range::{self, Point};
-use crate::client::records::consumer::reader::read_ranges;
-use crate::client::records::producer::partitioner::Partitioner;
-use crate::failure::Failure;
+use crate::records::consumer::limits::Limits;
+use crate::records::consumer::range::{self, Point};
+use crate::records::consumer::reader::read_ranges;
+use crate::records::producer::partitioner::Partitioner;
+use kq_cli_base::failure::Failure;
 
 /// A few keys may have been written by hand, or before the topic got more partitions.
 const AGREEMENT_PERCENT_MIN: usize = 90;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KeyPlacement {
+pub(crate) enum KeyPlacement {
     /// Both topics have as many partitions, so each record keeps its own.
     Kept,
     Recognized(Partitioner),

@@ -1,9 +1,9 @@
 //! Whether the schema IDs in a topic's records mean the same in another cluster.
 
 use super::Side;
-use crate::client::connection::URL_SETTING;
-use crate::client::records::registry::{Part, Registry, optional};
-use crate::failure::Failure;
+use crate::connection::URL_SETTING;
+use crate::records::registry::{Part, Registry, optional};
+use kq_cli_base::failure::Failure;
 use kq_registry::frame::SchemaId;
 use std::collections::BTreeSet;
 

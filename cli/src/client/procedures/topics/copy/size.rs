@@ -3,15 +3,15 @@
 
 use super::target::Target;
 use super::{READ_UNCOMMITTED, Ranges, Side};
-use crate::client::admin::topics::describe::sizes;
-use crate::client::connection::TopicPartition;
-use crate::client::procedures::mirror::verify::fetch;
-use crate::client::records::consumer::range::Point;
-use crate::client::records::producer::config::ProducerConfig;
-use crate::failure::Failure;
-use kq::collections::{CollectSet, SharedSort};
-use kq::record::batch::UNPACKED_BYTES_MAX;
-use kq::record::{Builder, batches, decode};
+use crate::admin::topics::describe::sizes;
+use crate::connection::TopicPartition;
+use crate::procedures::mirror::verify::fetch;
+use crate::records::consumer::range::Point;
+use crate::records::producer::config::ProducerConfig;
+use kq_base::collections::{CollectSet, SharedSort};
+use kq_base::record::batch::UNPACKED_BYTES_MAX;
+use kq_base::record::{Builder, batches, decode};
+use kq_cli_base::failure::Failure;
 use std::collections::BTreeMap;
 use std::ops::Range;
 

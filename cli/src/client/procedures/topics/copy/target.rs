@@ -3,17 +3,17 @@
 use super::placement::KeyPlacement;
 use super::size::largest_partition;
 use super::{READ_UNCOMMITTED, Side};
-use crate::client::admin::configs::{Entity, ResourceKind};
-use crate::client::admin::propagation::await_logs;
-use crate::client::admin::topics::create::{NewTopics, create};
-use crate::client::connection::{To, check};
-use crate::client::records::consumer::range::Point;
-use crate::failure::Failure;
-use crate::report::Reporter;
+use crate::admin::configs::{Entity, ResourceKind};
+use crate::admin::propagation::await_logs;
+use crate::admin::topics::create::{NewTopics, create};
+use crate::connection::{To, check};
+use crate::records::consumer::range::Point;
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
-use kq::declared;
-use kq::error::ErrorCode;
 use kq::mirror::copied_settings;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_config::declared;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -26,24 +26,24 @@ pub(super) const DIFFERENCE_MS_MAX: &str = "message.timestamp.difference.max.ms"
 
 /// A topic's settings by name.
 #[derive(Clone, Default)]
-pub(super) struct Settings(BTreeMap<String, String>);
+pub(crate) struct Settings(BTreeMap<String, String>);
 
 impl Settings {
-    pub fn get(&self, name: &str) -> Option<&str> {
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
     }
 
     /// `None` if the setting is missing or unlimited.
-    pub fn limit(&self, name: &str) -> Option<i64> {
+    pub(crate) fn limit(&self, name: &str) -> Option<i64> {
         self.get(name)?.parse().ok().filter(|limit| (0..i64::MAX).contains(limit))
     }
 
     /// The `retention.bytes`, if it applies.
-    pub fn size_limit(&self) -> Option<i64> {
+    pub(crate) fn size_limit(&self) -> Option<i64> {
         if self.has_policy("delete") { self.limit(declared!(Topic, "retention.bytes")) } else { None }
     }
 
-    pub fn has_policy(&self, policy: &str) -> bool {
+    pub(crate) fn has_policy(&self, policy: &str) -> bool {
         self.get(declared!(Topic, "cleanup.policy")).is_some_and(|policies| policies.contains(policy))
     }
 }

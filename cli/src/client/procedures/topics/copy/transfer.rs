@@ -3,13 +3,13 @@
 use super::checks::Sample;
 use super::target::{BYTES_MAX, Target};
 use super::{Ranges, Side};
-use crate::client::records::consumer::fetcher::{Fetched, Fetcher, Next};
-use crate::client::records::producer::config::ProducerConfig;
-use crate::client::records::producer::sender::{Acknowledgement, Sender};
-use crate::failure::{Failure, INTERRUPTED, Kind};
-use crate::report::Reporter;
-use crate::wait;
-use kq::record::builder::Builder;
+use crate::records::consumer::fetcher::{Fetched, Fetcher, Next};
+use crate::records::producer::config::ProducerConfig;
+use crate::records::producer::sender::{Acknowledgement, Sender};
+use kq_base::record::builder::Builder;
+use kq_cli_base::failure::{Failure, INTERRUPTED, Kind};
+use kq_cli_base::report::Reporter;
+use kq_cli_base::wait;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -40,7 +40,7 @@ impl Progress {
         Progress { remaining, records: BTreeMap::new(), bytes: 0, in_doubt: 0, seen: Sample::default() }
     }
 
-    pub fn remaining_offsets(&self) -> u64 {
+    pub(crate) fn remaining_offsets(&self) -> u64 {
         self.remaining.values().map(|range| range.end.abs_diff(range.start)).sum()
     }
 

@@ -11,20 +11,19 @@ use super::config::ProducerConfig;
 use super::partitioner;
 use super::queue::{Batch, LeaderConnection, PartitionQueue};
 use super::transaction::{self, Transaction};
-use crate::client::connection::{Kafka, PRODUCE_VERSION_MAX, To};
-use crate::client::records::transactions::explain;
-use crate::failure::{Failure, INTERRUPTED, Kind};
-use crate::report::Reporter;
-use crate::stall;
-use crate::wait;
+use crate::connection::{Kafka, PRODUCE_VERSION_MAX, To};
+use crate::records::transactions::explain;
 use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::client::{ClientError, Verdict, verdict};
-use kq::error::ErrorCode;
-use kq::record::Builder;
-use kq::record::batch::add_sequence;
-use kq::record::builder::HeaderRef;
-use kq::wire::Records;
+use kq_base::record::Builder;
+use kq_base::record::batch::add_sequence;
+use kq_base::record::builder::HeaderRef;
+use kq_base::types::ErrorCode;
+use kq_base::wire::Records;
+use kq_cli_base::failure::{Failure, INTERRUPTED, Kind};
+use kq_cli_base::report::Reporter;
+use kq_cli_base::{stall, wait};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -619,7 +618,7 @@ impl Sender {
             for batch in &mut queue.ready {
                 let count = batch.header().count;
                 if let Some((id, epoch)) = self.producer {
-                    kq::record::batch::set_producer(&mut batch.bytes, id, epoch, queue.next_sequence);
+                    kq_base::record::batch::set_producer(&mut batch.bytes, id, epoch, queue.next_sequence);
                 }
                 queue.next_sequence = add_sequence(queue.next_sequence, count);
             }
@@ -647,7 +646,7 @@ fn wait_for_topic(kafka: &mut Kafka, topic: &str) -> Result<(), Failure> {
         if !missing.is_none() && (verdict(missing) == Verdict::Fail || !may_wait) {
             return Err(Failure::from_error_code(missing, format!("topic {topic}"), None).hint(format!(
                 "create it with `kq topic create {}`, or list the topics with `kq topic list`",
-                crate::shell::quoted(topic)
+                kq_cli_base::shell::quoted(topic)
             )));
         }
         let code = leaders(kafka, topic).find_map(Result::err).unwrap_or(missing);

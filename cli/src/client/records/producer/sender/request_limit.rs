@@ -2,15 +2,15 @@
 //! connection, the sender looks that limit up, and repeats no request that exceeds it.
 
 use super::Sender;
-use crate::client::connection::{Kafka, To};
-use crate::client::records::producer::queue::PartitionQueue;
-use crate::failure::Failure;
-use crate::report::Reporter;
+use crate::connection::{Kafka, To};
+use crate::records::producer::queue::PartitionQueue;
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
-use kq::error::ErrorCode;
+use kq_base::types::ErrorCode;
+use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use std::time::Duration;
 
-const REQUEST_BYTES_MAX: &str = kq::declared!(Broker, "socket.request.max.bytes");
+const REQUEST_BYTES_MAX: &str = kq_config::declared!(Broker, "socket.request.max.bytes");
 /// Kafka's default, which is assumed if the login may not read the setting.
 const REQUEST_BYTES_DEFAULT: usize = 100 << 20;
 /// No working broker has a lower limit, so smaller batches need no lookup.

@@ -7,7 +7,7 @@ use crate::scenario::{Part, Scenario};
 use crate::world::host::Role;
 use crate::world::links::Links;
 use crate::world::{Cluster, FOREVER_MS};
-use kq::types::Millis;
+use kq_base::types::Millis;
 
 const VOTERS: usize = 3;
 const ROUND_TRIP_MS_MAX: Millis = ms(30);

@@ -10,7 +10,7 @@ use crate::workloads::producer::{Producer, Schedule};
 use crate::workloads::topic;
 use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
-use kq::types::Millis;
+use kq_base::types::Millis;
 
 const REPLICAS_MAX: usize = 5;
 const LIGHT_INTERVAL_MS: Millis = ms(500);

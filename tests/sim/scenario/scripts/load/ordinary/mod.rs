@@ -19,7 +19,7 @@ use crate::scenario::settings::time_divisor;
 use crate::world::client_conn::AnyClient;
 use crate::world::{Cluster, FOREVER_MS};
 use hardware::Hardware;
-use kq::types::{Millis, NodeId};
+use kq_base::types::{Millis, NodeId};
 use loads::{Kind, Load};
 use watch::Watch;
 

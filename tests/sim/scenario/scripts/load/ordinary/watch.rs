@@ -7,7 +7,7 @@ use crate::checks::oracle::PartitionId;
 use crate::workloads::producer::Producer;
 use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
-use kq::types::{Epoch, Millis, NodeId};
+use kq_base::types::{Epoch, Millis, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
