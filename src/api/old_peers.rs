@@ -6,7 +6,7 @@
 
 use super::broker_registration::BrokerRegistrationRequest;
 use crate::broker::ReplyTo;
-use kq_meta::feature::REGISTERED;
+use kq_meta::feature::REQUIRED_OF_PEERS;
 use kq_step::Effect;
 
 /// The client id of a node's connections to other nodes.
@@ -26,7 +26,7 @@ pub(super) fn shows_old_version(client_id: &str, software_name: &str, software_v
 /// A registration without any of kq's features comes from a tool or a test, and shows no release.
 pub(super) fn shows_old_features(request: &BrokerRegistrationRequest<'_>) -> bool {
     let names = || request.features.iter().map(|feature| &*feature.name);
-    names().any(|name| name.starts_with("kq.")) && !REGISTERED.iter().all(|wanted| names().any(|name| name == *wanted))
+    names().any(|name| name.starts_with("kq.")) && !names().any(|name| name == REQUIRED_OF_PEERS)
 }
 
 pub(super) fn refuse(to: ReplyTo, out: &mut Vec<Effect<'_>>) {
@@ -42,6 +42,7 @@ pub(super) fn refuse(to: ReplyTo, out: &mut Vec<Effect<'_>>) {
 mod tests {
     use super::*;
     use crate::api::broker_registration::Feature;
+    use kq_meta::feature::REGISTERED;
 
     #[test]
     fn only_a_node_is_judged_by_its_version() {
@@ -64,6 +65,7 @@ mod tests {
             shows_old_features(&BrokerRegistrationRequest { features, ..Default::default() })
         };
         assert!(!is_old(&REGISTERED) && !is_old(&[]));
+        assert!(!is_old(&REGISTERED[..16]), "release 0.8.0 has these");
         assert!(is_old(&REGISTERED[..15]));
     }
 }

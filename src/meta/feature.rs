@@ -36,7 +36,11 @@ pub const SHARE: Feature = Feature { name: "share.version", min: 0, max: 2 };
 /// Holds the level of [`SHARE`], whose own record stays at 1, because release 0.2.0 refuses to run at level 2.
 const SHARE_FULL_LEVEL: &str = "kq.share.level";
 
-/// The features that every broker registers. A node of release 0.8.0 uses each only if all brokers have its name.
+/// The last feature that the oldest supported release registers. A running broker without it is refused.
+pub const REQUIRED_OF_PEERS: &str = "kq.leader.confirmation";
+
+/// The features that every broker registers, oldest first. A node of release 0.8.0 uses each only if all brokers have its
+/// name. For new behaviour between nodes, append a name, and start the behaviour once `Image::all_brokers_support` it.
 pub const REGISTERED: [&str; 16] = [
     "kq.security.records",
     "kq.table.records",
@@ -53,7 +57,7 @@ pub const REGISTERED: [&str; 16] = [
     USAGE_FEATURE,
     "kq.lag.times",
     "kq.leader.handover",
-    "kq.leader.confirmation",
+    REQUIRED_OF_PEERS,
 ];
 
 impl Image {
