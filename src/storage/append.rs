@@ -221,8 +221,10 @@ fn write_on_loop<D: Disk>(
 /// Keeps a copy of a small write. `batches` belong to one log. The metadata log has no use for copies.
 fn copy_write<D: Disk>(cx: &mut Cx<'_, D>, position: u32, batches: &[PendingAppend<'_>]) {
     let Some(first) = batches.first().filter(|first| first.log != META_LOG) else { return };
-    if let Some((open, copies)) = cx.logs.with_copies(first.log) {
-        copies.add_write(&mut open.segments, position, batches.iter().map(PendingAppend::as_batch));
+    if let Some((open, copies)) = cx.logs.with_copies(first.log)
+        && let Some(in_ring) = copies.add_write(batches.iter().map(PendingAppend::as_batch))
+    {
+        open.segments.record_copy(position, in_ring);
     }
 }
 

@@ -11,6 +11,7 @@ use crate::scanner::BatchSummary;
 use crate::segment::{Segment, create_segment, remove_segment};
 use crate::side_writes::{IndexFile, SideWriteQueue};
 use kq_base::types::{Millis, Offset};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Where a truncation cuts the log.
@@ -35,6 +36,12 @@ impl<D: Disk> Segments<D> {
         let Segment { base, size, .. } = *self.active();
         self.read_positions.copies.begin_write(base, size);
         size
+    }
+
+    /// Records where the [`CopyRing`](super::CopyRing) has the write at `position` in the active segment.
+    pub fn record_copy(&mut self, position: u32, in_ring: Range<u64>) {
+        let base = self.active().base;
+        self.read_positions.copies.push(base, position, in_ring);
     }
 
     /// Adds a batch that has been written to the active segment. Returns true if the indexes should be flushed.

@@ -78,6 +78,16 @@ impl CopiedWrites {
         }
     }
 
+    /// Remembers the copy of the write at `position` in the segment `base`.
+    pub(super) fn push(&mut self, base: Offset, position: u32, in_ring: Range<u64>) {
+        self.begin_write(base, position);
+        if self.writes.len() == WRITES_MAX {
+            self.writes.pop_front();
+        }
+        let len = (in_ring.end - in_ring.start) as u32;
+        self.writes.push_back(CopiedWrite { positions: position..position + len, start: in_ring.start });
+    }
+
     /// The writes from the one that contains `positions.start`, if they have all of `positions`.
     fn covering(&self, ring: &CopyRing, base: Offset, positions: &Range<u32>) -> Option<usize> {
         let first = self.writes.iter().position(|write| write.positions.contains(&positions.start))?;
@@ -88,16 +98,12 @@ impl CopiedWrites {
 
 /// The copies of one log.
 impl CopyRing {
-    /// Copies the batches of the write at `position` in the active segment, if it is a small one.
-    pub fn add_write<'a, D: Disk>(
-        &mut self,
-        segments: &mut Segments<D>,
-        position: u32,
-        batches: impl Iterator<Item = AppendBatch<'a>> + Clone,
-    ) {
+    /// Copies the batches of a write, if it is a small one. Returns the copy's positions in the ring, for
+    /// [`Segments::record_copy`].
+    pub fn add_write<'a>(&mut self, batches: impl Iterator<Item = AppendBatch<'a>> + Clone) -> Option<Range<u64>> {
         let len: usize = batches.clone().map(|batch| batch.bytes.len()).sum();
         if !(1..=WRITE_BYTES_MAX).contains(&len) {
-            return;
+            return None;
         }
         let (start, mut rest) = self.allocate(len);
         for batch in batches {
@@ -105,14 +111,7 @@ impl CopyRing {
             batch.copy_to(copy);
             rest = after;
         }
-
-        let base = segments.active().base;
-        let copies = &mut segments.read_positions.copies;
-        copies.begin_write(base, position);
-        if copies.writes.len() == WRITES_MAX {
-            copies.writes.pop_front();
-        }
-        copies.writes.push_back(CopiedWrite { positions: position..position + len as u32, start });
+        Some(start..start + len as u64)
     }
 
     /// The bytes from the batch with `offset` to the log's end, if the ring has them all.
