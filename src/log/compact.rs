@@ -44,6 +44,8 @@ pub(crate) const KEYS_BYTES_MAX: usize = 128 << 20;
 
 /// How far a log is compacted, and the round that is in progress. It plans a round, and keeps the file operations of
 /// its result until all of them have run.
+///
+/// Planning only reads the [`Segments`]. It borrows them mutably because their reads open files and load indexes on demand.
 #[derive(Default)]
 pub struct Compactor {
     /// All lower offsets are compacted.
