@@ -98,7 +98,7 @@ impl<D: Disk> Cx<'_, D> {
             space: state.reserve.space(),
             is_full: state.reserve.is_full(),
             has_metadata: self.logs.dir_of(META_LOG) == Some(dir),
-            loaded_bytes: state.loaded_bytes,
+            loaded_bytes: state.loaded_bytes(),
             epoch: state.epoch.written_epoch(),
             has_outdated_logs: state.epoch.has_outdated_logs(),
             ..state.observed.health()

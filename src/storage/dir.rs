@@ -34,6 +34,8 @@ pub struct LogDir<D: Disk> {
     /// A `metadata.log.dir` outside `log.dirs`, which gets no partitions.
     is_metadata_only: bool,
     was_clean: bool,
+    /// About how many bytes fetches have loaded from the disk.
+    loaded_bytes: u64,
 
     // The state of the parts. Its fields are private to their modules.
     pub(super) inventory: Inventory,
@@ -46,8 +48,6 @@ pub struct LogDir<D: Disk> {
     pub(super) replayed: wal::Replayed,
     pub(super) wal: Background<D::File>,
     pub(super) gathering: Gathering,
-    /// About how many bytes fetches have loaded from the disk. `Reads` counts them.
-    pub(super) loaded_bytes: u64,
 
     // What the manager itself sets.
     /// New logs go elsewhere if possible.
@@ -211,6 +211,15 @@ impl<D: Disk> LogDir<D> {
 
     pub(super) fn is_responsive(&self) -> bool {
         self.online && !self.observed.is_stalled()
+    }
+
+    pub(super) fn loaded_bytes(&self) -> u64 {
+        self.loaded_bytes
+    }
+
+    /// Counts the bytes of a fetch that missed the page cache.
+    pub(super) fn record_cold_read(&mut self, bytes: u64) {
+        self.loaded_bytes += bytes;
     }
 
     pub(super) fn offline_error(&self) -> StorageError {

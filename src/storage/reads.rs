@@ -373,7 +373,7 @@ impl<D: Disk> Reads<D> {
                     cold.push(*read);
                     if let Some(dir) = cx.entry(read.log).map(|entry| entry.dir()) {
                         // A read counts as cold once half of what was loaded ahead is used up.
-                        cx.dirs[dir].loaded_bytes += size.min(u64::from(read.max_bytes) + ahead_bytes / 2);
+                        cx.dirs[dir].record_cold_read(size.min(u64::from(read.max_bytes) + ahead_bytes / 2));
                     }
                 }
             }
