@@ -22,7 +22,7 @@ pub struct Replica {
     /// It has made that report after it stopped fetching, so no deposed leader can commit more with its help. A replica that
     /// is no member has also synced its log.
     pub is_final: bool,
-    /// Part of a final report, except from releases before 0.8.0.
+    /// The log start offset, which only a final report has.
     pub start: Option<ReportedStart>,
 }
 

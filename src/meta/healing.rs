@@ -75,12 +75,13 @@ pub struct HealthReport {
     pub shortened_starts: Vec<super::topic_history::ShortenedStart>,
 }
 
-/// The record bytes that a broker has moved since its start. Releases before 0.6.0 report none.
+/// The record bytes that a broker has moved since its start. The heartbeat has all three counts, but the controller
+/// uses only `disk`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MovedBytes {
     /// Received and appended.
     pub written: u64,
-    /// Only controllers of earlier releases use it.
+    /// Sent to consumers and followers.
     pub sent: u64,
     /// Appended, or loaded for fetches. While a log directory is slow, the much faster ones do not count.
     pub disk: u64,

@@ -175,7 +175,7 @@ impl ControllerChannel {
         repeat_suffix: Vec<u8>,
         client: Caller,
     ) {
-        // Without security or quotas the request needs no Envelope, which an older controller does not support.
+        // An Envelope carries the client's identity, which the controller needs only for security and quotas.
         let needs_envelope = cx.settings.security.authorizer.is_some()
             || !client.principal.is_anonymous()
             || !cx.image.quotas().is_empty();

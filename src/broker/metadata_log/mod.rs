@@ -384,7 +384,7 @@ impl MetadataLog {
         }
     }
 
-    /// A broker that does not watch its directories, as in older releases, has an empty report.
+    /// A report has no directories until the broker's storage has first reported their health.
     pub(crate) fn on_health_report(&mut self, cx: &mut Cx<'_, '_>, id: NodeId, epoch: i64, mut report: HealthReport) {
         let used_topics = std::mem::take(&mut report.used_topics);
         // A standalone node keeps the rest of a full disk for the deletions that free it.

@@ -103,7 +103,7 @@ impl Shard {
                 let entry = self.entry_for_leader(key, leader_epoch, "Read")?;
                 let is_new_leader = leader_epoch > entry.current.state.leader_epoch;
                 let mut value = entry.write(cx, &no_change(leader_epoch))?;
-                // A leader that has not reconciled first is of an earlier release.
+                // Kafka's ReadShareGroupState lets a new leader read without reconciling, so its log's epochs are unknown.
                 if is_new_leader && !std::mem::take(&mut entry.current.log_epochs).is_empty() {
                     value = entry.snapshot(cx);
                 }

@@ -111,7 +111,7 @@ fn longest_damaged(
     if intact.len() + damaged.len() > 1 && !damaged.iter().all(|id| logs.has_reported(*id)) {
         return Err(unreported_logs());
     }
-    // Before release 0.6.0, a damaged replica that is still in the ISR reports no log end.
+    // A damaged replica may have no log end yet: its broker's last heartbeat can precede the loss of the leader.
     let reported: Vec<NodeId> = damaged.iter().copied().filter(|id| logs.end(*id, partition).is_some()).collect();
     if reported.is_empty() {
         return Ok(damaged.first().copied().filter(|_| intact.is_empty()));

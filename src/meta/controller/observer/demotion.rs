@@ -29,7 +29,8 @@ pub(in crate::controller) fn manual_demotion_records(
     id: NodeId,
     is_demoted: bool,
 ) -> Vec<MetadataRecord> {
-    // Written even without a change: an older release's snapshot drops demotions that other nodes still have.
+    // Written even without a change, because the nodes may disagree: one that has loaded a snapshot stored by an early
+    // release lacks demotions that the others have.
     let mut records = vec![Demotion::record(id, DemotionField::Manual(is_demoted))];
     if !is_demoted {
         records.push(Demotion::record(id, DemotionField::Cause(None)));
