@@ -178,6 +178,7 @@ fn check_registry(broker: &Broker, id: Uuid) -> Result<(), Refusal> {
     let settings = &broker.state.settings;
     let image = &broker.state.image;
     let name = broker.state.settings.registry_topic.as_str();
+    // Only the topic's own policy counts, not a default that it inherits from the brokers.
     let policy = image.overrides(ResourceType::Topic, name).get(declared!(Topic, "cleanup.policy"));
     // A dedicated controller does not know whether the brokers serve the registry.
     let is_in_use = image.topic(name).is_some_and(|topic| topic.id == id)

@@ -171,6 +171,7 @@ fn shortened(topic: &str, before: &Configs, after: Configs) -> impl Iterator<Ite
     })
 }
 
+/// The retention in another broker's registered values, which are too few to build its `TopicSettings`.
 fn limits_of(configs: &Configs) -> Retention {
     let deletes = configs.get(declared!(Topic, "cleanup.policy")).is_some_and(|policy| policy.contains("delete"));
     let limit = |name: &str| configs.get(name).and_then(|value| value.trim().parse().ok()).unwrap_or(-1_i64).max(-1);

@@ -108,6 +108,7 @@ fn bytes_from(segments: &[RemoteSegment], offset: Offset) -> u64 {
     later.sum()
 }
 
+/// A setting as the backup has stored it. This cluster's `TopicSettings` would apply other defaults.
 pub(super) fn config<'a>(topic: &'a TopicBackup, name: &str) -> &'a str {
     topic.configs.get(name).or(topic.defaults.get(name)).map_or("", |value| value.trim())
 }

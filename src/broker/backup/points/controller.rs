@@ -189,7 +189,8 @@ fn brokers(cx: &Cx<'_, '_>) -> Vec<NodeId> {
     others.chain(cx.settings.cluster.roles.broker.then_some(cx.node)).collect()
 }
 
-/// Whether a topic may have objects that a restore point must cover.
+/// Whether a topic may have objects that a restore point must cover. Only its overrides count, because the brokers'
+/// defaults may differ from the controller's.
 fn is_in_bucket(image: &Image, topic: &str) -> bool {
     let overrides = image.overrides(ResourceType::Topic, topic);
     let is =
