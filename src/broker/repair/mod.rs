@@ -85,7 +85,8 @@ enum Outcome {
 
 #[derive(Debug)]
 enum Operation {
-    Ask,
+    /// A read from a replica or the bucket, or a request for the leader's approval of a new copy.
+    Request,
     Repair(DamagedRange, Source),
     CopyPlaceholder(DamagedRange, Source),
     GiveUp,

@@ -84,7 +84,7 @@ impl Repairs {
             if let Some(source) = untried.or_else(|| entry.placeholder_source()) {
                 let is_last_resort = untried.is_none();
                 entry.tried.insert(source, Outcome::Unavailable);
-                self.running.insert(log, Operation::Ask);
+                self.running.insert(log, Operation::Request);
                 let offsets = range.start.max(view.start())..range.end;
                 let operation = repair_call(move |repairs, cx, replicas, result| {
                     let hosted = replicas.table().hosted(log).filter(|hosted| hosted.generation == generation);
@@ -109,7 +109,7 @@ impl Repairs {
         };
         let source = damage::recopy_source(cx, replicas.table(), replicas.dirs(), log);
         if let Some(leader) = source.filter(needs_recopy).filter(|id| is_up(cx, *id)) {
-            self.running.insert(log, Operation::Ask);
+            self.running.insert(log, Operation::Request);
             let operation = repair_call(move |repairs, cx, replicas, result| {
                 repairs.on_approval(cx, replicas, log, leader, result)
             });
