@@ -24,12 +24,12 @@ KERNEL_PARTS = {
     "Kernel: epoll": r"epoll",
 }
 USER_PARTS = {
-    "Checksums and record validation": r"crc|kq::record",
+    "Checksums and record validation": r"crc|kq_base::record",
     "Allocation and copies": r"^_?mi_|malloc|free$|memmove|memcpy|memset|__rust_|raw_vec",
     "Clocks": r"vdso|clock_gettime",
-    "Log and indexes": r"kq::log|kq::storage|kqd::disk",
+    "Log and indexes": r"kq_log::|kq_storage::|kqd::disk",
     "Connections and event loop": r"kqd::",
-    "Protocol and replica state": r"kq::",
+    "Protocol and replica state": r"kq(_\w+)?::",
 }
 
 
