@@ -229,7 +229,7 @@ fn try_complete(broker: &mut Broker, mut fetch: DelayedFollowerFetch, out: &mut 
             });
             part_indexes.push(fetch.parts.len());
         }
-        let generation = broker.replicas.table().hosted(log).map_or(0, |hosted| hosted.generation);
+        let generation = broker.replicas.table().hosted(log).map_or(0, |hosted| hosted.generation());
         fetch.parts.push(PartitionResult { log, generation, pending: open, data, more, is_backlog });
     }
     if reads.is_empty() {
@@ -271,9 +271,10 @@ fn fill(broker: &Broker, fetch: &mut DelayedFollowerFetch, part_indexes: &[usize
     let max = u64::from(fetch.request.max_bytes);
     for (part_index, found) in part_indexes.iter().zip(found) {
         let part = &mut fetch.parts[*part_index];
+        let generation = broker.replicas.table().hosted(part.log).map(|hosted| hosted.generation());
         match found {
             // File ranges must not be read from a log that has since been truncated, reopened or deleted.
-            _ if broker.replicas.table().hosted(part.log).is_none_or(|hosted| hosted.generation != part.generation) => {
+            _ if generation != Some(part.generation) => {
                 part.data.error_code = ErrorCode::NotLeaderOrFollower.code();
             }
             // The first batch is always returned. Later ranges that do not fit wait for the next fetch.

@@ -63,7 +63,7 @@ impl PartitionPlan {
     /// Whether the log has been truncated, reopened or deleted since the check.
     pub(crate) fn is_stale(&self, broker: &Broker) -> bool {
         let current = |read: &Read| {
-            broker.replicas.table().hosted(read.log).is_some_and(|hosted| hosted.generation == self.generation)
+            broker.replicas.table().hosted(read.log).is_some_and(|hosted| hosted.generation() == self.generation)
         };
         self.read.is_some_and(|read| !current(&read))
     }
@@ -237,7 +237,7 @@ fn check(broker: &Broker, fetch: &DelayedFetch, topic: Result<Uuid, ErrorCode>, 
         read,
         remote,
         log: Some(replica.log()),
-        generation: hosted.generation,
+        generation: hosted.generation(),
         baseline,
         is_quiet: read.is_none() && remote.is_none() && !may_redirect,
         ..PartitionPlan::without_read(index, data)

@@ -64,7 +64,7 @@ impl RemoteLogManager {
         let operation = remote_call(move |manager, cx, replicas, start| {
             manager.on_local_start(cx, replicas.table_mut(), (log, term), start)
         });
-        cx.run_remote_on(Pool::Metadata, "follower task", Some((log, hosted.generation)), work, operation);
+        cx.run_remote_on(Pool::Metadata, "follower task", Some((log, hosted.generation())), work, operation);
     }
 
     fn on_seed(

@@ -104,7 +104,7 @@ struct Tracked {
 impl Role {
     fn of(hosted: &HostedReplica) -> Option<Role> {
         let mode = Mode::of(&hosted.remote.settings)?;
-        let generation = hosted.generation;
+        let generation = hosted.generation();
         match &hosted.state {
             State::Leading(leader) => Some(Role { generation, epoch: leader.epoch, is_leader: true }),
             State::Following(follower) if mode == Mode::Tiered => {

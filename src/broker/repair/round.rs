@@ -79,7 +79,7 @@ impl Repairs {
         let task = self.tasks.get_mut(&log).expect("only a task is due");
         for entry in &mut task.entries {
             let range = entry.range.clone();
-            let generation = hosted.generation;
+            let generation = hosted.generation();
             let untried = sources.iter().copied().find(|source| !entry.tried.contains_key(source));
             if let Some(source) = untried.or_else(|| entry.placeholder_source()) {
                 let is_last_resort = untried.is_none();
@@ -87,7 +87,7 @@ impl Repairs {
                 self.running.insert(log, Operation::Request);
                 let offsets = range.start.max(view.start())..range.end;
                 let operation = repair_call(move |repairs, cx, replicas, result| {
-                    let hosted = replicas.table().hosted(log).filter(|hosted| hosted.generation == generation);
+                    let hosted = replicas.table().hosted(log).filter(|hosted| hosted.generation() == generation);
                     repairs.on_fetched(cx, hosted, (log, range), source, is_last_resort, result);
                 });
                 return match source {
@@ -139,7 +139,8 @@ impl Repairs {
         result: ReplicaResult,
     ) {
         let is_wanted = self.entry(log, &range).is_some();
-        let local = hosted.filter(|_| is_wanted).and_then(|hosted| Some((hosted.generation, hosted.open_replica()?.1)));
+        let local =
+            hosted.filter(|_| is_wanted).and_then(|hosted| Some((hosted.generation(), hosted.open_replica()?.1)));
         let outcome = match (result, local) {
             (Ok(batches), _) if batches.is_empty() => Outcome::Mismatch,
             (Ok(mut batches), Some((generation, epochs))) => match same_history_bytes(&batches, epochs) {

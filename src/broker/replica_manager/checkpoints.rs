@@ -38,7 +38,7 @@ impl HighWatermarkCheckpoints {
             Some((replica, _)) => replica.durable_high_watermark(),
             None => {
                 let index = self.saved.binary_search_by_key(&log, |(other, _)| *other);
-                index.map_or(-1, |index| self.saved[index].1.min(hosted.high_watermark))
+                index.map_or(-1, |index| self.saved[index].1.min(hosted.high_watermark_at_close()))
             }
         };
         let offsets: Vec<(LogId, Offset)> = replicas
@@ -63,7 +63,7 @@ impl HighWatermarkCheckpoints {
                 State::Opening | State::Offline(_) => continue,
             };
             if end > start {
-                let generation = hosted.generation;
+                let generation = hosted.generation();
                 let bytes = producers.encode();
                 cx.out.push(Effect::SaveProducers { log, generation, offset: end, bytes });
             }
@@ -74,6 +74,6 @@ impl HighWatermarkCheckpoints {
 
 /// Gives storage the producer state that it needs for a log's checkpoint.
 pub(crate) fn on_checkpoint_due(cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId, generation: u32) {
-    let hosted = replicas.hosted(log).filter(|hosted| hosted.generation == generation);
+    let hosted = replicas.hosted(log).filter(|hosted| hosted.generation() == generation);
     cx.out.extend(hosted.and_then(|hosted| hosted.checkpoint(false)));
 }

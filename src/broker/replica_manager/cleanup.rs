@@ -189,7 +189,7 @@ impl CompactionChecks {
 
 impl CommittedLog for HostedReplica {
     fn durable_high_watermark(&self) -> Offset {
-        self.open_replica().map_or(self.high_watermark, |(replica, _)| replica.durable_high_watermark())
+        self.open_replica().map_or(self.high_watermark_at_close(), |(replica, _)| replica.durable_high_watermark())
     }
 }
 
@@ -223,7 +223,7 @@ pub(super) fn request_cleanup(cx: &mut Cx<'_, '_>, log: LogId, hosted: &HostedRe
         cleanup = cleanup.sparing_by_size(hosted.starts.source());
     }
     cleanup = cleanup.rolling_early(super::coordinator_logs::early_roll(cx.state, hosted));
-    cx.out.push(Effect::Retain { log, generation: hosted.generation, cleanup, tombstones });
+    cx.out.push(Effect::Retain { log, generation: hosted.generation(), cleanup, tombstones });
 }
 
 /// Stops reporting the aborted transactions with these marker offsets, whose batches compaction has removed.

@@ -48,7 +48,7 @@ impl FlushTimers {
                 State::Opening | State::Offline(_) => continue,
             };
             if is_due {
-                cx.out.push(Effect::Sync { log, generation: hosted.generation });
+                cx.out.push(Effect::Sync { log, generation: hosted.generation() });
             } else if let Some(later) = later {
                 self.set(log, later);
             }

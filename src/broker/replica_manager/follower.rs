@@ -53,7 +53,7 @@ impl ReplicaManager {
             Step::Truncate(to) => return self.follow_truncation(cx, log, Truncation::From(to)),
             Step::Restart(start, batches) => {
                 if !batches.is_empty() {
-                    hosted.stash = Some((epoch, batches.to_vec()));
+                    hosted.stash_batches(epoch, batches.to_vec());
                 }
                 return self.follow_truncation(cx, log, Truncation::All(start));
             }
@@ -87,7 +87,7 @@ impl ReplicaManager {
     pub(super) fn append_stashed_batches(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         let hosted = self.replicas.expect_mut(log);
         // A change of role or leader during the truncation voids the batches.
-        if let Some((epoch, batches)) = hosted.stash.take()
+        if let Some((epoch, batches)) = hosted.take_stash()
             && let State::Following(follower) = &mut hosted.state
             && follower.epoch == epoch
             && let Step::Append { batches, new_epoch } = follower.resume(cx.now, &batches)
@@ -108,12 +108,12 @@ impl ReplicaManager {
     ) {
         let next_producer_id = cx.image.next_producer_id();
         let hosted = self.replicas.expect_mut(log);
+        let generation = hosted.generation();
         let State::Following(follower) = &mut hosted.state else { unreachable!("the role was checked") };
         if follower.take_missed() {
             // The skipped range may have held batches of any existing producer.
             hosted.producer_gaps.batches_missed(next_producer_id);
         }
-        let generation = hosted.generation;
         if new_epoch {
             cx.out.push(Effect::SaveEpochs { log, generation, epochs: follower.epochs().entries().to_vec() });
         }

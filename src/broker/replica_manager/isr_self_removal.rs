@@ -57,9 +57,9 @@ impl Resignations {
     /// elect it. The next fetch repeats that.
     pub(super) fn report_leader(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut Replicas, log: LogId, from: Offset) {
         let hosted = replicas.expect_mut(log);
-        let State::Following(follower) = &mut hosted.state else { unreachable!("the role was checked") };
+        hosted.discard_stash();
 
-        hosted.stash = None;
+        let State::Following(follower) = &hosted.state else { unreachable!("the role was checked") };
         if self.reports.insert(log, follower.epoch) != Some(follower.epoch) {
             let name = hosted.name.dir_name();
             let leader = follower.leader;

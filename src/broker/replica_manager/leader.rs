@@ -71,7 +71,7 @@ impl ReplicaManager {
         let appended = leader.appended();
 
         if moved.sync {
-            cx.out.push(Effect::Sync { log, generation: hosted.generation });
+            cx.out.push(Effect::Sync { log, generation: hosted.generation() });
         }
         if leader.has_followers() && leader.has_outdated_commit_set() {
             self.commit_sets.schedule_review(log);

@@ -234,7 +234,7 @@ impl LogDirs {
         {
             return Err(ErrorCode::KafkaStorageError);
         }
-        cx.out.push(Effect::CopyToFutureLog { log, generation: hosted.generation, dir });
+        cx.out.push(Effect::CopyToFutureLog { log, generation: hosted.generation(), dir });
         Ok(())
     }
 }
@@ -370,11 +370,11 @@ pub(crate) fn on_future_log_caught_up(
         && hosted.integrity.loss().is_some()
     {
         // The evidence of the loss would stay behind, so the move is cancelled.
-        return cx.out.push(Effect::CopyToFutureLog { log, generation: hosted.generation, dir });
+        return cx.out.push(Effect::CopyToFutureLog { log, generation: hosted.generation(), dir });
     }
-    if hosted.generation != generation || matches!(hosted.state, State::Opening | State::Offline(_)) {
+    if hosted.generation() != generation || matches!(hosted.state, State::Opening | State::Offline(_)) {
         // The log was truncated or reopened meanwhile, so the copy is stale.
-        let generation = hosted.generation;
+        let generation = hosted.generation();
         return cx.out.push(Effect::CopyToFutureLog { log, generation, dir });
     }
     cx.out.push(Effect::PromoteFutureLog { log, generation });

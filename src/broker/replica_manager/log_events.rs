@@ -50,7 +50,7 @@ impl ReplicaManager {
                 if opened.unclean || (findings.is_new && hosted.on_log_created(cx)) {
                     self.startup.unclean_log_found();
                 }
-                if std::mem::take(&mut hosted.reconfigured) {
+                if hosted.take_deferred_reconfiguration() {
                     let config = hosted.log_config(cx.settings.producer_id_expiration_ms);
                     cx.out.push(Effect::Configure { log, config });
                 }
@@ -197,7 +197,7 @@ impl ReplicaManager {
             State::Following(follower) => (false, follower.position_ahead(cx.now).map(|at| (follower.leader, at))),
             State::Opening | State::Offline(_) => unreachable!("only an open log makes progress"),
         };
-        let generation = hosted.generation;
+        let generation = hosted.generation();
         if leads {
             return self.on_leader_progress(cx, log, moved);
         }

@@ -132,7 +132,7 @@ impl HostedReplica {
 
 /// Advances the log start offset.
 pub(crate) fn trim(cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId, trim: Trim) {
-    let generation = replicas.expect(log).generation;
+    let generation = replicas.expect(log).generation();
     // Save producer state first: a deleted batch may be retried after a power failure.
     save_producers_below(cx, replicas, log, trim.start());
     cx.out.push(Effect::Trim { log, generation, trim });
@@ -212,7 +212,7 @@ fn save_producers_below(cx: &mut Cx<'_, '_>, replicas: &Replicas, log: LogId, st
     // Without the mirrored records, a replay could not tell that an older snapshot has the source's producers.
     let drops_promotion = promotion_offset(epochs.entries()).is_some_and(|offset| offset <= start);
     if drops_promotion || producers.have_sent_below(start) {
-        let generation = hosted.generation;
+        let generation = hosted.generation();
         cx.out.push(Effect::SaveProducers { log, generation, offset: end, bytes: producers.encode() });
     }
 }

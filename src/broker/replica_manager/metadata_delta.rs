@@ -199,9 +199,10 @@ impl ReplicaManager {
         let hosted = self.replicas.expect(log);
         assert!(matches!(hosted.state, State::Opening), "a log is closed before it is opened again");
         let commit_set = self.commit_sets.of(cx.state, log, hosted);
-        let generation = hosted.generation;
+        let generation = hosted.generation();
         let durability = hosted.durability();
-        let known = if hosted.high_watermark >= 0 { hosted.high_watermark } else { opened.high_watermark };
+        let at_close = hosted.high_watermark_at_close();
+        let known = if at_close >= 0 { at_close } else { opened.high_watermark };
         let (assignment, leader, leads) = role_of(cx, hosted);
         let epoch = assignment.leader_epoch;
         let backoff_until = hosted.backoff_until;
@@ -222,9 +223,7 @@ impl ReplicaManager {
                 State::Following(Box::new(follower))
             }
         };
-        let hosted = self.replicas.expect_mut(log);
-        hosted.state = state;
-        hosted.proposed = None;
+        self.replicas.expect_mut(log).finish_open(state);
         self.on_role_changed(cx, log);
         self.proposals.check([log]);
         self.forget_source_if_promoted(cx, log, None);
@@ -247,7 +246,7 @@ impl ReplicaManager {
             leads
         } else {
             // The epoch may belong to a previous incarnation of this node.
-            hosted.lead_after = hosted.lead_after.max(epoch);
+            hosted.lead_only_after(epoch);
             if assignment.replicas.len() > 1 && leads == ShouldLead::Yes { ShouldLead::AfterEpochBump } else { leads }
         };
         let is_held = hosted.hold_for_remote_store(cx, leads == ShouldLead::Yes);
@@ -356,7 +355,7 @@ impl ReplicaManager {
             self.cleanups.watch(cx, log, self.replicas.expect(log));
             let hosted = self.replicas.expect_mut(log);
             cx.out.push(Effect::Configure { log, config: hosted.log_config(cx.settings.producer_id_expiration_ms) });
-            let generation = hosted.generation;
+            let generation = hosted.generation();
             match &mut hosted.state {
                 State::Leading(leader) => {
                     let high_watermark = leader.set_min_isr(min_isr).high_watermark;
@@ -374,7 +373,7 @@ impl ReplicaManager {
                     }
                 }
                 // The new config is sent to storage once the log is open.
-                State::Opening | State::Offline(_) => hosted.reconfigured = true,
+                State::Opening | State::Offline(_) => hosted.defer_reconfiguration(),
             }
             self.flush_timers.watch(log, self.replicas.expect(log));
         }
@@ -409,11 +408,11 @@ fn role_of(cx: &Cx<'_, '_>, hosted: &HostedReplica) -> (Assignment, NodeId, Shou
         replicas: known.replicas.clone(),
         isr: known.isr.clone(),
         min_isr,
-        proposed: hosted.proposed.clone(),
+        proposed: hosted.interrupted_proposal().cloned(),
     };
     // A sole replica cannot diverge from any other.
     let is_intact = !hosted.integrity.is_damaged() || !damage::has_other_eligible_replica(cx, known);
-    let is_new_epoch = known.leader_epoch > hosted.lead_after || Flaw::OldEpochResumed.is_planted();
+    let is_new_epoch = hosted.may_lead_in(known.leader_epoch) || Flaw::OldEpochResumed.is_planted();
     let may_lead = hosted.integrity.loss().is_none() && (known.replicas.len() == 1 || (is_new_epoch && is_intact));
     let leads = match (known.leader == node, may_lead) {
         (true, true) => ShouldLead::Yes,

@@ -11,7 +11,7 @@ use kq_base::simulation::Flaw;
 use kq_base::types::{Epoch, ErrorCode, LogId, Offset, PROMOTED_EPOCH, TopicId, changes_producers};
 use kq_meta::Image;
 use kq_meta::mirror::State as MirrorState;
-use kq_replica::{Accepted, Follower};
+use kq_replica::Accepted;
 use kq_step::Effect;
 
 /// The most offsets that one empty batch spans.
@@ -43,12 +43,7 @@ pub(crate) fn set_source_start(replicas: &mut Replicas, log: LogId, offset: Offs
 /// Makes a read-only leader a follower of itself, which is the role in which a log is truncated.
 pub(super) fn suspend_leader(cx: &Cx<'_, '_>, hosted: &mut HostedReplica) -> Transition {
     assert_eq!(hosted.mirror_state, Some(MirrorState::Truncating), "only a reversal truncates a leader");
-    let State::Leading(leader) = std::mem::replace(&mut hosted.state, State::Opening) else {
-        unreachable!("the partition is led here")
-    };
-    let epoch = leader.epoch;
-    hosted.proposed = leader.proposed().cloned();
-    hosted.state = State::Following(Box::new(Follower::step_down(*leader, epoch, cx.node)));
+    hosted.suspend_leader(cx.node);
     Transition::Interrupted(ErrorCode::NotLeaderOrFollower)
 }
 
@@ -116,7 +111,7 @@ pub(super) fn forget_source_if_promoted(
     let is_writable = hosted.mirror_state.is_none();
     // An empty log has no epochs to show whose producers its snapshot has.
     let is_promoted_now = earlier.is_some_and(|earlier| changes_producers(earlier, epoch));
-    let generation = hosted.generation;
+    let generation = hosted.generation();
     let (has_forgotten, offset, producers) = match &mut hosted.state {
         State::Leading(leader) if is_promoted_now || changes_producers(leader.epochs().latest(), epoch) => {
             (leader.forget_mirrored_producers(), leader.end(), leader.producers())

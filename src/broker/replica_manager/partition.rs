@@ -7,12 +7,12 @@ use super::integrity::Integrity;
 use super::log_start::LogStarts;
 use super::tiered::RemoteState;
 use crate::broker::context::NodeState;
-use kq_base::event::LogName;
-use kq_base::types::{Epoch, ErrorCode, Millis, Offset};
+use kq_base::event::{LogName, StorageError};
+use kq_base::types::{Epoch, ErrorCode, Millis, NodeId, Offset};
 use kq_config::TopicSettings;
 use kq_log::{LogCheckpoint, LogConfig};
 use kq_meta::PartitionImage;
-use kq_replica::{Durability, Epochs, IsrChange, Leader, ReplicaView};
+use kq_replica::{Durability, Epochs, Follower, IsrChange, Leader, ReplicaView};
 use kq_step::Effect;
 use std::sync::Arc;
 
@@ -20,8 +20,10 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(crate) struct HostedReplica {
     pub name: LogName,
-    /// Storage completions with a different generation are stale.
-    pub generation: u32,
+    /// Identifies one opening of the log. It changes whenever the log is reopened or truncated, and is unrelated to the
+    /// leader epoch. Storage effects carry it and their completions return it, so a completion with another generation
+    /// belongs to an earlier opening, and is dropped.
+    generation: u32,
     /// The partition had no other replica when this one was added.
     pub is_sole_replica: bool,
     /// Index of the log directory, once known.
@@ -29,7 +31,7 @@ pub(crate) struct HostedReplica {
     /// The effective topic settings.
     pub settings: Arc<TopicSettings>,
     /// The settings changed while the log was not open.
-    pub reconfigured: bool,
+    reconfigured: bool,
     pub state: State,
     pub(crate) suspension: super::suspension::Suspension,
     pub(super) waiters: Waiters,
@@ -37,18 +39,18 @@ pub(crate) struct HostedReplica {
     pub(super) starts: LogStarts,
     pub(crate) appended_bytes: super::appended_bytes::AppendedBytes,
     /// The high watermark before the log was reopened; -1 before the first open.
-    pub high_watermark: Offset,
+    high_watermark: Offset,
     /// If there are other replicas, this node leads only in leader epochs above this one. A previous incarnation may
     /// have led in the others.
-    pub lead_after: Epoch,
+    lead_after: Epoch,
     pub(crate) integrity: Integrity,
     /// The pending ISR proposal, kept while the log is reopened.
-    pub proposed: Option<IsrChange>,
+    proposed: Option<IsrChange>,
     /// After a failed append, a follower does not fetch before this time, since a full disk is unlikely to clear at
     /// once.
     pub backoff_until: Millis,
     /// Fetched batches to append after a full truncation, and the leader epoch they arrived in.
-    pub stash: Option<(Epoch, Vec<u8>)>,
+    stash: Option<(Epoch, Vec<u8>)>,
     /// The state of the topic, while a mirror keeps it read-only.
     pub(super) mirror_state: Option<kq_meta::mirror::State>,
     pub(crate) remote: RemoteState,
@@ -88,6 +90,29 @@ impl HostedReplica {
             flow: Default::default(),
             in_sync_epoch: -1,
         }
+    }
+
+    pub(crate) fn generation(&self) -> u32 {
+        self.generation
+    }
+
+    /// The high watermark when the log was last closed, or -1.
+    pub(super) fn high_watermark_at_close(&self) -> Offset {
+        self.high_watermark
+    }
+
+    /// Whether no previous incarnation of this node can have led in `epoch`.
+    pub(super) fn may_lead_in(&self, epoch: Epoch) -> bool {
+        epoch > self.lead_after
+    }
+
+    /// The ISR proposal that was pending when the leader was interrupted.
+    pub(super) fn interrupted_proposal(&self) -> Option<&IsrChange> {
+        self.proposed.as_ref()
+    }
+
+    pub(super) fn has_stash(&self) -> bool {
+        self.stash.is_some()
     }
 
     /// Keeps a producer's later batches from overtaking one that the leader has rejected. Remembering the producer takes memory.
@@ -172,6 +197,79 @@ impl HostedReplica {
         // A tombstone must be on disk before it expires on the other replicas, from which it could then not be fetched again.
         let flush_ms = if compact { flush_ms.min(delete_retention_ms / 2) } else { flush_ms };
         Durability::of(flush_messages, flush_ms)
+    }
+}
+
+/// The transitions of the private fields.
+impl HostedReplica {
+    /// Closes an open log, which is then reopened in `generation`.
+    pub(super) fn close_for_reopen(&mut self, generation: u32) {
+        self.high_watermark = self.known_high_watermark();
+        if let State::Leading(leader) = &self.state {
+            // This incarnation was the leader, so it may resume in the same leader epoch.
+            self.lead_after = -1;
+            self.proposed = leader.proposed().cloned();
+        }
+        self.begin_open(generation);
+    }
+
+    /// Closes a follower's log, which has `high_watermark` after its truncation.
+    pub(super) fn close_for_truncation(&mut self, generation: u32, high_watermark: Offset) {
+        self.high_watermark = high_watermark;
+        self.begin_open(generation);
+    }
+
+    pub(super) fn begin_open(&mut self, generation: u32) {
+        self.generation = generation;
+        self.state = State::Opening;
+    }
+
+    /// Gives a newly opened log its role. A leader has taken over the interrupted proposal.
+    pub(super) fn finish_open(&mut self, state: State) {
+        self.state = state;
+        self.proposed = None;
+    }
+
+    pub(super) fn take_offline(&mut self, fault: StorageError) {
+        self.high_watermark = self.known_high_watermark();
+        self.state = State::Offline(fault);
+    }
+
+    /// Makes the leader on `node` a follower of itself, and keeps its pending ISR proposal.
+    pub(super) fn suspend_leader(&mut self, node: NodeId) {
+        let State::Leading(leader) = std::mem::replace(&mut self.state, State::Opening) else {
+            unreachable!("the partition is led here")
+        };
+        let epoch = leader.epoch;
+        self.proposed = leader.proposed().cloned();
+        self.state = State::Following(Box::new(Follower::step_down(*leader, epoch, node)));
+    }
+
+    /// Records that a previous incarnation of this node may have led in `epoch`.
+    pub(super) fn lead_only_after(&mut self, epoch: Epoch) {
+        self.lead_after = self.lead_after.max(epoch);
+    }
+
+    /// Records that storage needs the new settings once the log is open.
+    pub(super) fn defer_reconfiguration(&mut self) {
+        self.reconfigured = true;
+    }
+
+    pub(super) fn take_deferred_reconfiguration(&mut self) -> bool {
+        std::mem::take(&mut self.reconfigured)
+    }
+
+    /// Keeps batches that were fetched in `epoch` until the full truncation has ended.
+    pub(super) fn stash_batches(&mut self, epoch: Epoch, batches: Vec<u8>) {
+        self.stash = Some((epoch, batches));
+    }
+
+    pub(super) fn take_stash(&mut self) -> Option<(Epoch, Vec<u8>)> {
+        self.stash.take()
+    }
+
+    pub(super) fn discard_stash(&mut self) {
+        self.stash = None;
     }
 }
 

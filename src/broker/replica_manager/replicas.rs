@@ -242,7 +242,7 @@ impl Replicas {
     /// The replica that a completion is for. `None` if its log has been removed or reopened since the effect.
     #[inline]
     pub(super) fn in_generation(&mut self, log: LogId, generation: u32) -> Option<&mut HostedReplica> {
-        self.hosted_mut(log).filter(|hosted| hosted.generation == generation)
+        self.hosted_mut(log).filter(|hosted| hosted.generation() == generation)
     }
 
     #[inline]
@@ -359,20 +359,13 @@ impl Replicas {
         let generation = self.next_generation();
         let hosted = self.expect_mut(log);
         assert!(hosted.open_replica().is_some(), "only an open log is closed");
-        hosted.generation = generation;
         let in_flight = match hosted.leader() {
             // A source's producers send nothing here.
             Ok(leader) if !hosted.is_read_only() => leader.producers().without_transactions(),
             _ => Producers::default(),
         };
         hosted.producer_gaps.set_rejected(in_flight);
-        hosted.high_watermark = hosted.known_high_watermark();
-        if let State::Leading(leader) = &hosted.state {
-            // This incarnation was the leader, so it may resume in the same leader epoch.
-            hosted.lead_after = -1;
-            hosted.proposed = leader.proposed().cloned();
-        }
-        hosted.state = State::Opening;
+        hosted.close_for_reopen(generation);
         generation
     }
 
@@ -397,8 +390,7 @@ impl Replicas {
         let generation = self.next_generation();
         let hosted = self.expect_mut(log);
         assert!(matches!(hosted.state, State::Offline(_)), "an open log is closed before it is reopened");
-        hosted.generation = generation;
-        hosted.state = State::Opening;
+        hosted.begin_open(generation);
         self.request_open(cx, log, generation);
     }
 
@@ -409,8 +401,7 @@ impl Replicas {
         }
         let message = format!("{} is offline: {}", hosted.name.dir_name(), fault.message);
         cx.log(Level::Error, message);
-        hosted.high_watermark = hosted.known_high_watermark();
-        hosted.state = State::Offline(fault);
+        hosted.take_offline(fault);
         Transition::Interrupted(ErrorCode::KafkaStorageError)
     }
 

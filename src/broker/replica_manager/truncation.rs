@@ -60,13 +60,13 @@ pub(super) fn plan(cx: &Cx<'_, '_>, log: LogId, hosted: &HostedReplica, truncati
     // A tiered log gets the producers from the bucket, and those of a mirror's source send nothing here.
     let lacks_producers = truncation == Truncation::All(to)
         && to > 0
-        && hosted.stash.is_none()
+        && !hosted.has_stash()
         && hosted.mirror_state.is_none()
         && !hosted.remote.settings.is_tiered;
     match removal {
         Err(IncompleteLeader) => Plan::ReportLeader(first_offset),
         Ok(removal) if lacks_producers => {
-            let state = (hosted.generation, follower.epoch, follower.end());
+            let state = (hosted.generation(), follower.epoch, follower.end());
             Plan::FetchProducers(PendingRestart { log, leader: follower.leader, start: to, state, removal })
         }
         Ok(removal) => Plan::Truncate(removal),
@@ -85,7 +85,7 @@ pub(super) fn truncate(
         Truncation::All(start) => {
             let hosted = replicas.expect(log);
             // The log has not diverged in these two cases, so it keeps its own producers.
-            let is_same_log = (hosted.stash.is_some() || hosted.integrity.is_emptied())
+            let is_same_log = (hosted.has_stash() || hosted.integrity.is_emptied())
                 && hosted.mirror_state.is_none()
                 && !hosted.remote.settings.is_tiered;
             let own = match hosted.open_replica() {
@@ -175,9 +175,7 @@ pub(super) fn close_follower(cx: &Cx<'_, '_>, replicas: &mut Replicas, log: LogI
     // This replica never saw the batches below the leader's start offset, and producers do not resend committed batches.
     let loses_batches = matches!(truncation, Truncation::All(_)) || retained_end < high_watermark;
     hosted.producer_gaps.truncation_begun(kept, loses_batches);
-    hosted.generation = generation;
-    hosted.high_watermark = high_watermark.min(to);
-    hosted.state = State::Opening;
+    hosted.close_for_truncation(generation, high_watermark.min(to));
     replicas.note_change();
     generation
 }

@@ -237,7 +237,7 @@ impl LeaderFetchState {
             let State::Following(follower) = &hosted.state else { return None };
             let sent = self.positions.get_mut(&(hosted.name.topic_id, hosted.name.partition))?;
             let offset = ReplicaView::Follower(follower).synced().min(sent.position.offset);
-            let is_current = (sent.generation, sent.position.epoch) == (hosted.generation, follower.epoch);
+            let is_current = (sent.generation, sent.position.epoch) == (hosted.generation(), follower.epoch);
             if !is_current || offset <= sent.synced || hosted.suspension.is_stalled {
                 return None;
             }

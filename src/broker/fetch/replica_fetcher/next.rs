@@ -168,7 +168,7 @@ impl LeaderFetchState {
             position,
             synced,
             max_bytes,
-            generation: hosted.generation,
+            generation: hosted.generation(),
             broker_epoch: cx.status.broker_epoch,
             request_seq: self.request_seq,
         })

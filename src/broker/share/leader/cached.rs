@@ -123,7 +123,7 @@ impl CachedPartition {
             id,
             key,
             log,
-            generation: hosted.generation,
+            generation: hosted.generation(),
             leader_epoch: hosted.leader().ok()?.epoch,
             phase: Phase::Unloaded,
             is_start_stored: false,
@@ -151,7 +151,7 @@ impl CachedPartition {
     /// `None` once this broker no longer leads the log or has reopened it, and after a gap in its epochs, which another
     /// leader or a mirror's cutover leaves.
     pub(crate) fn leader<'r>(&self, replicas: &'r Replicas) -> Option<&'r Leader> {
-        let hosted = replicas.hosted(self.log).filter(|hosted| hosted.generation == self.generation)?;
+        let hosted = replicas.hosted(self.log).filter(|hosted| hosted.generation() == self.generation)?;
         hosted.leader().ok().filter(|leader| self.handover_at.is_none() && leader.epoch - self.leader_epoch <= 1)
     }
 
