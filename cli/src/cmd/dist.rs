@@ -6,11 +6,11 @@ use crate::cmd::Ctx;
 use crate::output::{Column, OutputSchema, Ui};
 use kq_cli_base::failure::Failure;
 use kq_cli_base::units::parse_size;
+use kq_fleet::addressing;
 use kq_fleet::distribute::{self, ClusterFiles, Copied, Row, STEP};
 use kq_fleet::plan::{Intent, Record, RunOptions};
 use kq_fleet::revision::RevisionArgs;
 use kq_fleet::sync::Options;
-use kq_fleet::target;
 use kq_fleet::topology::HostArgs;
 use serde_json::json;
 use std::path::PathBuf;
@@ -110,7 +110,7 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return copy_cluster_files(ui, ctx, args, &options);
     }
     let items = distribute::items(&args.paths, args.to.as_deref())?;
-    let targets = target::hosts(ui, &args.hosts)?;
+    let targets = addressing::hosts(ui, &args.hosts)?;
     ctx.begin_plan(ui);
     let copied = distribute::copy(ui, &args.hosts, &targets, &items, &args.exclude_path, &options)?;
     report(ui, args, copied)
@@ -118,7 +118,7 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 
 /// Changes to the cluster's own files take the cluster lock and are recorded in the journal.
 fn copy_cluster_files(ui: &mut Ui, ctx: &Ctx, args: &Args, options: &Options) -> Result<(), Failure> {
-    let cluster = &target::topology(ui, &args.hosts)?;
+    let cluster = &addressing::topology(ui, &args.hosts)?;
     ctx.begin_plan(ui);
     cluster.warnings.iter().for_each(|warning| ui.warn(warning));
     if let Some(stranger) = args.hosts.choose(Some(cluster))?.iter().find(|target| target.id.is_none()) {

@@ -5,9 +5,9 @@ use crate::cmd::Ctx;
 use crate::output::{Column, OutputSchema, Ui};
 use kq_cli_base::failure::{Failure, Kind};
 use kq_client::procedures::doctor::{Outcome, Row, diagnose};
+use kq_fleet::addressing;
 use kq_fleet::bundle::{self, Item, Sources};
 use kq_fleet::host::SshArgs;
-use kq_fleet::target;
 use kq_fleet::topology::HostArgs;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -80,7 +80,7 @@ fn run_bundle(ui: &mut Ui, ctx: &Ctx, args: &Args, path: &Path) -> Result<(), Fa
     let topology = match args.topology.as_deref() {
         // A topology that is found by default may describe another cluster than -b.
         None if has_bootstrap => None,
-        flag => target::optional_topology(ui, flag, connect.cluster.as_deref())?,
+        flag => addressing::optional_topology(ui, flag, connect.cluster.as_deref())?,
     };
     let hosts = HostArgs { nodes: args.nodes.clone(), ssh: args.ssh, ..HostArgs::default() };
     let targets = if topology.is_none() && hosts.nodes.is_empty() {

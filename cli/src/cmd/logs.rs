@@ -5,9 +5,9 @@ use crate::output::{Paint, Ui};
 use kq_cli_base::failure::Failure;
 use kq_cli_base::report::Silent;
 use kq_cli_base::time::{format_time, now_ms, parse_duration, parse_time};
+use kq_fleet::addressing;
 use kq_fleet::agent::tail::{Level, Tail};
 use kq_fleet::logs::{merge, source};
-use kq_fleet::target;
 use kq_fleet::topology::{HostArgs, LOG_DIR, Topology};
 use std::io::stdout;
 use std::path::PathBuf;
@@ -97,11 +97,11 @@ pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         kq_cli_base::pattern::compile(grep).map_err(|error| Failure::usage(format!("--grep {grep}: {error}")))?;
     }
     let nodes = [args.hosts.nodes.as_slice(), args.host_names.as_slice()].concat();
-    let targets = target::hosts(ui, &HostArgs { nodes, ..args.hosts.clone() })?;
+    let targets = addressing::hosts(ui, &HostArgs { nodes, ..args.hosts.clone() })?;
     // The default cluster says nothing about other hosts.
-    let is_named = target::find(args.hosts.topology.as_deref(), args.hosts.cluster.as_deref()).is_ok();
+    let is_named = addressing::find(args.hosts.topology.as_deref(), args.hosts.cluster.as_deref()).is_ok();
     let applies = |topology: &Topology| is_named || targets.iter().any(|target| topology.node(&target.host).is_some());
-    let topology = target::topology(&Silent, &args.hosts).ok().filter(applies);
+    let topology = addressing::topology(&Silent, &args.hosts).ok().filter(applies);
     let dir = topology.map_or_else(|| PathBuf::from(LOG_DIR), |topology| topology.global.log_dir);
     let question = Tail {
         path: dir.join("server.log"),

@@ -62,7 +62,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use effect::Effect;
 use kq_cli_base::failure::Failure;
 use kq_client::connection::{Kafka, known_settings};
-use kq_fleet::target;
+use kq_fleet::addressing;
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -368,7 +368,7 @@ impl Ctx {
     /// # Errors
     /// A usage error if a setting is invalid.
     pub(crate) fn kafka(&self, ui: &Ui, connect: &ConnectArgs, timeout: Option<Duration>) -> Result<Kafka, Failure> {
-        let settings = target::client_settings(ui, &connect.sources(), timeout, self.effect.alters)?;
+        let settings = addressing::client_settings(ui, &connect.sources(), timeout, self.effect.alters)?;
         self.begin_plan(ui);
         Ok(Kafka::new(settings))
     }

@@ -3,9 +3,9 @@
 use crate::args::OutputArgs;
 use crate::output::{Column, OutputSchema, Ui};
 use kq_cli_base::failure::Failure;
+use kq_fleet::addressing;
 use kq_fleet::agent::daemons::{Daemon, Daemons};
 use kq_fleet::host::{Agent, connect, each};
-use kq_fleet::target;
 use kq_fleet::topology::{HostArgs, Target};
 use serde_json::json;
 
@@ -48,7 +48,7 @@ pub(crate) fn schema() -> OutputSchema {
 }
 
 pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
-    let targets = target::hosts(ui, &args.hosts)?;
+    let targets = addressing::hosts(ui, &args.hosts)?;
     let reach = args.hosts.connect_options();
     let answers = each(&targets, args.hosts.concurrency(), |target: &Target| {
         let host = connect(&target.host, reach)?;

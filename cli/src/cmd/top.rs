@@ -11,9 +11,9 @@ use kq_cli_base::report::Silent;
 use kq_cli_base::time::parse_duration;
 use kq_cli_base::wait;
 use kq_client::procedures::activity::{Sample, Sampler};
+use kq_fleet::addressing;
 use kq_fleet::gauges::Gauges;
 use kq_fleet::host::{ConnectOptions, SshArgs};
-use kq_fleet::target;
 use std::io::{IsTerminal, stdout};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -61,10 +61,12 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return Err(Failure::usage("kq top requires a terminal")
             .hint("use --once to print a single sample; it also supports -o json"));
     }
-    let mut topology = target::optional_topology(&Silent, args.topology.as_deref(), args.connect.cluster.as_deref())?;
+    let mut topology =
+        addressing::optional_topology(&Silent, args.topology.as_deref(), args.connect.cluster.as_deref())?;
     let interval = args.interval.unwrap_or(if args.once { ONCE_INTERVAL } else { Duration::from_secs(2) });
     let kafka = ctx.kafka(ui, &args.connect, None)?;
-    if args.topology.is_none() && target::other_nearby_cluster(&args.connect.sources(), kafka.settings()).is_some() {
+    if args.topology.is_none() && addressing::other_nearby_cluster(&args.connect.sources(), kafka.settings()).is_some()
+    {
         // Its hosts' load would be shown for the brokers with the same IDs.
         topology = None;
     }

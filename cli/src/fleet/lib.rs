@@ -1,10 +1,12 @@
 //! Everything that acts on hosts: the topology, SSH, the agent, plans and their steps, file sync and releases.
 //!
 //! Begin with [`plan`], which runs the [`step`]s of a deployment on the hosts of a [`topology`]. [`host`] reaches a host, where
-//! the [`agent`] does the work. [`playground`] runs a cluster of local processes, and [`target`] chooses the cluster of a command.
+//! the [`agent`] does the work. [`playground`] runs a cluster of local processes, and [`addressing`] chooses the cluster
+//! of a command.
 
 #![warn(unreachable_pub)]
 
+pub mod addressing;
 pub mod agent;
 pub mod bundle;
 pub mod check;
@@ -30,7 +32,6 @@ pub mod step;
 pub mod supervisor;
 pub mod survey;
 pub mod sync;
-pub mod target;
 pub mod topology;
 pub mod upgrade;
 pub mod xcall;

@@ -6,7 +6,7 @@ use crate::output::Ui;
 use kq_cli_base::failure::Failure;
 use kq_config::Entry;
 use kq_config::listener::split_host_port;
-use kq_fleet::target;
+use kq_fleet::addressing;
 use kq_fleet::topology::HostArgs;
 use std::net::IpAddr;
 
@@ -44,7 +44,7 @@ pub(crate) fn complete(
     if !hosts.nodes.is_empty()
         || hosts.topology.is_some()
         || hosts.cluster.is_some()
-        || target::find(None, None).is_ok()
+        || addressing::find(None, None).is_ok()
     {
         return Ok(());
     }
@@ -61,7 +61,7 @@ pub(crate) fn complete(
     if let Some((setting, names)) = entries.as_ref().ok().and_then(|entries| other_hosts(entries, left_out)) {
         ui.note(format!("{action} {} (from {setting} in {})", names.join(", "), file.display()));
         hosts.nodes = names;
-    } else if target::default_cluster().is_none() {
+    } else if addressing::default_cluster().is_none() {
         let failure = Failure::usage(format!("no hosts were given, and {} names no other host", file.display()))
             .hint(format!("set zookeeper.connect there, pass --hosts a,b,c, or export {HOSTS_VARIABLE}=a,b,c"));
         return Err(entries.err().into_iter().fold(failure, |failure, error| failure.because(error)));

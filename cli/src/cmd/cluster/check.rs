@@ -5,13 +5,13 @@ use crate::args::OutputArgs;
 use crate::cmd::Ctx;
 use crate::output::{Column, OutputSchema, Ui};
 use kq_cli_base::failure::{Failure, Kind};
+use kq_fleet::addressing;
 use kq_fleet::check::collect::{HostFacts, collect, repair};
 use kq_fleet::check::evaluate::{Verdict, evaluate};
 use kq_fleet::check::{Category, Fix, Row};
 use kq_fleet::host::each;
 use kq_fleet::plan::{Intent, Record};
 use kq_fleet::revision::RevisionArgs;
-use kq_fleet::target;
 use kq_fleet::topology::{HostArgs, Topology, by_hosts};
 use serde_json::json;
 use std::io::{IsTerminal, stdout};
@@ -62,7 +62,7 @@ pub(crate) fn schema() -> OutputSchema {
 }
 
 pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    let topology = target::topology(ui, &args.hosts)?;
+    let topology = addressing::topology(ui, &args.hosts)?;
     let hosts: Vec<String> = args.hosts.choose(Some(&topology))?.into_iter().map(|target| target.host).collect();
     args.revision.check(ui, &topology, &args.hosts)?;
     let (mut rows, mut failures) = check_all(args, &topology, &hosts);

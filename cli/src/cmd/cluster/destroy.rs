@@ -4,10 +4,10 @@ use super::fleet::{FleetArgs, WaitArgs};
 use crate::cmd::Ctx;
 use crate::output::Ui;
 use kq_cli_base::failure::Failure;
+use kq_fleet::addressing;
 use kq_fleet::known_cluster::KnownCluster;
 use kq_fleet::plan::Plan;
 use kq_fleet::step::{Drain, Remove, RemoveZnodes, Stop};
-use kq_fleet::target;
 use kq_fleet::topology::Topology;
 
 /// Stop the cluster and remove it from its hosts, including all data
@@ -39,7 +39,7 @@ pub(crate) struct Args {
 
 pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     // The current profile is not enough to select what is destroyed.
-    target::find(args.fleet.hosts.topology.as_deref(), args.fleet.hosts.cluster.as_deref())?;
+    addressing::find(args.fleet.hosts.topology.as_deref(), args.fleet.hosts.cluster.as_deref())?;
     let topology = args.fleet.topology(ui)?;
     let nodes = args.fleet.hosts.nodes(&topology)?;
     // This comes before the prompt, so that the operator can react to its warning.

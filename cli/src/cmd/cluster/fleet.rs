@@ -7,12 +7,12 @@ use crate::output::{Settings, Ui};
 use kq_cli_base::failure::Failure;
 use kq_cli_base::time::parse_duration;
 use kq_client::connection::Kafka;
+use kq_fleet::addressing;
 use kq_fleet::agent::backup::BackUpNow;
 use kq_fleet::agent::health::{Health, HealthReport};
 use kq_fleet::agent::service::State;
 use kq_fleet::plan::{Plan, RunOptions, start_agent_read_only, start_client_agent};
 use kq_fleet::revision::RevisionArgs;
-use kq_fleet::target;
 use kq_fleet::topology::{HostArgs, Node, Role, Topology};
 use std::path::Path;
 use std::time::Duration;
@@ -50,7 +50,7 @@ impl FleetArgs {
     /// # Errors
     /// The file is missing, invalid or outdated.
     pub(crate) fn topology(&self, ui: &Ui) -> Result<Topology, Failure> {
-        let topology = target::topology(ui, &self.hosts)?;
+        let topology = addressing::topology(ui, &self.hosts)?;
         self.revision.check(ui, &topology, &self.hosts)?;
         Ok(topology)
     }
@@ -140,7 +140,7 @@ pub(crate) fn connect_to_topology(
     let Some(path) = path else { return Ok((ctx.kafka(ui, &common.connect, timeout)?, Vec::new())) };
     let topology = Topology::load(path)?;
     let brokers = topology.nodes.iter().filter(|node| node.is(Role::Broker)).map(|node| node.id).collect();
-    let settings = target::topology_settings(ui, &topology, common.connect.sources(), timeout)?;
+    let settings = addressing::topology_settings(ui, &topology, common.connect.sources(), timeout)?;
     ctx.begin_plan(ui);
     Ok((Kafka::new(settings), brokers))
 }

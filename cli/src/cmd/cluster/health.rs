@@ -13,7 +13,7 @@ use kq_cli_base::wait::{self, PauseEnd};
 use kq_client::admin::problems::METADATA_LOST;
 use kq_client::admin::quorum::ZOOKEEPER_HINT;
 use kq_client::procedures::health::{Health, fetch_health};
-use kq_fleet::target;
+use kq_fleet::addressing;
 use serde_json::{Value, json};
 use signal_hook::consts::SIGINT;
 use std::io::{self, IsTerminal};
@@ -107,7 +107,7 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let again = args.watch || args.exit_when_healthy;
     // A single check installs no handler, so Ctrl-C ends it immediately.
     let stop = if again { stop_flag_on(&[SIGINT])? } else { Arc::default() };
-    let topology = args.topology.clone().or_else(|| target::fallback_topology(ui, &args.common.connect.sources()));
+    let topology = args.topology.clone().or_else(|| addressing::fallback_topology(ui, &args.common.connect.sources()));
     let (mut kafka, expected) = connect_to_topology(ui, ctx, &args.common, topology.as_deref())?;
     let mut shown = None;
     loop {

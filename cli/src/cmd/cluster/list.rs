@@ -3,7 +3,7 @@
 use crate::args::OutputArgs;
 use crate::output::{Column, OutputSchema, Ui};
 use kq_cli_base::failure::Failure;
-use kq_fleet::target;
+use kq_fleet::addressing;
 use kq_fleet::topology::Topology;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -41,9 +41,9 @@ pub(crate) fn schema() -> OutputSchema {
 
 pub(crate) fn run(ui: &mut Ui) -> Result<(), Failure> {
     let resolve = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
-    let nearby = target::find(None, None).ok().map(|path| resolve(&path));
-    let default = target::default_cluster().map(|(name, _)| name);
-    let named = target::known_files()?.into_iter().map(|(name, path)| (Some(name), resolve(&path)));
+    let nearby = addressing::find(None, None).ok().map(|path| resolve(&path));
+    let default = addressing::default_cluster().map(|(name, _)| name);
+    let named = addressing::known_files()?.into_iter().map(|(name, path)| (Some(name), resolve(&path)));
     let mut rows: Vec<Row> = Vec::new();
     for (name, path) in named.chain(nearby.clone().map(|path| (None, path))) {
         if rows.iter().any(|row| if name.is_some() { row.name == name } else { row.path == path }) {

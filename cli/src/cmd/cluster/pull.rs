@@ -58,7 +58,7 @@ pub(crate) fn schema() -> OutputSchema {
 
 pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     args.ssh.resolve()?;
-    let path = &kq_fleet::target::find(args.topology.as_deref(), None).unwrap_or_else(|_| FILE.into());
+    let path = &kq_fleet::addressing::find(args.topology.as_deref(), None).unwrap_or_else(|_| FILE.into());
     let hosts = &HostArgs { connect_timeout: args.connect_timeout, ssh: args.ssh, ..HostArgs::default() };
     let deploy_dir = args.deploy_dir.as_deref();
     let with_secrets = args.with_secrets;

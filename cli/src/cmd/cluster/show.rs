@@ -3,7 +3,7 @@
 use crate::args::OutputArgs;
 use crate::output::{Column, OutputSchema, Ui, printable};
 use kq_cli_base::failure::Failure;
-use kq_fleet::target;
+use kq_fleet::addressing;
 use kq_fleet::topology::shared::is_secret;
 use kq_fleet::topology::{HostArgs, Node, Topology};
 use serde_json::json;
@@ -46,7 +46,7 @@ struct SourceArgs {
 
 impl SourceArgs {
     fn load(&self, ui: &Ui) -> Result<Topology, Failure> {
-        target::topology_file(ui, self.topology.as_deref(), self.cluster.as_deref())
+        addressing::topology_file(ui, self.topology.as_deref(), self.cluster.as_deref())
     }
 }
 

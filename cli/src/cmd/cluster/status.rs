@@ -149,7 +149,7 @@ pub(crate) fn schema() -> OutputSchema {
 }
 
 pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
-    let topology = kq_fleet::target::topology(ui, &args.hosts)?;
+    let topology = kq_fleet::addressing::topology(ui, &args.hosts)?;
     let nodes = args.hosts.nodes(&topology)?;
     let answers = each(&nodes, args.hosts.concurrency(), |node| query_node(args, &topology, node));
     let deployed =

@@ -12,7 +12,7 @@ use kq_client::procedures::rebalance::THROTTLE_DEFAULT;
 use kq_client::resources::change::Step;
 use kq_client::resources::execute::{Run, validate};
 use kq_client::resources::{passwords, plan};
-use kq_fleet::target::save_password;
+use kq_fleet::addressing::save_password;
 
 /// Create and change topics, users, ACLs, quotas and schemas as files declare them
 #[derive(clap::Args, Debug)]

@@ -14,7 +14,7 @@ use crate::output::Ui;
 use clap::Subcommand;
 use kq_cli_base::failure::Failure;
 use kq_client::records::registry::{Registry, SchemaChoice, parse_type, read_schema};
-use kq_fleet::target;
+use kq_fleet::addressing;
 use kq_registry::{Reference, Schema, SchemaType};
 use std::path::PathBuf;
 
@@ -75,7 +75,8 @@ struct TargetArgs {
 impl TargetArgs {
     fn open(&self, ui: &Ui, ctx: &Ctx) -> Result<Registry, Failure> {
         let connect = self.registry.add_to(self.common.connect.clone());
-        let settings = target::registry_settings(ui, &connect.sources(), self.common.timeout.get(), ctx.effect.alters)?;
+        let settings =
+            addressing::registry_settings(ui, &connect.sources(), self.common.timeout.get(), ctx.effect.alters)?;
         ctx.begin_plan(ui);
         Registry::required(&settings)
     }

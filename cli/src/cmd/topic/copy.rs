@@ -20,7 +20,7 @@ use kq_client::procedures::topics::copy::{
 };
 use kq_client::records::consumer::range::Range;
 use kq_client::records::offsets::select_partitions;
-use kq_fleet::target::cluster_label;
+use kq_fleet::addressing::cluster_label;
 use serde_json::json;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use std::path::PathBuf;

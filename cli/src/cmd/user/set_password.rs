@@ -13,7 +13,7 @@ use kq_client::admin::users::{Credential, list_credentials, parse_iterations, se
 use kq_client::connection::client_file::{ClientAccess, ClientLogin};
 use kq_client::connection::{Kafka, To};
 use kq_config::security::{Credentials, Mechanism, Secret};
-use kq_fleet::target;
+use kq_fleet::addressing;
 use kq_meta::SCRAM_MECHANISMS;
 use kq_security::sasl::scram::ITERATIONS_MIN;
 use serde_json::json;
@@ -164,7 +164,7 @@ impl CredentialArgs {
             file.write()?;
             ui.note(format!("wrote {}", file.0.display()));
         }
-        target::save_password(ui, kafka.settings(), credentials, &password);
+        addressing::save_password(ui, kafka.settings(), credentials, &password);
         let generated = self.generate.then_some(password);
         ui.rows(
             COLUMNS,

@@ -9,8 +9,8 @@ use kq_cli_base::failure::Failure;
 use kq_cli_base::shell::quoted;
 use kq_cli_base::signal::stop_flag_on;
 use kq_cli_base::time::parse_duration;
+use kq_fleet::addressing;
 use kq_fleet::host::open_files;
-use kq_fleet::target;
 use kq_fleet::topology::HostArgs;
 use kq_fleet::xcall::call::{Event, Plan, Stream, shell_text, start_all};
 use kq_fleet::xcall::state::{Call, End};
@@ -76,7 +76,7 @@ pub(crate) fn schema() -> OutputSchema {
 }
 
 pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
-    let hosts: Vec<String> = target::hosts(ui, &args.hosts)?.into_iter().map(|target| target.host).collect();
+    let hosts: Vec<String> = addressing::hosts(ui, &args.hosts)?.into_iter().map(|target| target.host).collect();
     // If a second Ctrl-C exits kq immediately, the control pipes close and the commands still end.
     let stop = stop_flag_on(&[SIGINT, SIGTERM, SIGHUP])?;
     if args.local_first {

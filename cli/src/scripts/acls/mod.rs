@@ -13,7 +13,7 @@ use kq_cli_base::failure::Failure;
 use kq_client::admin::acls::{create_acls, delete_acls, list_acls};
 use kq_client::admin::configs::Bootstrap;
 use kq_client::connection::{Kafka, To};
-use kq_fleet::target;
+use kq_fleet::addressing;
 use kq_security::acl::{Acl, AclFilter, PatternFilter, PatternType};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -144,7 +144,7 @@ impl Session<'_> {
         if !self.ui.can_prompt() {
             return Err(Failure::usage("cannot ask for confirmation without a terminal").hint("add --force"));
         }
-        self.ui.note(format!("[{}]", target::cluster_label(self.kafka.settings())));
+        self.ui.note(format!("[{}]", addressing::cluster_label(self.kafka.settings())));
         let mut answer = String::new();
         std::io::stdin().read_line(&mut answer).map_err(|e| Failure::usage("cannot read the answer").because(e))?;
         self.kafka.reset_deadline();

@@ -11,7 +11,7 @@ use kq_client::admin::configs::Bootstrap;
 use kq_client::admin::users::{Credential, delete_credentials, list_credentials, set_credentials, unknown_user};
 use kq_client::connection::{Kafka, To};
 use kq_config::security::Mechanism;
-use kq_fleet::target;
+use kq_fleet::addressing;
 use kq_meta::SCRAM_MECHANISMS;
 use kq_security::sasl::scram::ITERATIONS_MIN;
 use minijinja::context;
@@ -36,7 +36,7 @@ fn store(request: &Request, kafka: &mut Kafka, credentials: &[Credential]) -> Re
     }
     let password = password::read(text.as_bytes(), "the form")?;
     set_credentials(kafka, Bootstrap::Brokers, credentials, &password)?;
-    target::save_password(&Silent, kafka.settings(), credentials, &password);
+    addressing::save_password(&Silent, kafka.settings(), credentials, &password);
     Ok(())
 }
 
