@@ -182,11 +182,11 @@ fn submit_txn(
 /// Which node serves an API, and on which listeners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ServedBy {
-    /// Every broker, on client listeners.
+    /// Every broker, on client listeners, which include the inter-broker listener. Requests between brokers use this too.
     Anywhere,
     /// The active controller. Clients may send the request to any broker, which forwards it.
     Controller,
-    /// Between nodes, on controller listeners. Not advertised or served on client listeners.
+    /// Only on controller listeners, for a node's requests to the controller. Not advertised or served on client listeners.
     Internal,
 }
 

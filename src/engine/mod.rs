@@ -1,4 +1,8 @@
-//! The one way into the core.
+//! [`Engine`]: the entry point of the core.
+//!
+//! [`Engine::step`] processes one input and appends its effects. [`Engine::step_all`] does so for several inputs, and polls
+//! the components less often. Both end with `finish_step`, which runs the work that follows every input, such as routing
+//! events and sending requests to other nodes.
 
 mod assembly;
 mod config;

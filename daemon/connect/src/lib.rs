@@ -1,5 +1,4 @@
-//! What kqd and the CLI both need to reach a broker. Only
-//! the documented items that kqd re-exports are released.
+//! What kqd and the CLI both need to reach a broker.
 //!
 //! ```text
 //! client            resolves names, connects, negotiates versions and logs in

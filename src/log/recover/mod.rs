@@ -1,8 +1,10 @@
 //! Opens and recovers an existing log. After a clean shutdown, only the last index entries and the batches after them
-//! are read. Otherwise every batch from the recovery point on is validated, the log is truncated at the first invalid
-//! one, later segments are removed (rule 19), and the indexes of the scanned segments are rebuilt. The scan starts at
-//! the [checkpoint](super::resume) if there is one in the segment of the recovery point, and otherwise with that segment.
+//! are read. Otherwise every batch from the recovery point on is validated, and the log is truncated at the first invalid
+//! one, unless that is known damage. Later intact batches are set aside (rule 19), and the indexes of the scanned segments
+//! are rebuilt. The scan starts at the [checkpoint](super::resume) if there is one in the segment of the recovery point,
+//! and otherwise with that segment.
 //!
+//! The broker's entry point is [`Log::open_with_damaged_regions`]. [`Log::open`] keeps no damage and sets nothing aside.
 //! `LogLoader::recover` has the steps in order. `LogLoader::reload` rebuilds the producer state after a truncation.
 
 mod replay;

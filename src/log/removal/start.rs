@@ -16,7 +16,9 @@ pub enum StartReason {
     Request,
     /// The leader, the bucket, or the source of a mirror or a restore starts there.
     Source,
+    /// Local retention of a tiered log. The bucket has the earlier records.
     Uploaded,
+    /// Snapshots replace the earlier records, in the metadata log or the state log of share groups.
     Snapshot,
     /// Releases before 0.6.0 record no reason, and are trusted.
     EarlierRelease,
