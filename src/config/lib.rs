@@ -6,7 +6,7 @@
 //! whether kq uses it. Effective settings become typed fields. Settings that kq does not need are accepted with a log
 //! message. An unknown name is reported together with the closest known one.
 //!
-//! Only this module looks up a broker's settings by name. A reload or a dynamic change builds new [`BrokerSettings`], so
+//! Only this crate looks up a broker's settings by name. A reload or a dynamic change builds new [`BrokerSettings`], so
 //! the fields are always current.
 
 #![warn(unreachable_pub)]

@@ -8,8 +8,8 @@
 //! A group's durable state is in its records ([`record`], in Kafka's format). The shard applies them, both
 //! while loading the log and in normal operation. A `GroupCommand` is evaluated against that state and yields a
 //! `GroupOutcome`: records to append, replies to send and alarms to set. The state includes uncommitted records, but
-//! clients never observe them: *every* reply waits until all earlier records are committed (`broker::groups` counts
-//! them). After a failed append, the shard is discarded and reloaded from the log.
+//! clients never observe them: *every* reply waits until all earlier records are committed (the broker's
+//! `CoordinatorRuntime` counts them). After a failed append, the shard is discarded and reloaded from the log.
 //!
 //! # Soft state
 //!

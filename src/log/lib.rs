@@ -14,7 +14,7 @@
 //! cleaner-offset-checkpoint             per log: all lower offsets are compacted
 //! .kq_start_reasons                     per log: why it starts there; see `start_reasons`
 //! .kq_epoch, broker-epoch-checkpoint    when the directory has last served; see `dir_epoch`
-//! write-ahead.*                         the write-ahead log; see `storage::wal`
+//! write-ahead.*                         the write-ahead log; see `kq_storage::wal`
 //! <topic>-<partition>/                  one log
 //! <topic>-<partition>.<32 hex>-delete/  a deleted log; removed at startup
 //! <topic>-<partition>.<32 hex>-future/  a log being copied from another directory; removed at startup
@@ -33,7 +33,7 @@
 //! <20 digits>.index           its offset index
 //! <20 digits>.timeindex       its time index
 //! <20 digits>.txnindex        its aborted transactions, if it has any
-//! <20 digits>.snapshot        producer state as of that offset; see `record::producer`
+//! <20 digits>.snapshot        producer state as of that offset; see `kq_base::record::producer`
 //! .kq_checkpoint              where a recovery starts to read; see `resume`
 //! .kq_damage, .kq_lost_*      known damage, and the bytes that an operator has given up; see `damage`
 //! *.cleaned, *.swap           compaction in progress; see `compact`

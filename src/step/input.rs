@@ -43,7 +43,7 @@ pub enum Input<'a> {
         peer: &'a Peer,
         /// Header and body.
         bytes: &'a [u8],
-        /// The result of `api::produce::summarize` for these bytes. The checks that it covers are not repeated.
+        /// The result of `kq::api::produce::summarize` for these bytes. The checks that it covers are not repeated.
         summary: Option<ValidationSummary>,
     },
     /// The connection has closed. Nothing more may be sent on it.
@@ -238,7 +238,7 @@ pub struct FailedLogin<'a> {
     pub reason: &'a str,
 }
 
-/// Proof that every complete batch of one fetch response is intact, from `api::verify_fetch_response`.
+/// Proof that every complete batch of one fetch response is intact, from `kq::api::verify_fetch_response`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VerifiedFetch {
     /// These two identify the response, so that a proof that is passed with another one is ignored.

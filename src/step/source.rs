@@ -28,7 +28,7 @@ pub enum SourceRequest {
 /// An event of a connection.
 #[derive(Debug)]
 pub enum SourceEvent<'a> {
-    /// The response, without its length prefix, and the result of `mirror::check_response` for it.
+    /// The response, without its length prefix, and the result of `kq::mirror::check_response` for it.
     Response { bytes: &'a [u8], check: ResponseCheck },
     /// The connection has failed or closed. The reason has no secret.
     Lost { reason: String },

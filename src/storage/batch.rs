@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// A buffer that the log manager may keep, and hand to another thread, until the batches in it are written.
+/// A buffer that `StorageManager` may keep, and hand to another thread, until the batches in it are written.
 pub type SharedBytes = Arc<dyn AsRef<[u8]> + Send + Sync>;
 
 pub(crate) struct PendingAppend<'a> {

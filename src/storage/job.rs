@@ -74,7 +74,7 @@ pub(crate) trait Blocking {
     fn run(self) -> Self::Output;
 }
 
-/// A job that runs once: on its worker, or on the event loop if that needs the result first. The log manager keeps the
+/// A job that runs once: on its worker, or on the event loop if that needs the result first. `StorageManager` keeps the
 /// result, so a driver may drop the completion at shutdown.
 pub(crate) struct SharedJob<J: Blocking>(Arc<Mutex<JobState<J>>>);
 

@@ -1,4 +1,4 @@
-//! The log manager with one stalled log directory, whose jobs run only when a test lets them.
+//! The `StorageManager` with one stalled log directory, whose jobs run only when a test lets them.
 
 use super::reserve::{Purpose, ensure_working_space};
 use super::{Job, LogDir, Pass, StorageManager, Worker};

@@ -1,4 +1,4 @@
-//! Microbenchmarks of the request path: codec, batch validation, `Node::step` and index lookup.
+//! Microbenchmarks of the request path: codec, batch validation, `Engine::step` and index lookup.
 //!
 //! Run `cargo bench --bench micro`, or `cargo bench --bench micro -- codec` for a subset. With
 //! `--steps produce|fetch COUNT`, it only handles that many requests, for `instructions.py`.

@@ -13,7 +13,7 @@
 //! ```
 //!
 //! Use [`pause`] or [`pause_unless`] where there is no deadline, or the pause is not between two attempts. Kafka
-//! requests are retried with `client::connection::Retry`, which adds exponential backoff to [`pause`].
+//! requests are retried with `Retry` in `kq_client::connection`, which adds exponential backoff to [`pause`].
 //!
 //! Ctrl-C kills a command that has installed no handler, also while it waits. A command with a handler has a stop flag
 //! from [`crate::signal`], and a wait ends early only if it is given that flag. No wait reads a global flag, because

@@ -1,4 +1,4 @@
-//! The threads that run the log manager's jobs and post the results.
+//! The threads that run the jobs of `StorageManager` and post the results.
 
 use super::RealDisk;
 use super::writers::{Write, Writers};

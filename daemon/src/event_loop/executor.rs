@@ -1,4 +1,4 @@
-//! Executes the core's effects. Storage effects go to the log manager, whose immediate results are fed back to the core
+//! Executes the core's effects. Storage effects go to `StorageManager`, whose immediate results are fed back to the core
 //! until it emits no more effects.
 
 use super::Completion;
@@ -263,7 +263,7 @@ impl EffectExecutor {
         }
     }
 
-    /// Starts the log manager's jobs and writes its log events.
+    /// Starts the storage manager's jobs and writes its log events.
     pub(crate) fn start_storage_jobs(&mut self) {
         let output = self.storage.output();
         self.workers.run_all(output.jobs.drain(..));

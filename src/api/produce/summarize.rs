@@ -7,7 +7,7 @@ use kq_base::record::batch::without_partial_tail;
 use kq_base::wire::header::RequestHeader;
 use kq_base::wire::{Message, Reader};
 
-/// Checks and summarizes all batches of a frame, for `Node::step_summarized`. Decompressed bytes are subtracted from
+/// Checks and summarizes all batches of a frame, for [`kq_step::Input::Frame`]. Decompressed bytes are subtracted from
 /// `budget`. Returns `None` if the frame is not a Produce request, or if the core has to validate a batch itself.
 pub fn summarize(frame: &[u8], budget: &mut usize) -> Option<ValidationSummary> {
     let (key, version, _) = RequestHeader::peek(frame).ok()?;

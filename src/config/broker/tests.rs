@@ -321,10 +321,10 @@ fn every_effective_setting_has_an_effect() {
         EFFECTS.iter().map(|(name, _)| *name).chain(EFFECTS_ELSEWHERE.iter().copied()).collect();
     tested.sort_unstable();
     let mut effective: Vec<&str> = table::all().filter(|row| row.usage == Use::Effective).map(|row| row.name).collect();
-    // The tests of `config::remote` cover the settings of the remote store.
+    // The tests of `crate::remote` cover the settings of the remote store.
     let is_remote = |name: &str| ["remote.", "log.local.", ".tiered."].iter().any(|part| name.contains(part));
     effective.retain(|name| !is_effective_security(name) && !is_remote(name));
-    // The tests of `config::streams` cover these.
+    // The tests of `crate::streams` cover these.
     effective.retain(|name| !name.starts_with("group.streams."));
     effective.sort_unstable();
     assert_eq!(tested, effective);

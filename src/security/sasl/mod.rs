@@ -1,7 +1,7 @@
 //! SASL mechanisms without I/O: GSSAPI, PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER.
 //!
-//! A [`Server`] and a [`Client`] exchange opaque tokens. `api::authenticate` and `client::Login` put the tokens into
-//! Kafka's frames.
+//! A [`Server`] and a [`Client`] exchange opaque tokens. `kq::api::authenticate` and `kq::client::Login` put the tokens
+//! into Kafka's frames.
 
 mod client;
 mod decoy;

@@ -1,4 +1,4 @@
-//! The cleaner's scheduling, on a log manager with in-memory directories.
+//! The cleaner's scheduling, on a `StorageManager` with in-memory directories.
 
 use crate::{Job, LogDir, Pass, StorageManager};
 use kq_base::event::{LogName, QueryResult, Read, StorageQuery, Tombstones};

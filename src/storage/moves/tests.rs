@@ -1,4 +1,4 @@
-//! Moves of a log that stays in use, on a log manager with two in-memory directories.
+//! Moves of a log that stays in use, on a `StorageManager` with two in-memory directories.
 
 use crate::{LogDir, Pass, StorageManager};
 use kq_base::event::{LogName, QueryResult, Read, StorageQuery};

@@ -64,7 +64,7 @@ impl<F: DiskFile> NewFile<F> {
     }
 }
 
-/// The log manager's view of one directory's write-ahead log.
+/// The storage manager's view of one directory's write-ahead log.
 pub(crate) struct Background<F> {
     steps: VecDeque<Step<F>>,
     new_file: Option<NewFile<F>>,

@@ -18,7 +18,7 @@ use std::sync::atomic::Ordering::Relaxed;
 /// The payload at which a round starts another entry, which bounds the buffers.
 const ENTRY_BYTES_MAX: usize = 2 << 20;
 
-/// What the log manager asks of the write-ahead log, besides appends.
+/// What `StorageManager` asks of the write-ahead log, besides appends.
 pub(crate) enum Request<F> {
     /// Use a new file.
     Add { file: F, bytes: u64 },

@@ -1,4 +1,4 @@
-//! A log manager with writers, whose writes run only when a test lets them.
+//! A `StorageManager` with writers, whose writes run only when a test lets them.
 
 use crate::{Job, LogDir, Pass, SharedBytes, StorageManager};
 use kq_base::event::{LogName, QueryResult, Read, StorageQuery, Tombstones};

@@ -1,4 +1,4 @@
-//! The product names a setting only through the macros of `config::key`, so that the compiler checks the name.
+//! The product names a setting only through the macros of `kq_config::key`, so that the compiler checks the name.
 //! Maps and the getters take any string, which is why the compiler cannot enforce this itself.
 
 use crate::none;

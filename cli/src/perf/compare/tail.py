@@ -20,7 +20,7 @@ from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartit
 LEAD_SECONDS = 1.0
 # Records count as missing when none arrives for this long.
 SILENCE_SECONDS = 60.0
-# The consumers give way to the broker and the writer, as if they had machines of their own.
+# The consumers have a lower CPU priority than the broker and the writer, as if they had machines of their own.
 CONSUMER_NICENESS = 10
 
 

@@ -83,7 +83,7 @@ fn check_round_trip(frame: &[u8]) {
     }
 }
 
-/// A node and the production log manager. Storage jobs run as soon as they are created.
+/// A node and the production `StorageManager`. Storage jobs run as soon as they are created.
 struct Harness {
     node: Engine,
     logs: StorageManager<MemoryDisk>,

@@ -1,4 +1,4 @@
-//! The production log manager on an in-memory disk. Jobs run as soon as they are created.
+//! The production `StorageManager` on an in-memory disk. Jobs run as soon as they are created.
 
 use kq_base::event::Tombstones;
 use kq_base::types::{LogId, META_LOG, Millis};

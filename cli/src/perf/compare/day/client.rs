@@ -1,6 +1,6 @@
 //! The requests of the day's producers and consumers, sent with kq's ordinary client.
 //!
-//! The producer and consumer of `client::records` would add their batching, decoding and backoff to the measured waits.
+//! The producer and consumer of `kq_client::records` would add their batching, decoding and backoff to the measured waits.
 
 use crate::compare::child::{check_interrupt, pause};
 use crate::compare::readiness::{Acks, write_batch};
