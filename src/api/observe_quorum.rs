@@ -56,7 +56,7 @@ pub(super) fn handle_frame(
 }
 
 /// Sends due responses to observers and this node's own observer requests. Called after every step.
-pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
+pub(super) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     while let Some((to, messages)) = broker.metadata.next_observer_response() {
         let messages = messages.into_iter().map(|message| VoterMessage { message: message.into() }).collect();
         to.reply(&ObserveQuorumResponse { messages }, out);

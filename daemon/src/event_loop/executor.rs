@@ -220,7 +220,7 @@ impl EffectExecutor {
                     }
                     Effect::Stopped => self.stopped = true,
                     Effect::Fatal { reason } => self.fatal = Some(reason),
-                    other => unreachable!("the log manager handles {other:?}"),
+                    other => unreachable!("the storage manager handles {other:?}"),
                 }
             }
             self.storage.end_pass(self.now, &mut pass);

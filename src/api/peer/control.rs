@@ -47,7 +47,7 @@ fn is_enveloped(state: &NodeState, pending: &ControllerRequest) -> bool {
     }
 }
 
-pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
+pub(super) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     while let Some((node, pending)) =
         broker.cluster.channel.next_controller_request(cx!(broker, out), &broker.cluster.peers)
     {

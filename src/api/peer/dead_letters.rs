@@ -8,7 +8,7 @@ use kq_base::wire::{Bytes, Records};
 use kq_share::ShareError;
 use kq_step::{Channel, Effect};
 
-pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
+pub(super) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     let now = broker.state.now;
     let ids = &mut broker.correlation_ids;
     while let Some((node, correlation_id, batches)) = broker.dead_letters.peers().next_request(now, ids) {

@@ -11,7 +11,7 @@ use kq_step::{Channel, Effect};
 
 const CHANNEL: Channel = Channel::EndOffsets;
 
-pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
+pub(super) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     while let Some(node) = broker.end_offsets.next_destination() {
         let image = &broker.state.image;
         let is_live = image.broker(node).is_some_and(|known| !known.fenced);

@@ -10,7 +10,7 @@ use kq_step::{Channel, Effect};
 
 const CHANNEL: Channel = Channel::EpochQueries;
 
-pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
+pub(super) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     let ids = &mut broker.correlation_ids;
     while let Some((node, correlation_id, calls)) = broker.epoch_queries.next_request(broker.state.now, ids) {
         let body = OffsetForLeaderEpochRequest { replica_id: broker.state.node, topics: calls.map(topic).collect() };

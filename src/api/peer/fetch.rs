@@ -43,7 +43,7 @@ pub fn verify_fetch_response(frame: &[u8]) -> Option<VerifiedFetch> {
     Some(VerifiedFetch { correlation_id, frame_bytes: frame.len() })
 }
 
-pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
+pub(super) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     while let Some((node, frame)) = next(broker, out) {
         out.push(Effect::Send { node, channel: Channel::Fetch, frame });
     }

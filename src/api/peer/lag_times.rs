@@ -8,7 +8,7 @@ use kq_step::{Channel, Effect};
 
 const CHANNEL: Channel = Channel::LagTimes;
 
-pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
+pub(super) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     let now = broker.state.now;
     let own_id = broker.state.node;
     let ids = &mut broker.correlation_ids;

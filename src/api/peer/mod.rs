@@ -29,7 +29,7 @@ pub(crate) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     if !broker.state.settings.cluster.is_cluster() {
         return;
     }
-    fetch::pump(broker, out);
+    fetch::send_due(broker, out);
     send_background_requests(broker, out);
 }
 
@@ -38,15 +38,15 @@ pub(crate) fn send_background_requests(broker: &mut Broker, out: &mut Vec<Effect
         return;
     }
     quorum_message::send_due(broker, out);
-    observe_quorum::pump(broker, out);
-    control::pump(broker, out);
-    txn::pump(broker, out);
-    share::pump(broker, out);
-    dead_letters::pump(broker, out);
-    end_offsets::pump(broker, out);
-    repair::pump(broker, out);
-    lag_times::pump(broker, out);
-    epoch_queries::pump(broker, out);
+    observe_quorum::send_due(broker, out);
+    control::send_due(broker, out);
+    txn::send_due(broker, out);
+    share::send_due(broker, out);
+    dead_letters::send_due(broker, out);
+    end_offsets::send_due(broker, out);
+    repair::send_due(broker, out);
+    lag_times::send_due(broker, out);
+    epoch_queries::send_due(broker, out);
 }
 
 /// Handles the next response on a channel.

@@ -8,7 +8,7 @@ use kq_step::{Channel, Effect};
 
 const CHANNEL: Channel = Channel::Repair;
 
-pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
+pub(super) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     let now = broker.state.now;
     let ids = &mut broker.correlation_ids;
     while let Some((node, correlation_id, mut calls)) = broker.repairs.peers_mut().next_request(now, ids) {

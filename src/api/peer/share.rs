@@ -16,7 +16,7 @@ use kq_share::{
 };
 use kq_step::{Channel, Effect};
 
-pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
+pub(super) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     let now = broker.state.now;
     let ids = &mut broker.correlation_ids;
     while let Some((node, correlation_id, calls)) = broker.persister.peers().next_request(now, ids) {

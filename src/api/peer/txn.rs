@@ -15,7 +15,7 @@ use kq_step::{Channel, Effect};
 use kq_txn::TopicPartition;
 use std::collections::BTreeMap;
 
-pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
+pub(super) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     let now = broker.state.now;
     let ids = &mut broker.correlation_ids;
     while let Some((node, correlation_id, calls)) = broker.txn_peers.verifications().next_request(now, ids) {

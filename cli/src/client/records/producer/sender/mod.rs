@@ -176,7 +176,7 @@ impl Sender {
         }
         if self.queues[at].open.as_ref().is_some_and(|(builder, _)| builder.size() + size > self.config.batch_bytes) {
             self.seal(at);
-            self.pump(kafka, reporter)?;
+            self.make_progress(kafka, reporter)?;
         }
         let sending = &self.config;
         let (builder, _) = self.queues[at].open.get_or_insert_with(|| {
@@ -187,7 +187,7 @@ impl Sender {
         self.open_bytes += size;
         if self.open_bytes > self.config.memory_bytes {
             self.seal_all();
-            self.pump(kafka, reporter)?;
+            self.make_progress(kafka, reporter)?;
         }
         Ok(())
     }
@@ -205,7 +205,7 @@ impl Sender {
             return Ok(());
         }
         old.into_iter().for_each(|at| self.seal(at));
-        self.pump(kafka, reporter)
+        self.make_progress(kafka, reporter)
     }
 
     /// Whether no records are buffered or in flight.
@@ -232,7 +232,7 @@ impl Sender {
     /// Same as [`Sender::push`].
     pub fn flush_some(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter) -> Result<(), Failure> {
         self.seal_all();
-        self.pump(kafka, reporter)?;
+        self.make_progress(kafka, reporter)?;
         if let Some(&leader) =
             self.connections.iter().find(|(_, wire)| !wire.in_flight.is_empty()).map(|(leader, _)| leader)
         {
@@ -287,7 +287,7 @@ impl Sender {
     }
 
     /// Sends the sealed batches. Waits for responses only at the in-flight limit or after an error.
-    fn pump(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter) -> Result<(), Failure> {
+    fn make_progress(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter) -> Result<(), Failure> {
         kafka.set_deadline(Instant::now() + kafka.settings().timeout);
         loop {
             if self.needs_recovery() {
