@@ -111,11 +111,12 @@ impl<D: Disk> OffsetCheckpoints<D> {
         self.due.log_starts = true;
     }
 
-    /// The files for the next round. `None` if only advanced log start offsets are due, and must wait for earlier ones.
+    /// The files for the next round. `None` if none is due. Advanced log start offsets alone wait for earlier ones.
     pub(crate) fn take_due(&mut self) -> Option<DueCheckpoints<D>> {
         let has_deletions = !self.due.deleted.is_empty() || !self.due.opens.is_empty();
         let has_other_files = self.due.recovery_points || self.due.log_starts || self.due.cleaner_offsets;
-        if self.is_writing_starts && !has_deletions && !has_other_files {
+        let has_starts = !self.due.advanced_starts.is_empty() && !self.is_writing_starts;
+        if !has_starts && !has_deletions && !has_other_files {
             return None;
         }
 
