@@ -31,6 +31,7 @@ impl ThrottledReplicas {
     }
 
     /// Whether this replica is throttled.
+    #[inline]
     pub fn has(&self, partition: Partition, broker: NodeId) -> bool {
         match self {
             ThrottledReplicas::All => true,

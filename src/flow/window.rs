@@ -36,6 +36,7 @@ impl CongestionWindow {
     }
 
     /// A request of any size may be added while this is not zero.
+    #[inline]
     pub fn free_bytes(&self, tuning: &Tuning) -> u64 {
         self.limit_bytes(tuning).saturating_sub(self.queued_bytes)
     }

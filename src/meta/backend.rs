@@ -28,6 +28,7 @@ impl MetaLog {
     }
 
     /// The current leader, if known.
+    #[inline]
     pub fn leader(&self) -> Option<NodeId> {
         match self {
             MetaLog::Quorum(quorum) => quorum.leader(),
@@ -60,6 +61,7 @@ impl MetaLog {
     }
 
     /// When [`MetaLog::tick`] is next due.
+    #[inline]
     pub fn deadline(&self) -> Option<Millis> {
         match self {
             MetaLog::Quorum(quorum) => quorum.deadline(),

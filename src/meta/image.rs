@@ -208,6 +208,7 @@ impl Image {
     }
 
     /// Looks up a topic by id.
+    #[inline]
     pub fn topic_by_id(&self, id: TopicId) -> Option<&TopicImage> {
         self.topics.get(&id)
     }

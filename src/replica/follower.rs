@@ -213,6 +213,7 @@ impl Follower {
     }
 
     /// Like [`Follower::position`] as soon as everything is written, with the offset that meets the durability setting.
+    #[inline]
     pub fn position_ahead(&self, now: Millis) -> Option<(Position, Offset)> {
         if now < self.not_before {
             return None;
@@ -325,6 +326,7 @@ impl Follower {
 
     /// The new log start offset, if the leader's has advanced. It is capped at the high watermark, and each value is
     /// returned once.
+    #[inline]
     pub fn trim_due(&mut self) -> Option<Offset> {
         let start = self.leader_log_start.min(self.local.durable_high_watermark());
         if start <= self.trim_requested.max(self.local.start) {

@@ -182,6 +182,7 @@ impl Isr {
         self.followers.iter().any(|follower| follower.node == node && self.counts(follower))
     }
 
+    #[inline]
     fn is_maximal_member(&self, node: NodeId) -> bool {
         self.members.contains(&node)
             || self.pending.as_ref().is_some_and(|p| p.change.isr.iter().any(|(joining, _)| *joining == node))

@@ -156,6 +156,7 @@ impl Leader {
     }
 
     /// The first offset that `read_committed` consumers may not read yet.
+    #[inline]
     pub fn last_stable_offset(&self) -> Offset {
         self.local.last_stable_offset()
     }
@@ -190,6 +191,7 @@ impl Leader {
     }
 
     /// Whether `node` is an assigned follower.
+    #[inline]
     pub fn has_replica(&self, node: NodeId) -> bool {
         self.isr.has_follower(node)
     }
@@ -237,6 +239,7 @@ impl Leader {
 
     /// Checks a log that ends at `offset` with last epoch `last_epoch` for divergence. If it diverges, returns the
     /// largest local epoch that is at most `last_epoch`, and its end offset (KIP-279, KIP-595).
+    #[inline]
     pub fn diverging(&self, last_epoch: Epoch, offset: Offset) -> Option<(Epoch, Offset)> {
         self.local.diverging(last_epoch, offset)
     }
@@ -332,6 +335,7 @@ impl Leader {
     }
 
     /// Reports that everything below `end` is on disk.
+    #[inline]
     pub fn synced_to(&mut self, now: Millis, end: Offset) -> Moved {
         self.local.synced_to(now, end);
         self.advance_and_sync()

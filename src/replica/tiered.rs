@@ -8,6 +8,7 @@ use kq_base::types::Offset;
 
 impl Local {
     /// The first offset of the partition. While the remote store's is unknown, this is a lower bound.
+    #[inline]
     pub(super) fn log_start(&self) -> Offset {
         self.remote_start.map_or(self.start, |remote| remote.min(self.start))
     }
@@ -19,6 +20,7 @@ impl Local {
 
 impl Leader {
     /// The first offset of the partition, local or remote.
+    #[inline]
     pub fn log_start(&self) -> Offset {
         self.local.log_start()
     }
@@ -55,6 +57,7 @@ impl Follower {
     }
 
     /// The first offset of the partition, local or remote.
+    #[inline]
     pub fn log_start(&self) -> Offset {
         self.local.log_start()
     }

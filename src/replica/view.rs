@@ -43,6 +43,7 @@ impl ReplicaView<'_> {
     }
 
     /// The first offset of the partition, which is below [`ReplicaView::start`] if it is tiered.
+    #[inline]
     pub fn log_start(&self) -> Offset {
         self.local().log_start()
     }
@@ -74,6 +75,7 @@ impl ReplicaView<'_> {
     }
 
     /// The first offset that `read_committed` consumers may not read yet.
+    #[inline]
     pub fn last_stable_offset(&self) -> Offset {
         self.local().last_stable_offset()
     }

@@ -309,6 +309,7 @@ pub fn check_produced(batch: &[u8]) -> Result<BatchHeader, RecordError> {
 
 /// The first batch of `bytes` if only an incomplete batch follows it, which Kafka drops from a Produce request; otherwise
 /// all of `bytes`.
+#[inline]
 pub fn without_partial_tail(bytes: &[u8]) -> &[u8] {
     match batches(bytes).next_size().and_then(|size| bytes.split_at_checked(size)) {
         Some((first, tail)) if batches(tail).next().is_none() => first,

@@ -55,6 +55,7 @@ pub type ValidationResult = Result<Option<Vec<u8>>, ValidationError>;
 
 impl ValidationRules {
     /// Whether a batch with this header has to be decompressed or compressed. Otherwise the work is linear in its size.
+    #[inline]
     pub fn need_codec(&self, header: &BatchHeader) -> bool {
         let reads_records = self.keys || self.max_timestamp || self.validate_compressed;
         self.codec.is_some() || (reads_records && header.codec() != Ok(Codec::None))

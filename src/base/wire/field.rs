@@ -164,6 +164,7 @@ fn decode_len(r: &mut Reader<'_>, cx: Cx, short: bool) -> Result<Option<usize>, 
     }
 }
 
+#[inline]
 fn encode_len(w: &mut Writer, cx: Cx, short: bool, len: Option<usize>) {
     match (cx.flexible, short) {
         (true, _) => w.uvarint(len.map_or(0, |n| n as u32 + 1)),

@@ -18,6 +18,7 @@ impl<'a> RequestHeader<'a> {
     ///
     /// # Errors
     /// [`WireError::Truncated`].
+    #[inline]
     pub fn peek(frame: &[u8]) -> Result<(i16, i16, i32), WireError> {
         let mut r = Reader::new(frame);
         Ok((r.i16()?, r.i16()?, r.i32()?))
@@ -72,6 +73,7 @@ pub(crate) fn response_is_tagged(api_key: i16, flexible: bool) -> bool {
 }
 
 /// Writes a response header.
+#[inline]
 pub fn encode_response(w: &mut Writer, api_key: i16, correlation_id: i32, flexible: bool) {
     w.i32(correlation_id);
     if response_is_tagged(api_key, flexible) {

@@ -200,6 +200,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// [`WireError::Truncated`] if the frame is too short for the length, [`WireError::TooLarge`] if the frame's memory
     /// budget is exceeded.
+    #[inline]
     pub fn reserve(&mut self, claimed: usize, size_bytes: usize) -> Result<usize, WireError> {
         if claimed > self.remaining() {
             return Err(WireError::Truncated { need: claimed, have: self.remaining() });

@@ -46,6 +46,7 @@ impl Writer {
         Writer::default()
     }
 
+    #[inline]
     pub fn with_capacity(bytes: usize) -> Self {
         Writer { bytes: Vec::with_capacity(bytes), ..Writer::default() }
     }
@@ -54,6 +55,7 @@ impl Writer {
     ///
     /// # Errors
     /// [`WireError::BadLength`] with the length of a string that exceeds [`STRING_BYTES_MAX`](super::STRING_BYTES_MAX).
+    #[inline]
     pub fn check(&self) -> Result<(), WireError> {
         self.overlong_bytes.map_or(Ok(()), |bytes| Err(WireError::BadLength(bytes as i64)))
     }
@@ -73,6 +75,7 @@ impl Writer {
     }
 
     /// Returns the bytes of a tagged field that was written to `inner`, and adopts its failure. `message!` calls this.
+    #[inline]
     pub fn finish_tagged(&mut self, inner: Writer) -> Vec<u8> {
         self.overlong_bytes = self.overlong_bytes.or(inner.overlong_bytes);
         inner.into_bytes()

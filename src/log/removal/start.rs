@@ -72,6 +72,7 @@ impl StartReason {
 }
 
 impl LogStart {
+    #[inline]
     pub fn new(offset: Offset, reason: StartReason) -> LogStart {
         LogStart::default().moved_to(offset, reason)
     }
@@ -105,6 +106,7 @@ impl LogStart {
     }
 
     /// The offsets from `start` on that this log lacks, and that the other replicas keep.
+    #[inline]
     pub fn lacked_from(self, start: Offset) -> Range<Offset> {
         start.max(self.agreed)..self.offset
     }

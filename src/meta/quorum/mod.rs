@@ -169,6 +169,7 @@ impl Quorum {
     }
 
     /// The current leader, if known.
+    #[inline]
     pub fn leader(&self) -> Option<NodeId> {
         node_of(self.node.raft.leader_id)
     }
