@@ -5,7 +5,7 @@
 
 use super::bench::Bench;
 use super::broker::Kind;
-use super::child::{check_interrupt, pause};
+use super::child::check_interrupt;
 use super::load::{LoadTarget, measure_cpu};
 use super::measure::Measure::{Compacted, Compiling};
 use super::readiness::{Acks, client, delete_topic, end_offsets, temporary_topic_name, write_batch};
@@ -17,6 +17,7 @@ use kq_base::record::{Builder, Codec};
 use kq_cli_base::failure::Failure;
 use kq_cli_base::report::Reporter;
 use kq_cli_base::time::now_ms;
+use kq_cli_base::wait::Wait;
 use kq_client::admin::configs::{Change, Entity, ValidateOnly, alter_configs};
 use kq_client::admin::topics::create::create_topic;
 use kq_client::connection::Kafka;
@@ -70,17 +71,18 @@ fn compact(reporter: &dyn Reporter, bench: &Bench<'_>, broker: &SharedBroker, ke
     let (elapsed, cpu) = measure_cpu(broker, || {
         let policy =
             (Change::Set, kq_config::declared!(Topic, "cleanup.policy").to_owned(), Some("compact".to_owned()));
-        let began = Instant::now();
+        let wait = Wait::every(POLL_INTERVAL).within(COMPACTION_TIMEOUT).stop_on(&bench.stop);
         kafka.reset_deadline();
         alter_configs(&mut kafka, &Entity::Topic(topic.clone()), &[policy], ValidateOnly::No)?;
         while first_offset_from(reporter, &mut kafka, &topic, first_padding)? == first_padding {
-            if began.elapsed() > COMPACTION_TIMEOUT {
+            if wait.is_expired() {
                 let message = format!("{kind} did not compact {keys} keys within {COMPACTION_TIMEOUT:?}");
                 return Err(Failure::timed_out(message));
             }
-            pause(POLL_INTERVAL, &bench.stop)?;
+            wait.pause();
+            check_interrupt(&bench.stop)?;
         }
-        Ok(began.elapsed())
+        Ok(wait.elapsed())
     })?;
     let first = first_offset_from(reporter, &mut kafka, &topic, 0)?;
     if first != first_kept {

@@ -4,7 +4,7 @@
 
 use super::bench::Bench;
 use super::broker::{Broker, BrokerSetup, Kind, PROBE};
-use super::child::pause;
+use super::child::check_interrupt;
 use super::load::{Length, LoadTarget, produce};
 use super::measure::Measure::PeakMemory;
 use super::plan::{Durability, Preset, Produce};
@@ -13,11 +13,12 @@ use super::readiness::{TEMPORARY_PREFIX, client, end_offsets, make_topic};
 use super::secure;
 use super::target::Sample;
 use kq_cli_base::failure::Failure;
+use kq_cli_base::wait::Wait;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ffi::OsString;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// By default Kafka removes no deleted topic in its first 30 seconds, and syncs a no-op metadata record twice a second,
 /// which would disturb kqd's turn.
@@ -83,20 +84,22 @@ impl LoadTarget for SharedBroker {
 /// # Errors
 /// Fails if a topic is not removed in time, or the user interrupts.
 pub(crate) fn await_idle(bench: &Bench<'_>, brokers: &dyn LoadTarget, setups: &[BrokerSetup]) -> Result<(), Failure> {
-    let began = Instant::now();
+    let wait = Wait::every(POLL_INTERVAL).within(REMOVAL_TIMEOUT).stop_on(&bench.stop);
     while setups.iter().any(has_temporary_files) {
-        if began.elapsed() > REMOVAL_TIMEOUT {
+        if wait.is_expired() {
             let message = format!("{} did not remove a deleted topic within {REMOVAL_TIMEOUT:?}", brokers.kind());
             return Err(Failure::timed_out(message));
         }
-        pause(POLL_INTERVAL, &bench.stop)?;
+        wait.pause();
+        check_interrupt(&bench.stop)?;
     }
     // JIT compilation and garbage collection continue after the load has ended.
-    let began = Instant::now();
+    let wait = Wait::every(IDLE_PERIOD).within(IDLE_WAIT_MAX).stop_on(&bench.stop);
     let mut is_busy = brokers.kind() == Kind::Kafka;
-    while is_busy && began.elapsed() < IDLE_WAIT_MAX {
+    while is_busy && !wait.is_expired() {
         let before = brokers.cpu_seconds();
-        pause(IDLE_PERIOD, &bench.stop)?;
+        wait.pause();
+        check_interrupt(&bench.stop)?;
         is_busy = brokers.cpu_seconds() - before >= IDLE_CPU_SECONDS * f64::from(brokers.broker_count());
     }
     Ok(())

@@ -16,7 +16,7 @@ use kq::mirror::failback::{
 use kq_base::types::{ErrorCode, NodeId};
 use kq_cli_base::failure::Failure;
 use kq_cli_base::report::{ProgressFn, Reporter};
-use kq_cli_base::wait::{self, Wait};
+use kq_cli_base::wait::Wait;
 use kq_security::acl::Operation;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -67,13 +67,13 @@ impl<'a> Pair<'a> {
         // When each text first appeared. A stuck step may alternate between several.
         let mut seen = BTreeMap::<String, Instant>::new();
         let mut shown = BTreeMap::<String, Instant>::new();
-        let mut changed = Instant::now();
+        let mut wait = Wait::every(POLL_INTERVAL).within(self.progress_timeout);
         loop {
             let step = failback.advance(self);
             self.progress = None;
             for (topic, count) in std::mem::take(&mut self.saved) {
                 self.reporter.note(&format!("saved {count} records of {topic} to {}", saved_topic(&topic)));
-                changed = Instant::now();
+                wait.restart();
             }
             let (text, is_retry) = match step {
                 Ok(Step::Working(text)) => (text, false),
@@ -83,8 +83,10 @@ impl<'a> Pair<'a> {
             };
             let kind = text.replace(|c: char| c.is_ascii_digit(), "");
             let first_seen = *seen.entry(if is_retry { &kind } else { &text }.clone()).or_insert_with(Instant::now);
-            changed = changed.max(first_seen);
-            if changed.elapsed() >= self.progress_timeout {
+            if first_seen > wait.began() {
+                wait.restart();
+            }
+            if wait.is_expired() {
                 let failure =
                     Failure::timed_out(format!("no progress for {} s while {text}", self.progress_timeout.as_secs()));
                 return Err(failure.hint(
@@ -96,7 +98,7 @@ impl<'a> Pair<'a> {
                 self.reporter.note(&text);
                 shown.insert(kind, Instant::now());
             }
-            wait::pause(POLL_INTERVAL);
+            wait.pause();
         }
     }
 }

@@ -2,12 +2,13 @@
 //!
 //! The producer and consumer of `kq_client::records` would add their batching, decoding and backoff to the measured waits.
 
-use crate::compare::child::{check_interrupt, pause};
+use crate::compare::child::check_interrupt;
 use crate::compare::readiness::{Acks, write_batch};
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq_base::record::batches;
 use kq_base::types::{ErrorCode, NodeId};
 use kq_cli_base::failure::{Failure, PROTOCOL_ERROR};
+use kq_cli_base::wait::Wait;
 use kq_client::connection::{FETCH_VERSION_MAX, Kafka, To};
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
@@ -37,12 +38,13 @@ pub(super) fn metadata_client(bootstrap: &str) -> Kafka {
 /// Repeats `attempt` with a backoff until it succeeds, or until [`RETRY_TIMEOUT`] has passed.
 pub(super) fn retry<T>(stop: &AtomicBool, mut attempt: impl FnMut() -> Result<T, Failure>) -> Result<T, Failure> {
     check_interrupt(stop)?;
-    let began = Instant::now();
+    let wait = Wait::every(RETRY_BACKOFF).within(RETRY_TIMEOUT).stop_on(stop);
     loop {
         match attempt() {
-            Err(_) if began.elapsed() < RETRY_TIMEOUT => pause(RETRY_BACKOFF, stop)?,
+            Err(_) if !wait.is_expired() => wait.pause(),
             result => return result,
         }
+        check_interrupt(stop)?;
     }
 }
 

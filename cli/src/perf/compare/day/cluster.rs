@@ -5,7 +5,7 @@ use super::hosts::Hosts;
 use crate::compare::bench::Bench;
 use crate::compare::broker::{Broker, BrokerSetup, Kind, PROBE, cannot_write};
 use crate::compare::broker_config::{NodePorts, allocate_ports};
-use crate::compare::child::{check_interrupt, pause};
+use crate::compare::child::check_interrupt;
 use crate::compare::disk::{copy, recreate_dir};
 use crate::compare::plan::Durability;
 use crate::compare::readiness::ReadinessCheck;
@@ -13,6 +13,7 @@ use crate::compare::trio::BROKERS;
 use kq::client::Partition;
 use kq_base::types::NodeId;
 use kq_cli_base::failure::Failure;
+use kq_cli_base::wait::Wait;
 use kq_client::admin::demotion::list_demotions;
 use kq_client::admin::moves::elect_leaders;
 use kq_client::connection::{Kafka, TopicPartition};
@@ -170,18 +171,20 @@ impl<'a> DayCluster<'a> {
         goal: &str,
         mut is_done: impl FnMut(&mut Self) -> Result<bool, Failure>,
     ) -> Result<(), Failure> {
-        let began = Instant::now();
+        let bench = self.bench;
+        let wait = Wait::every(POLL_INTERVAL).within(timeout).stop_on(&bench.stop);
         loop {
             let result = is_done(self);
             if matches!(result, Ok(true)) {
                 return Ok(());
             }
-            if began.elapsed() > timeout {
+            if wait.is_expired() {
                 let mut failure = Failure::timed_out(format!("timed out after {timeout:?} waiting for {goal}"));
                 failure.causes.extend(result.err().map(|last| last.message));
                 return Err(failure.hint("see the brokers' logs"));
             }
-            pause(POLL_INTERVAL, &self.bench.stop)?;
+            wait.pause();
+            check_interrupt(&bench.stop)?;
             self.check_exits()?;
         }
     }

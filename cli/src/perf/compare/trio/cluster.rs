@@ -3,7 +3,7 @@
 use crate::compare::bench::Bench;
 use crate::compare::broker::{Broker, BrokerSetup, Kind, PROBE};
 use crate::compare::broker_config::allocate_ports;
-use crate::compare::child::pause;
+use crate::compare::child::check_interrupt;
 use crate::compare::load::LoadTarget;
 use crate::compare::plan::Durability;
 use crate::compare::process::ThreadTime;
@@ -12,6 +12,7 @@ use crate::compare::shared::{KAFKA_SETTINGS, await_idle};
 use kq::client::Partition;
 use kq_base::types::NodeId;
 use kq_cli_base::failure::Failure;
+use kq_cli_base::wait::Wait;
 use kq_client::connection::Kafka;
 use std::ffi::OsString;
 use std::time::{Duration, Instant};
@@ -166,19 +167,20 @@ impl LocalCluster {
     /// # Errors
     /// Fails on timeout.
     pub(crate) fn await_in_sync(&self, bench: &Bench<'_>, topic: &str) -> Result<(), Failure> {
-        let end = Instant::now() + IN_SYNC_TIMEOUT;
+        let wait = Wait::every(POLL_INTERVAL).within(IN_SYNC_TIMEOUT).stop_on(&bench.stop);
         let mut kafka = self.client()?;
         loop {
             kafka.await_topics(&[topic])?;
             if !kafka.topic(topic)?.partitions.iter().any(Partition::is_under_replicated) {
                 return Ok(());
             }
-            if Instant::now() > end {
+            if wait.is_expired() {
                 return Err(Failure::timed_out(format!(
                     "the replicas of {topic} were not in sync within {IN_SYNC_TIMEOUT:?}"
                 )));
             }
-            pause(POLL_INTERVAL, &bench.stop)?;
+            wait.pause();
+            check_interrupt(&bench.stop)?;
         }
     }
 

@@ -4,7 +4,7 @@
 use super::cluster::LocalCluster;
 use super::kcat::{KcatProducer, longest_gap};
 use crate::compare::bench::Bench;
-use crate::compare::child::{KillOnDrop, pause};
+use crate::compare::child::{KillOnDrop, check_interrupt, pause};
 use crate::compare::load::LoadTarget;
 use crate::compare::measure::Measure::*;
 use crate::compare::readiness::make_topic;
@@ -12,6 +12,7 @@ use crate::compare::target::Sample;
 use kq::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};
 use kq_base::types::{ErrorCode, NodeId};
 use kq_cli_base::failure::Failure;
+use kq_cli_base::wait::Wait;
 use kq_client::connection::To;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
@@ -79,15 +80,16 @@ pub(crate) fn measure_failover(bench: &Bench<'_>, fleet: &mut LocalCluster, memb
 }
 
 fn await_stable(bench: &Bench<'_>, members: &[Member]) -> Result<(), Failure> {
-    let end = Instant::now() + STABILIZE_TIMEOUT;
+    let wait = Wait::every(POLL_INTERVAL).within(STABILIZE_TIMEOUT).stop_on(&bench.stop);
     loop {
-        pause(POLL_INTERVAL, &bench.stop)?;
+        wait.pause();
+        check_interrupt(&bench.stop)?;
         let now = Instant::now();
         let since = now.checked_sub(STABLE_PERIOD).unwrap_or(now);
         if members.iter().all(|member| member.longest_pause(since) <= COMMIT_GAP_MAX) {
             return Ok(());
         }
-        if now > end {
+        if wait.is_expired() {
             return Err(Failure::timed_out(format!(
                 "the group members did not commit steadily within {STABILIZE_TIMEOUT:?}"
             )));

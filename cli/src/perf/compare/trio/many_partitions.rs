@@ -4,7 +4,7 @@
 use super::cluster::LocalCluster;
 use crate::compare::bench::Bench;
 use crate::compare::broker::Broker;
-use crate::compare::child::pause;
+use crate::compare::child::{check_interrupt, pause};
 use crate::compare::load::LoadTarget;
 use crate::compare::measure::Measure::*;
 use crate::compare::readiness::{client, create};
@@ -12,6 +12,7 @@ use crate::compare::target::Sample;
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use kq_base::types::{ErrorCode, NodeId};
 use kq_cli_base::failure::Failure;
+use kq_cli_base::wait::Wait;
 use kq_client::connection::{Kafka, To};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -75,7 +76,7 @@ fn make(bench: &Bench<'_>, fleet: &LocalCluster, partitions: u32) -> Result<(), 
 fn await_leaders(bench: &Bench<'_>, fleet: &LocalCluster, partitions: u32) -> Result<(), Failure> {
     let up = fleet.ids_up();
     let mut clients = fleet.up().map(|broker| client(broker.bootstrap())).collect::<Result<Vec<Kafka>, Failure>>()?;
-    let end = Instant::now() + ELECTION_TIMEOUT;
+    let wait = Wait::every(POLL_INTERVAL).within(ELECTION_TIMEOUT).stop_on(&bench.stop);
     loop {
         let mut led = true;
         for kafka in &mut clients {
@@ -84,12 +85,13 @@ fn await_leaders(bench: &Bench<'_>, fleet: &LocalCluster, partitions: u32) -> Re
         if led && clients.first_mut().is_some_and(|kafka| leaders_answer(kafka).unwrap_or(false)) {
             return Ok(());
         }
-        if Instant::now() > end {
+        if wait.is_expired() {
             return Err(Failure::timed_out(format!(
                 "not all {partitions} partitions had a leader within {ELECTION_TIMEOUT:?}"
             )));
         }
-        pause(POLL_INTERVAL, &bench.stop)?;
+        wait.pause();
+        check_interrupt(&bench.stop)?;
     }
 }
 
