@@ -73,7 +73,7 @@ impl ReplicaManager {
                     self.full_dirs.schedule_reopen(cx.now);
                     self.resignations.failed(cx.now, log);
                 }
-                hosted.state = State::Offline(fault);
+                hosted.take_offline(fault);
                 PartitionStatus::Failed(ErrorCode::KafkaStorageError)
             }
         };

@@ -18,7 +18,6 @@ use kq_base::types::{ErrorCode, LogId, Millis};
 use kq_log::removal::{Cause, Removal};
 use kq_log::{DirEpoch, Truncation};
 use kq_meta::{NO_LEADER, PartitionImage, directory};
-use kq_replica::Follower;
 use kq_step::Effect;
 use std::collections::BTreeMap;
 
@@ -77,17 +76,10 @@ impl Losses {
         );
         cx.log(Level::Error, message);
 
-        match std::mem::replace(&mut hosted.state, State::Opening) {
-            State::Leading(leader) => {
-                let epoch = leader.epoch;
-                hosted.state = State::Following(Box::new(Follower::step_down(*leader, epoch, cx.node)));
-                Transition::Interrupted(ErrorCode::NotLeaderOrFollower)
-            }
-            state => {
-                hosted.state = state;
-                Transition::None
-            }
-        }
+        let State::Leading(leader) = &hosted.state else { return Transition::None };
+        let epoch = leader.epoch;
+        hosted.step_down(epoch, cx.node);
+        Transition::Interrupted(ErrorCode::NotLeaderOrFollower)
     }
 
     /// Applies `--accept-lost-logs` to a sole replica. Among several, only an election can compare the logs.

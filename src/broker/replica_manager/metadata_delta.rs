@@ -260,35 +260,30 @@ impl ReplicaManager {
         if former_epoch != epoch {
             cx.emit(Event::ReplicaChanged(log));
         }
-        match std::mem::replace(&mut hosted.state, State::Opening) {
-            State::Leading(mut known) if leads == ShouldLead::Yes || stays => {
+        match &mut hosted.state {
+            State::Leading(known) if leads == ShouldLead::Yes || stays => {
                 known.set_commit_set(commit_set);
                 let moved = known.assigned(cx.now, &assignment);
-                hosted.state = State::Leading(known);
                 self.on_role_changed(cx, log);
                 // Pending ISR proposals are void, and a follower waiting to join will not send its position again.
                 self.proposals.check([log]);
                 self.on_leader_progress(cx, log, moved);
             }
-            State::Leading(known) => {
-                hosted.state = State::Following(Box::new(Follower::step_down(*known, epoch, leader)));
+            State::Leading(_) => {
+                hosted.step_down(epoch, leader);
                 self.on_transition(cx, log, Transition::Interrupted(ErrorCode::NotLeaderOrFollower));
             }
             State::Following(known) if leads == ShouldLead::Yes && epoch > known.epoch => {
-                hosted.producer_gaps.expire_rejected(cx.now);
-                let mut leader = Leader::lead(cx.now, *known, &assignment, commit_set);
-                leader.expect_first(&hosted.producer_gaps.take_rejected());
-                hosted.state = State::Leading(Box::new(leader));
+                hosted.become_leader(cx.now, &assignment, commit_set);
                 self.on_role_changed(cx, log);
                 cx.emit(Event::LeaderReady(log));
             }
-            State::Following(mut known) => {
+            State::Following(known) => {
                 known.follow(epoch, leader);
-                hosted.state = State::Following(known);
                 self.on_role_changed(cx, log);
             }
             // The role is assigned once the log is open.
-            state @ (State::Opening | State::Offline(_)) => hosted.state = state,
+            State::Opening | State::Offline(_) => {}
         }
         self.forget_source_if_promoted(cx, log, earlier);
         self.startup.update_completeness(cx, self.replicas.expect_mut(log));

@@ -12,7 +12,7 @@ use kq_base::types::{Epoch, ErrorCode, Millis, NodeId, Offset};
 use kq_config::TopicSettings;
 use kq_log::{LogCheckpoint, LogConfig};
 use kq_meta::PartitionImage;
-use kq_replica::{Durability, Epochs, Follower, IsrChange, Leader, ReplicaView};
+use kq_replica::{Assignment, CommitSet, Durability, Epochs, Follower, IsrChange, Leader, ReplicaView};
 use kq_step::Effect;
 use std::sync::Arc;
 
@@ -32,6 +32,7 @@ pub(crate) struct HostedReplica {
     pub settings: Arc<TopicSettings>,
     /// The settings changed while the log was not open.
     reconfigured: bool,
+    /// Other modules borrow the leader or the follower from it. Only the transitions in this file replace it.
     pub state: State,
     pub(crate) suspension: super::suspension::Suspension,
     pub(super) waiters: Waiters,
@@ -200,7 +201,7 @@ impl HostedReplica {
     }
 }
 
-/// The transitions of the private fields.
+/// The transitions of the state and of the private fields.
 impl HostedReplica {
     /// Closes an open log, which is then reopened in `generation`.
     pub(super) fn close_for_reopen(&mut self, generation: u32) {
@@ -235,14 +236,31 @@ impl HostedReplica {
         self.state = State::Offline(fault);
     }
 
-    /// Makes the leader on `node` a follower of itself, and keeps its pending ISR proposal.
-    pub(super) fn suspend_leader(&mut self, node: NodeId) {
+    /// Makes the follower the leader. It expects the batches that it has rejected as a follower to arrive first.
+    pub(super) fn become_leader(&mut self, now: Millis, assignment: &Assignment, commit_set: CommitSet) {
+        let State::Following(follower) = std::mem::replace(&mut self.state, State::Opening) else {
+            unreachable!("only a follower becomes the leader")
+        };
+        self.producer_gaps.expire_rejected(now);
+        let mut leader = Leader::lead(now, *follower, assignment, commit_set);
+        leader.expect_first(&self.producer_gaps.take_rejected());
+        self.state = State::Leading(Box::new(leader));
+    }
+
+    /// Makes the leader a follower of `follows` in `epoch`.
+    pub(super) fn step_down(&mut self, epoch: Epoch, follows: NodeId) {
         let State::Leading(leader) = std::mem::replace(&mut self.state, State::Opening) else {
             unreachable!("the partition is led here")
         };
+        self.state = State::Following(Box::new(Follower::step_down(*leader, epoch, follows)));
+    }
+
+    /// Makes the leader on `node` a follower of itself, and keeps its pending ISR proposal.
+    pub(super) fn suspend_leader(&mut self, node: NodeId) {
+        let State::Leading(leader) = &self.state else { unreachable!("the partition is led here") };
         let epoch = leader.epoch;
         self.proposed = leader.proposed().cloned();
-        self.state = State::Following(Box::new(Follower::step_down(*leader, epoch, node)));
+        self.step_down(epoch, node);
     }
 
     /// Records that a previous incarnation of this node may have led in `epoch`.
