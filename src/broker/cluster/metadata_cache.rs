@@ -181,7 +181,9 @@ impl<'a> MetadataCache<'a> {
         let serves = self
             .log_of(topic.id, index)
             .map(|log| {
-                self.replicas.hosted(log).is_some_and(|hosted| hosted.leader().is_ok() && !hosted.suspension.is_stalled)
+                self.replicas
+                    .hosted(log)
+                    .is_some_and(|hosted| hosted.leader().is_ok() && !hosted.suspension.is_stalled())
             })
             .unwrap_or(false);
         let lost = |id: NodeId| {

@@ -135,7 +135,7 @@ impl IsrProposals {
                     && followers.is_live(node)
                     && !(is_large_enough && is_slow)
             };
-            let is_stalled = hosted.suspension.is_stalled;
+            let is_stalled = hosted.suspension.is_stalled();
             let agreed_start = hosted.log_start()?.agreed();
             let leader = hosted.leader_mut().ok()?;
             if is_stalled {

@@ -128,7 +128,7 @@ impl ReplicaManager {
     /// Counts record bytes in a response to a consumer. The replica may have been removed during the read.
     pub(crate) fn count_consumed(&mut self, log: LogId, bytes: u64) {
         if let Some(hosted) = self.replicas.hosted_mut(log) {
-            hosted.flow.has_consumers = true;
+            hosted.flow.on_consumed();
             self.traffic.count_consumed(hosted.name.topic_id, bytes);
         }
     }

@@ -144,7 +144,7 @@ impl Replicas {
     }
 
     pub(crate) fn is_stalled(&self, log: LogId) -> bool {
-        self.hosted(log).is_some_and(|hosted| hosted.suspension.is_stalled)
+        self.hosted(log).is_some_and(|hosted| hosted.suspension.is_stalled())
     }
 
     pub(crate) fn is_recopying(&self, log: LogId) -> bool {

@@ -14,9 +14,15 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Suspension {
     /// The log directory is stalled, which also stops the replica's replication.
-    pub is_stalled: bool,
+    is_stalled: bool,
     /// The replica's role may have changed without this node's knowledge.
-    pub is_cut_off: bool,
+    is_cut_off: bool,
+}
+
+impl Suspension {
+    pub(crate) fn is_stalled(self) -> bool {
+        self.is_stalled
+    }
 }
 
 #[derive(Debug, Default)]

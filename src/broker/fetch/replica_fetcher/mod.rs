@@ -238,7 +238,7 @@ impl LeaderFetchState {
             let sent = self.positions.get_mut(&(hosted.name.topic_id, hosted.name.partition))?;
             let offset = ReplicaView::Follower(follower).synced().min(sent.position.offset);
             let is_current = (sent.generation, sent.position.epoch) == (hosted.generation(), follower.epoch);
-            if !is_current || offset <= sent.synced || hosted.suspension.is_stalled {
+            if !is_current || offset <= sent.synced || hosted.suspension.is_stalled() {
                 return None;
             }
             sent.synced = offset;

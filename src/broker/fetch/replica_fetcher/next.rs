@@ -26,7 +26,7 @@ impl<'a> Followers<'a, '_, '_> {
         let hosted = self.replicas.table().hosted(log)?;
         // A damaged replica must be reported to the controller first, because fetching would hide the loss.
         let awaits_report = hosted.integrity.is_damage_unreported() && self.replicas.dirs().have_ids();
-        let may_fetch = !awaits_report && !hosted.suspension.is_stalled;
+        let may_fetch = !awaits_report && !hosted.suspension.is_stalled();
         match &hosted.state {
             State::Following(follower) if follower.leader == self.leader && may_fetch => Some((follower, hosted)),
             _ => None,

@@ -64,8 +64,14 @@ pub(super) struct LogFlow {
     last_append: (u64, u64),
     /// A consumer has read the log since the last append. In disk mode it sees only synced records, so it waits for the
     /// directory's syncs.
-    pub has_consumers: bool,
+    has_consumers: bool,
     watched: Option<Box<watch::WatchedLog>>,
+}
+
+impl LogFlow {
+    pub(super) fn on_consumed(&mut self) {
+        self.has_consumers = true;
+    }
 }
 
 /// The source of an append, which decides whether its bytes count against the window.
