@@ -37,7 +37,8 @@ pub struct LogDir<D: Disk> {
     /// About how many bytes fetches have loaded from the disk.
     loaded_bytes: u64,
 
-    // The state of the parts. Its fields are private to their modules.
+    // The state of the parts, whose fields are private to their modules. `Cx` lends it to every part. Many parts change
+    // the checkpoint state, but only through its named transitions.
     pub(super) inventory: Inventory,
     pub(super) checkpoints: OffsetCheckpoints<D>,
     pub(super) log_checkpoints: CheckpointQueue,

@@ -17,8 +17,9 @@
 //! `routing` passes that on. A step with no state of its own, such as a sync, a roll or a truncation, is a function of
 //! the `Cx`.
 //!
-//! State for each directory or log lies in its [`LogDir`] or `logs::Entry`, in types with private fields. A part
-//! reports an event to such a type, or queues a task for the flusher, and cannot assign to the state of another part.
+//! State for each directory or log lies in its [`LogDir`] or `logs::Entry`, in types with private fields, and the `Cx`
+//! lends it to each part. So a directory's checkpoint state is shared: the parts that open, truncate, move or delete a
+//! log all change it, but only through its named transitions. Any part may also queue a task for the flusher.
 //!
 //! | Part | Decides |
 //! |---|---|

@@ -15,6 +15,9 @@
 //!
 //! What concerns one part is called on that part, as in `log.segments.locate(read)`. A part may read another, but
 //! changes only itself. It leaves blocking work in one of the two queues.
+//!
+//! Reading a segment may open its file, load its indexes or cache its modification time. That is why `Compactor` borrows
+//! `Segments` mutably to plan a round, although planning adds and removes no segment.
 
 mod append;
 mod cleanup;
