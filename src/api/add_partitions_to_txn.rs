@@ -99,17 +99,6 @@ pub fn handle(broker: &mut Broker, cx: Context<'_>, request: AddPartitionsToTxnR
     }
 }
 
-fn send_response(to: ReplyTo, results: Vec<AddPartitionsToTxnResult<'static>>, out: &mut Vec<Effect<'_>>) {
-    let response = match to.version {
-        BATCHED_FROM.. => AddPartitionsToTxnResponse { results_by_transaction: results, ..Default::default() },
-        _ => AddPartitionsToTxnResponse {
-            results_by_topic_v3_and_below: results.into_iter().flat_map(|result| result.topic_results).collect(),
-            ..Default::default()
-        },
-    };
-    to.reply(&response, out);
-}
-
 /// Adds or verifies the partitions of one transaction, all or none.
 fn add(
     broker: &mut Broker,
@@ -134,7 +123,23 @@ fn add(
         false => transactional_id.is_empty().then_some(ErrorCode::InvalidRequest),
     };
     let id = transactional_id.to_string();
-    let operation = map(operation, move |codes: Vec<ErrorCode>| AddPartitionsToTxnResult {
+    let operation = map(operation, move |codes| transaction_result(id, results, codes, version));
+    if let Some(code) = refused {
+        return operation.complete(broker, vec![code; partitions.len()], out);
+    }
+    // A partition leader adds partitions only under the second protocol. Under the first it verifies them.
+    let protocol = if is_from_broker && !verify_only { Protocol::V2 } else { Protocol::V1 };
+    let request = AddPartitions { producer_id, epoch, partitions, verify_only, protocol };
+    broker.txns.add_partitions(cx!(broker, out), &mut broker.replicas, &transactional_id, request, operation);
+}
+
+fn transaction_result(
+    id: String,
+    results: PartitionResults,
+    codes: Vec<ErrorCode>,
+    version: i16,
+) -> AddPartitionsToTxnResult<'static> {
+    AddPartitionsToTxnResult {
         transactional_id: id.into(),
         topic_results: results.complete(
             codes.into_iter().map(|code| error_for::<AddPartitionsToTxn>(version, code)),
@@ -144,12 +149,16 @@ fn add(
                 partition_error_code,
             },
         ),
-    });
-    if let Some(code) = refused {
-        return operation.complete(broker, vec![code; partitions.len()], out);
     }
-    // A partition leader adds partitions only under the second protocol. Under the first it verifies them.
-    let protocol = if is_from_broker && !verify_only { Protocol::V2 } else { Protocol::V1 };
-    let request = AddPartitions { producer_id, epoch, partitions, verify_only, protocol };
-    broker.txns.add_partitions(cx!(broker, out), &mut broker.replicas, &transactional_id, request, operation);
+}
+
+fn send_response(to: ReplyTo, results: Vec<AddPartitionsToTxnResult<'static>>, out: &mut Vec<Effect<'_>>) {
+    let response = match to.version {
+        BATCHED_FROM.. => AddPartitionsToTxnResponse { results_by_transaction: results, ..Default::default() },
+        _ => AddPartitionsToTxnResponse {
+            results_by_topic_v3_and_below: results.into_iter().flat_map(|result| result.topic_results).collect(),
+            ..Default::default()
+        },
+    };
+    to.reply(&response, out);
 }

@@ -2,7 +2,7 @@
 
 use super::delegation_tokens::{self, NO_TIMESTAMP, Outcome};
 use super::{Api, Context, ServedBy, required_fields};
-use crate::broker::Broker;
+use crate::broker::{Broker, ReplyTo};
 use kq_base::message;
 use kq_base::types::ErrorCode;
 use kq_base::wire::{Bytes, Str};
@@ -89,28 +89,35 @@ pub(super) fn handle(
         lifetime_ms: request.max_lifetime_ms,
     };
     let principals = refusal(&request, &requester, ErrorCode::None);
-    let then = move |outcome: Outcome, out: &mut Vec<Effect<'_>>| {
-        let response = match outcome {
-            Ok((token, hmac)) => CreateDelegationTokenResponse {
-                issue_timestamp_ms: token.issued_at,
-                expiry_timestamp_ms: token.expires_at,
-                max_timestamp_ms: token.renewable_until,
-                token_id: token.id.into(),
-                hmac: hmac.into(),
-                ..principals
-            },
-            Err(code) => CreateDelegationTokenResponse { error_code: code.code(), ..principals },
-        };
-        to.reply(&response, out);
-    };
+    let send = move |outcome: Outcome, out: &mut Vec<Effect<'_>>| send_response(to, principals, outcome, out);
     delegation_tokens::submit(
         broker,
         &cx,
         CreateDelegationToken::NAME,
         |tokens, caller| tokens.create(caller, new),
-        then,
+        send,
         out,
     );
+}
+
+fn send_response(
+    to: ReplyTo,
+    principals: CreateDelegationTokenResponse<'static>,
+    outcome: Outcome,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let response = match outcome {
+        Ok((token, hmac)) => CreateDelegationTokenResponse {
+            issue_timestamp_ms: token.issued_at,
+            expiry_timestamp_ms: token.expires_at,
+            max_timestamp_ms: token.renewable_until,
+            token_id: token.id.into(),
+            hmac: hmac.into(),
+            ..principals
+        },
+        Err(code) => CreateDelegationTokenResponse { error_code: code.code(), ..principals },
+    };
+    to.reply(&response, out);
 }
 
 /// A response with the principals and no token.

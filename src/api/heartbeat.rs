@@ -53,21 +53,17 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: HeartbeatReq
         instance_id: request.group_instance_id.map(|id| id.into_owned()),
         generation: request.generation_id,
     };
-    let then = move |_broker: &Broker, result: CoordinatorResult, out: &mut Vec<Effect<'_>>| {
-        let code = match code_of(&result) {
-            // Sessions cannot expire while the coordinator is loading, so report success, as Kafka does.
-            ErrorCode::CoordinatorLoadInProgress => ErrorCode::None,
-            code => code,
-        };
-        send_response(to, code, out);
-    };
-    broker.groups.submit(
-        cx!(broker, out),
-        &mut broker.replicas,
-        &request.group_id,
-        GroupCommand::Heartbeat(identity),
-        respond(then),
-    );
+    let command = GroupCommand::Heartbeat(identity);
+    let send = respond(move |_, result: CoordinatorResult, out| send_response(to, heartbeat_code(&result), out));
+    broker.groups.submit(cx!(broker, out), &mut broker.replicas, &request.group_id, command, send);
+}
+
+fn heartbeat_code(result: &CoordinatorResult) -> ErrorCode {
+    match code_of(result) {
+        // Sessions cannot expire while the coordinator is loading, so report success, as Kafka does.
+        ErrorCode::CoordinatorLoadInProgress => ErrorCode::None,
+        code => code,
+    }
 }
 
 fn send_response(to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {

@@ -77,14 +77,9 @@ pub fn handle(broker: &mut Broker, cx: Context<'_>, request: InitProducerIdReque
         if request.keep_prepared_txn {
             return refuse(to, ErrorCode::UnsupportedVersion, out);
         }
-        let then = move |_: &Broker, reply: kq_txn::Reply, out: &mut Vec<Effect<'_>>| match reply {
-            kq_txn::Reply::Producer { id: producer_id, epoch: producer_epoch } => {
-                to.reply(&InitProducerIdResponse { producer_id, producer_epoch, ..Default::default() }, out);
-            }
-            other => refuse(to, error_for::<InitProducerId>(to.version, refusal_of(&other)), out),
-        };
         let command = kq_txn::Command::Init { timeout_ms: request.transaction_timeout_ms, current };
-        return submit_txn(broker, transactional_id, command, respond(then), out);
+        let send = respond(move |_, reply, out| send_txn_response(to, reply, out));
+        return submit_txn(broker, transactional_id, command, send, out);
     }
     if current.is_none() && broker.state.memory.refuses(StateKind::Producers) {
         return refuse(to, ErrorCode::CoordinatorLoadInProgress, out);
@@ -101,6 +96,15 @@ pub fn handle(broker: &mut Broker, cx: Context<'_>, request: InitProducerIdReque
         Box::new(DelayedAllocation(to)),
         out,
     );
+}
+
+fn send_txn_response(to: ReplyTo, reply: kq_txn::Reply, out: &mut Vec<Effect<'_>>) {
+    match reply {
+        kq_txn::Reply::Producer { id: producer_id, epoch: producer_epoch } => {
+            to.reply(&InitProducerIdResponse { producer_id, producer_epoch, ..Default::default() }, out);
+        }
+        other => refuse(to, error_for::<InitProducerId>(to.version, refusal_of(&other)), out),
+    }
 }
 
 /// A request that waits for a new block of producer ids.

@@ -5,7 +5,7 @@
 //! retention counts from the broker's time of the commit, as in all later versions.
 
 use super::{Api, Context, code_of, required_fields};
-use crate::broker::{Broker, cx, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond};
 use kq_base::message;
 use kq_base::types::{Epoch, ErrorCode, Offset, Partition, Uuid};
 use kq_base::wire::Str;
@@ -91,7 +91,7 @@ pub fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetCommitRequest
             partitions,
         });
     }
-    let mut response = OffsetCommitResponse { topics, ..Default::default() };
+    let response = OffsetCommitResponse { topics, ..Default::default() };
     if commits.is_empty() {
         return to.reply(&response, out);
     }
@@ -105,18 +105,19 @@ pub fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetCommitRequest
         version: to.version,
         topics: commits,
     };
-    let then = move |_: &Broker, result: CoordinatorResult, out: &mut Vec<Effect<'_>>| {
-        let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
-        fill_pending(partitions.map(|partition| &mut partition.error_code), result);
-        to.reply(&response, out);
-    };
-    broker.groups.submit(
-        cx!(broker, out),
-        &mut broker.replicas,
-        &request.group_id,
-        GroupCommand::Commit(commit),
-        respond(then),
-    );
+    let send = respond(move |_, result, out| send_response(to, response, result, out));
+    broker.groups.submit(cx!(broker, out), &mut broker.replicas, &request.group_id, GroupCommand::Commit(commit), send);
+}
+
+fn send_response(
+    to: ReplyTo,
+    mut response: OffsetCommitResponse<'static>,
+    result: CoordinatorResult,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+    fill_pending(partitions.map(|partition| &mut partition.error_code), result);
+    to.reply(&response, out);
 }
 
 /// Placeholder for an error code that the coordinator will supply. Kafka does not use this value.
