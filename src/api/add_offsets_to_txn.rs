@@ -84,10 +84,10 @@ impl Delayed<()> for DelayedAddOffsets {
         let Some(count) = count else { return send_response(to, ErrorCode::CoordinatorNotAvailable, out) };
         let partitions = vec![(OFFSETS_TOPIC.to_owned(), partition_of(&group_id, count))];
         let request = AddPartitions { producer_id, epoch, partitions, verify_only: false, protocol: Protocol::V1 };
-        let then = move |_: &Broker, codes: Vec<ErrorCode>, out: &mut Vec<Effect<'_>>| {
+        let send = respond(move |_, codes: Vec<ErrorCode>, out| {
             send_response(to, codes.first().copied().unwrap_or(ErrorCode::UnknownServerError), out);
-        };
-        broker.txns.add_partitions(cx!(broker, out), &mut broker.replicas, &transactional_id, request, respond(then));
+        });
+        broker.txns.add_partitions(cx!(broker, out), &mut broker.replicas, &transactional_id, request, send);
     }
 }
 

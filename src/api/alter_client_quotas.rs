@@ -2,7 +2,7 @@
 
 use super::security_changes::{self, error_fields, invalid};
 use super::{Api, Context, ServedBy};
-use crate::broker::Broker;
+use crate::broker::{Broker, ReplyTo};
 use kq_base::message;
 use kq_base::wire::Str;
 use kq_meta::{Refusal, SecurityChange};
@@ -73,14 +73,24 @@ pub(super) fn handle(
     };
     let entities: Vec<Vec<EntityData<'static>>> =
         request.entries.into_iter().map(|entry| entry.entity.into_iter().map(owned).collect()).collect();
-    let then = move |outcome: Result<(), Refusal>, out: &mut Vec<Effect<'_>>| {
-        let entries = entities.into_iter().zip(checked).map(|(entity, result)| {
-            let (error_code, error_message) = error_fields(result.and_then(|()| outcome.clone()));
-            EntryResult { error_code, error_message, entity }
-        });
-        to.reply(&AlterClientQuotasResponse { entries: entries.collect(), ..Default::default() }, out);
+    let send = move |outcome: Result<(), Refusal>, out: &mut Vec<Effect<'_>>| {
+        send_response(to, entities, checked, outcome, out)
     };
-    security_changes::submit(broker, changes, then, out);
+    security_changes::submit(broker, changes, send, out);
+}
+
+fn send_response(
+    to: ReplyTo,
+    entities: Vec<Vec<EntityData<'static>>>,
+    checked: Vec<Result<(), Refusal>>,
+    outcome: Result<(), Refusal>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let entries = entities.into_iter().zip(checked).map(|(entity, result)| {
+        let (error_code, error_message) = error_fields(result.and_then(|()| outcome.clone()));
+        EntryResult { error_code, error_message, entity }
+    });
+    to.reply(&AlterClientQuotasResponse { entries: entries.collect(), ..Default::default() }, out);
 }
 
 /// The changes of the valid entries, and a result for each entry.

@@ -4,7 +4,7 @@
 
 use super::security_changes::{self, error_fields};
 use super::{Api, Context, ServedBy};
-use crate::broker::Broker;
+use crate::broker::{Broker, ReplyTo};
 use kq_base::message;
 use kq_base::types::ErrorCode;
 use kq_base::wire::{Bytes, Str};
@@ -70,14 +70,21 @@ pub(super) fn handle(
     let mut changes = Vec::new();
     let checked = check(security_changes::latest_image(broker, out), &request).into_iter();
     let checked: Vec<_> = checked.map(|(user, result)| (user, result.map(|change| changes.push(change)))).collect();
-    let then = move |outcome: Result<(), Refusal>, out: &mut Vec<Effect<'_>>| {
-        let results = checked.into_iter().map(|(user, result)| {
-            let (error_code, error_message) = error_fields(result.and_then(|()| outcome.clone()));
-            AlterUserScramCredentialsResult { user: user.into(), error_code, error_message }
-        });
-        to.reply(&AlterUserScramCredentialsResponse { results: results.collect(), ..Default::default() }, out);
-    };
-    security_changes::submit(broker, changes, then, out);
+    let send = move |outcome: Result<(), Refusal>, out: &mut Vec<Effect<'_>>| send_response(to, checked, outcome, out);
+    security_changes::submit(broker, changes, send, out);
+}
+
+fn send_response(
+    to: ReplyTo,
+    checked: Vec<(String, Result<(), Refusal>)>,
+    outcome: Result<(), Refusal>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let results = checked.into_iter().map(|(user, result)| {
+        let (error_code, error_message) = error_fields(result.and_then(|()| outcome.clone()));
+        AlterUserScramCredentialsResult { user: user.into(), error_code, error_message }
+    });
+    to.reply(&AlterUserScramCredentialsResponse { results: results.collect(), ..Default::default() }, out);
 }
 
 /// The change of each user. As in Kafka, a user's first error stands, and a user cannot be named twice even with

@@ -4,7 +4,7 @@
 //! v1 shows which members still use the classic protocol (KIP-1099).
 
 use super::{Api, Context, GROUP_OPERATIONS, code_of, dedup_names};
-use crate::broker::{Broker, cx, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond};
 use kq_base::message;
 use kq_base::types::{ErrorCode, Uuid};
 use kq_base::wire::Str;
@@ -87,14 +87,23 @@ pub fn handle(
     }
     let operations = if request.include_authorized_operations { GROUP_OPERATIONS } else { i32::MIN };
     let commands = names.iter().map(|name| (name.clone(), GroupCommand::DescribeConsumer)).collect();
-    let then = move |broker: &Broker, results: Vec<CoordinatorResult>, out: &mut Vec<Effect<'_>>| {
-        let groups = names.into_iter().zip(results).map(|(name, result)| DescribedGroup {
-            authorized_operations: operations,
-            ..described_group(broker, name, result)
-        });
-        to.reply(&ConsumerGroupDescribeResponse { groups: groups.collect(), ..Default::default() }, out);
-    };
-    broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, respond(then));
+    let send = respond(move |broker, results, out| send_response(broker, to, names, operations, results, out));
+    broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, send);
+}
+
+fn send_response(
+    broker: &Broker,
+    to: ReplyTo,
+    names: Vec<String>,
+    operations: i32,
+    results: Vec<CoordinatorResult>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let groups = names.into_iter().zip(results).map(|(name, result)| DescribedGroup {
+        authorized_operations: operations,
+        ..described_group(broker, name, result)
+    });
+    to.reply(&ConsumerGroupDescribeResponse { groups: groups.collect(), ..Default::default() }, out);
 }
 
 fn described_group(broker: &Broker, name: String, result: CoordinatorResult) -> DescribedGroup<'static> {

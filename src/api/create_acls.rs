@@ -61,10 +61,10 @@ pub fn handle(broker: &mut Broker, cx: Context<'_>, request: CreateAclsRequest<'
     let mut changes = Vec::new();
     let add = |creation: AclCreation<'_>| parse(creation).map(|acl| changes.push(SecurityChange::AddAcl(acl)));
     let results: Vec<_> = request.creations.into_iter().map(add).collect();
-    let then = move |outcome: Result<(), Refusal>, out: &mut Vec<Effect<'_>>| {
+    let send = move |outcome: Result<(), Refusal>, out: &mut Vec<Effect<'_>>| {
         send_response(to, results.into_iter().map(|result| result.and_then(|()| outcome.clone())).collect(), out);
     };
-    security_changes::submit(broker, changes, then, out);
+    security_changes::submit(broker, changes, send, out);
 }
 
 fn parse(creation: AclCreation<'_>) -> Result<Acl, Refusal> {

@@ -54,18 +54,18 @@ pub(super) fn check_login(
     Ok(ControlFlow::Break(()))
 }
 
-/// Decides a change for the caller on the controller's state, audits it, and runs `then` once it is committed. An error
+/// Decides a change for the caller on the controller's state, audits it, and runs `send` once it is committed. An error
 /// waits as well, because the state that caused it may be uncommitted.
 pub(super) fn submit(
     broker: &mut Broker,
     cx: &Context<'_>,
     api: &'static str,
     decide: impl FnOnce(&Tokens<'_>, &Principal) -> TokenDecision,
-    then: impl FnOnce(Outcome, &mut Vec<Effect<'_>>) + Send + 'static,
+    send: impl FnOnce(Outcome, &mut Vec<Effect<'_>>) + Send + 'static,
     out: &mut Vec<Effect<'_>>,
 ) {
     let Some(settings) = broker.state.settings.tokens.clone() else {
-        return then(Err(ErrorCode::DelegationTokenAuthDisabled), out);
+        return send(Err(ErrorCode::DelegationTokenAuthDisabled), out);
     };
     let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);
     let now = broker.state.wall_time();
@@ -85,8 +85,8 @@ pub(super) fn submit(
         Err(code) => (Err(code), Vec::new()),
     };
     let done = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| match reply {
-        Some(Reply::Done) => then(outcome, out),
-        other => then(Err(Refusal::of(other).code), out),
+        Some(Reply::Done) => send(outcome, out),
+        other => send(Err(Refusal::of(other).code), out),
     };
     broker.metadata.submit_decision(
         cx!(broker, out),

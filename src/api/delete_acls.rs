@@ -89,11 +89,11 @@ pub fn handle(broker: &mut Broker, cx: Context<'_>, request: DeleteAclsRequest<'
     let mut budget = Budget::default();
     let results: Vec<_> = request.filters.iter().map(|filter| select(acls, filter, &mut budget)).collect();
     let changes = results.iter().flatten().flatten().cloned().map(SecurityChange::RemoveAcl).collect();
-    let then = move |outcome: Result<(), Refusal>, out: &mut Vec<Effect<'_>>| {
+    let send = move |outcome: Result<(), Refusal>, out: &mut Vec<Effect<'_>>| {
         let results = results.into_iter().map(|result| result.and_then(|acls| outcome.clone().map(|()| acls)));
         send_response(to, results.collect(), out);
     };
-    security_changes::submit(broker, changes, then, out);
+    security_changes::submit(broker, changes, send, out);
 }
 
 fn select(acls: &Acls, filter: &DeleteAclsFilter<'_>, budget: &mut Budget) -> Result<Vec<Acl>, Refusal> {

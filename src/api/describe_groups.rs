@@ -4,7 +4,7 @@
 //! a message (KIP-1043).
 
 use super::{Api, Context, GROUP_OPERATIONS, code_of, dedup_names, required_fields};
-use crate::broker::{Broker, cx, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond};
 use kq_base::message;
 use kq_base::types::ErrorCode;
 use kq_base::wire::{Bytes, Str};
@@ -64,14 +64,22 @@ pub fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeGroupsReque
     let names = dedup_names(request.groups);
     let operations = if request.include_authorized_operations { GROUP_OPERATIONS } else { i32::MIN };
     let commands = names.iter().map(|name| (name.clone(), GroupCommand::Describe)).collect();
-    let then = move |_: &Broker, results: Vec<CoordinatorResult>, out: &mut Vec<Effect<'_>>| {
-        let groups = names.into_iter().zip(results).map(|(name, result)| DescribedGroup {
-            authorized_operations: operations,
-            ..described_group(name, result, to.version)
-        });
-        to.reply(&DescribeGroupsResponse { groups: groups.collect(), ..Default::default() }, out);
-    };
-    broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, respond(then));
+    let send = respond(move |_, results, out| send_response(to, names, operations, results, out));
+    broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, send);
+}
+
+fn send_response(
+    to: ReplyTo,
+    names: Vec<String>,
+    operations: i32,
+    results: Vec<CoordinatorResult>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let groups = names.into_iter().zip(results).map(|(name, result)| DescribedGroup {
+        authorized_operations: operations,
+        ..described_group(name, result, to.version)
+    });
+    to.reply(&DescribeGroupsResponse { groups: groups.collect(), ..Default::default() }, out);
 }
 
 fn described_group(name: String, result: CoordinatorResult, version: i16) -> DescribedGroup<'static> {

@@ -58,10 +58,10 @@ pub(super) fn handle(
     if ids.is_empty() {
         return to.reply(&DescribeTransactionsResponse::default(), out);
     }
-    let then = move |_: &Broker, transaction_states: Vec<TransactionState<'static>>, out: &mut Vec<Effect<'_>>| {
+    let send = respond(move |_, transaction_states, out| {
         to.reply(&DescribeTransactionsResponse { transaction_states, ..Default::default() }, out);
-    };
-    for (part, id) in fan_out(ids.len(), respond(then)).zip(&ids) {
+    });
+    for (part, id) in fan_out(ids.len(), send).zip(&ids) {
         let transactional_id = id.clone();
         let operation = map(part, move |reply: Reply| describe(transactional_id, reply));
         submit_txn(broker, id, Command::Describe, operation, out);

@@ -3,7 +3,7 @@
 //! v1 adds the election type and a top-level error code.
 
 use super::{Api, Context, ServedBy, each_partition, required_fields};
-use crate::broker::{Broker, respond};
+use crate::broker::{Broker, ReplyTo, respond};
 use kq_base::message;
 use kq_base::types::ErrorCode;
 use kq_base::wire::Str;
@@ -70,14 +70,16 @@ pub fn handle(broker: &mut Broker, cx: Context<'_>, request: ElectLeadersRequest
         }
     };
     let requested = chosen.clone().unwrap_or_default();
-    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        let response = match reply {
-            Some(Reply::Elected(results)) => elected(results),
-            other => refused(Refusal::of(other), requested),
-        };
-        to.reply(&response, out);
+    let send = respond(move |_, reply, out| send_response(to, requested, reply, out));
+    broker.command(Command::ElectLeaders { election, partitions: chosen }, send, out);
+}
+
+fn send_response(to: ReplyTo, requested: Vec<(String, i32)>, reply: Option<Reply>, out: &mut Vec<Effect<'_>>) {
+    let response = match reply {
+        Some(Reply::Elected(results)) => elected(results),
+        other => refused(Refusal::of(other), requested),
     };
-    broker.command(Command::ElectLeaders { election, partitions: chosen }, respond(then), out);
+    to.reply(&response, out);
 }
 
 /// v0 has no top-level error code, so the error is also set on each partition.

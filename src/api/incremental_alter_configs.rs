@@ -129,13 +129,13 @@ impl Change {
     }
 }
 
-/// Validates the changes and submits the valid ones. `then` gets the result of each.
+/// Validates the changes and submits the valid ones. `send` gets the result of each.
 pub fn alter(
     broker: &mut Broker,
     cx: Context<'_>,
     changes: Vec<Change>,
     dry_run: DryRun,
-    then: impl FnOnce(&Broker, Vec<(Change, Result<(), Refusal>)>, &mut Vec<Effect<'_>>) + Send + 'static,
+    send: impl FnOnce(&Broker, Vec<(Change, Result<(), Refusal>)>, &mut Vec<Effect<'_>>) + Send + 'static,
     out: &mut Vec<Effect<'_>>,
 ) {
     let mut records = Vec::new();
@@ -147,7 +147,7 @@ pub fn alter(
             (change, result)
         };
         let results = changes.into_iter().map(altered).collect();
-        return then(broker, results, out);
+        return send(broker, results, out);
     }
     let is_direct = broker.connections.is_controller_client(cx.to.conn);
     // Validate against earlier changes, even uncommitted ones.
@@ -171,7 +171,7 @@ pub fn alter(
     if dry_run == DryRun::Yes || results.iter().all(|(_, result)| result.is_err()) {
         // In a cluster so do dry runs and rejections, because another node may have become the controller.
         if !broker.state.settings.cluster.is_cluster() {
-            return then(broker, results, out);
+            return send(broker, results, out);
         }
         records.clear();
     }
@@ -182,7 +182,7 @@ pub fn alter(
                 *result = Err(refusal.clone());
             }
         }
-        then(broker, results, out);
+        send(broker, results, out);
     };
     broker.command(Command::SetConfigs(records), respond(done), out);
 }

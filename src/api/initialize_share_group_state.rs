@@ -2,7 +2,7 @@
 
 use super::share_state::{Outcome, Topics, submit};
 use super::{Api, Context};
-use crate::broker::{Broker, respond};
+use crate::broker::{Broker, ReplyTo, respond};
 use kq_base::message;
 use kq_base::types::Uuid;
 use kq_base::wire::Str;
@@ -66,14 +66,16 @@ pub(super) fn handle(
         )
     };
     let topics = request.topics.iter().map(|topic| (topic.topic_id, topic.partitions.iter().map(entry).collect()));
-    let then = move |_: &Broker, topics: Topics<Outcome>, out: &mut Vec<Effect<'_>>| {
-        let results = topics.into_iter().map(|(topic_id, partitions)| InitializeStateResult {
-            topic_id,
-            partitions: partitions.into_iter().map(partition_result).collect(),
-        });
-        to.reply(&InitializeShareGroupStateResponse { results: results.collect() }, out);
-    };
-    submit(broker, &request.group_id, topics.collect(), respond(then), out);
+    let send = respond(move |_, outcomes, out| send_response(to, outcomes, out));
+    submit(broker, &request.group_id, topics.collect(), send, out);
+}
+
+fn send_response(to: ReplyTo, topics: Topics<Outcome>, out: &mut Vec<Effect<'_>>) {
+    let results = topics.into_iter().map(|(topic_id, partitions)| InitializeStateResult {
+        topic_id,
+        partitions: partitions.into_iter().map(partition_result).collect(),
+    });
+    to.reply(&InitializeShareGroupStateResponse { results: results.collect() }, out);
 }
 
 fn partition_result((partition, outcome): (i32, Outcome)) -> PartitionResult<'static> {

@@ -3,7 +3,7 @@
 //! v1 adds a filter by duration (KIP-994), and v2 a filter by regular expression (KIP-1152).
 
 use super::{Api, Context, dedup_names, required_fields};
-use crate::broker::{Broker, cx, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond};
 use kq_base::message;
 use kq_base::types::{ErrorCode, ProducerId};
 use kq_base::wire::Str;
@@ -76,15 +76,22 @@ pub(super) fn handle(
             && (duration_ms < 0 || now.saturating_sub(txn.start_time) > duration_ms)
             && pattern.as_ref().is_none_or(|pattern| pattern.is_match(&txn.transactional_id))
     };
-    let then = move |_: &Broker, result: Result<Vec<Description>, ErrorCode>, out: &mut Vec<Effect<'_>>| {
-        let response = result.map_or_else(failure, |listed| ListTransactionsResponse {
-            unknown_state_filters: unknown_states.into_iter().map(Str::Owned).collect(),
-            transaction_states: listed.into_iter().map(summary).collect(),
-            ..Default::default()
-        });
-        to.reply(&response, out);
-    };
-    broker.txns.list(cx!(broker, out), &mut broker.replicas, filter, respond(then));
+    let send = respond(move |_, result, out| send_response(to, unknown_states, result, out));
+    broker.txns.list(cx!(broker, out), &mut broker.replicas, filter, send);
+}
+
+fn send_response(
+    to: ReplyTo,
+    unknown_states: Vec<String>,
+    result: Result<Vec<Description>, ErrorCode>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let response = result.map_or_else(failure, |listed| ListTransactionsResponse {
+        unknown_state_filters: unknown_states.into_iter().map(Str::Owned).collect(),
+        transaction_states: listed.into_iter().map(summary).collect(),
+        ..Default::default()
+    });
+    to.reply(&response, out);
 }
 
 fn summary(txn: Description) -> TransactionState<'static> {

@@ -13,17 +13,17 @@ pub(super) fn latest_image<'b>(broker: &'b mut Broker, out: &mut Vec<Effect<'_>>
     broker.cache().latest_image()
 }
 
-/// Submits changes to the controller, which applies all or none. `then` runs once they are committed. It also waits if
+/// Submits changes to the controller, which applies all or none. `send` runs once they are committed. It also waits if
 /// there are no changes, because the state that the request was decided against may be uncommitted.
 pub(super) fn submit(
     broker: &mut Broker,
     changes: Vec<SecurityChange>,
-    then: impl FnOnce(Result<(), Refusal>, &mut Vec<Effect<'_>>) + Send + 'static,
+    send: impl FnOnce(Result<(), Refusal>, &mut Vec<Effect<'_>>) + Send + 'static,
     out: &mut Vec<Effect<'_>>,
 ) {
     let done = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| match reply {
-        Some(Reply::Done) => then(Ok(()), out),
-        other => then(Err(Refusal::of(other)), out),
+        Some(Reply::Done) => send(Ok(()), out),
+        other => send(Err(Refusal::of(other)), out),
     };
     broker.metadata.submit_security(cx!(broker, out), changes, respond(done));
 }

@@ -3,8 +3,9 @@
 
 use super::add_raft_voter::{error_fields, result_of};
 use super::{Api, Context, ServedBy};
-use crate::broker::{Broker, VoterChange, cx, respond};
+use crate::broker::{Broker, ReplyTo, VoterChange, cx, respond};
 use kq_base::message;
+use kq_base::types::NodeId;
 use kq_base::wire::Str;
 use kq_meta::Reply;
 use kq_step::Effect;
@@ -45,10 +46,13 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;
-    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
-        let late = format!("Node {} did not become the quorum leader in time", request.voter_id);
-        let (error_code, error_message) = error_fields(result_of(reply, late));
-        to.reply(&TransferQuorumLeaderResponse { error_code, error_message }, out);
-    };
-    broker.metadata.change_voters(cx!(broker, out), VoterChange::Transfer(request.voter_id), CHANGE_MS, respond(then));
+    let voter = request.voter_id;
+    let send = respond(move |_, reply, out| send_response(to, voter, reply, out));
+    broker.metadata.change_voters(cx!(broker, out), VoterChange::Transfer(voter), CHANGE_MS, send);
+}
+
+fn send_response(to: ReplyTo, voter: NodeId, reply: Option<Reply>, out: &mut Vec<Effect<'_>>) {
+    let late = format!("Node {voter} did not become the quorum leader in time");
+    let (error_code, error_message) = error_fields(result_of(reply, late));
+    to.reply(&TransferQuorumLeaderResponse { error_code, error_message }, out);
 }

@@ -199,15 +199,9 @@ impl PendingCommit {
 
     fn submit(self, broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
         let PendingCommit { response, group, commit, producer, guard } = self;
-        let then = move |_: &Broker, result: CoordinatorResult, out: &mut Vec<Effect<'_>>| response.send(result, out);
+        let send = respond(move |_, result, out| response.send(result, out));
         let cx = cx!(broker, out);
-        broker.groups.commit_transactional(
-            cx,
-            &mut broker.replicas,
-            (group.as_str(), commit),
-            (producer, guard),
-            respond(then),
-        );
+        broker.groups.commit_transactional(cx, &mut broker.replicas, (group.as_str(), commit), (producer, guard), send);
     }
 }
 

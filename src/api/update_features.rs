@@ -81,10 +81,10 @@ pub(super) fn handle(
     };
     let updates = request.feature_updates.into_iter().map(update).collect();
     let dry_run = if request.validate_only { DryRun::Yes } else { DryRun::No };
-    let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
+    let send = respond(move |_, reply, out| {
         to.reply(&build_response(to, reply), out);
-    };
-    broker.command(Command::UpdateFeatures { updates, dry_run }, respond(then), out);
+    });
+    broker.command(Command::UpdateFeatures { updates, dry_run }, send, out);
 }
 
 fn build_response(to: ReplyTo, reply: Option<Reply>) -> UpdateFeaturesResponse<'static> {

@@ -75,11 +75,9 @@ pub fn handle(broker: &mut Broker, cx: Context<'_>, request: WriteTxnMarkersRequ
     if request.markers.is_empty() {
         return to.reply(&WriteTxnMarkersResponse::default(), out);
     }
-    let then = move |_: &Broker, markers: Vec<WritableTxnMarkerResult<'static>>, out: &mut Vec<Effect<'_>>| {
-        to.reply(&WriteTxnMarkersResponse { markers }, out);
-    };
     let mut budget = REQUEST_PARTITIONS_MAX;
-    for (part, entry) in fan_out(request.markers.len(), respond(then)).zip(request.markers) {
+    let send = respond(move |_, markers, out| to.reply(&WriteTxnMarkersResponse { markers }, out));
+    for (part, entry) in fan_out(request.markers.len(), send).zip(request.markers) {
         let WritableTxnMarker { producer_id, producer_epoch, transaction_result: commit, coordinator_epoch, .. } =
             entry;
         let is_v2 = entry.transaction_version >= transaction_version(Protocol::V2);
