@@ -11,6 +11,7 @@ use kq_base::message;
 use kq_base::types::{ErrorCode, Uuid};
 use kq_base::wire::{Message, Str};
 use kq_config::declared;
+use kq_config::setting::list;
 use kq_meta::{Command, Refusal, Reply, ResourceType};
 use kq_step::Effect;
 
@@ -183,7 +184,7 @@ fn check_registry(broker: &Broker, id: Uuid) -> Result<(), Refusal> {
     // A dedicated controller does not know whether the brokers serve the registry.
     let is_in_use = image.topic(name).is_some_and(|topic| topic.id == id)
         && (settings.schema_registry.is_some() || !settings.cluster.roles.broker)
-        && policy.is_some_and(|policy| policy.trim() == "compact")
+        && policy.is_some_and(|policy| list(policy).eq(["compact"]))
         && !image.is_mirrored(name);
     if !is_in_use {
         return Ok(());

@@ -8,6 +8,7 @@ use kq_base::message;
 use kq_base::types::Uuid;
 use kq_base::wire::Str;
 use kq_config::declared;
+use kq_config::setting::list_contains;
 use kq_meta::backup::TopicBackup;
 use kq_meta::{Refusal, SecurityChange};
 use kq_step::Effect;
@@ -90,7 +91,7 @@ fn listed((backup_id, backup): (Uuid, Result<Backup, Refusal>)) -> ListedBackup<
             .get(declared!(Topic, "cleanup.policy"))
             .or(topic.defaults.get(declared!(Topic, "cleanup.policy")));
         ListedTopic {
-            is_compacted: policy.is_some_and(|policy| policy.contains("compact")),
+            is_compacted: policy.is_some_and(|policy| list_contains(policy, "compact")),
             name: topic.name.into(),
             topic_id: topic.id,
             partitions: topic.partitions,

@@ -4,7 +4,7 @@
 //! error is the message of a POLICY_VIOLATION, and names the setting.
 
 use super::key::declared;
-use super::setting::{list, parse_bool};
+use super::setting::{list, list_contains, parse_bool, parse_limit};
 use super::{BrokerSettings, table, topic};
 use kq_base::collections::CollectMap;
 use std::collections::BTreeMap;
@@ -112,8 +112,7 @@ pub fn protection_message(topic: &str, action: &str) -> String {
 /// # Errors
 /// The topic would keep fewer records, or may.
 pub fn check_retention(topic: &str, before: &Configs, after: &Configs) -> Result<(), String> {
-    let has_policy =
-        |item: &str| after.get(CLEANUP_POLICY).is_none_or(|policy| list(policy).any(|other| other == item));
+    let has_policy = |item: &str| after.get(CLEANUP_POLICY).is_none_or(|policy| list_contains(policy, item));
     for name in RETENTION {
         let applies = match name {
             RETENTION_BYTES | RETENTION_MS => has_policy("delete"),
@@ -134,11 +133,10 @@ pub fn check_retention(topic: &str, before: &Configs, after: &Configs) -> Result
 
 /// Whether a topic keeps fewer records with the value `new` than with `old`. An empty `old` keeps all.
 pub fn keeps_fewer(name: &str, old: &str, new: &str) -> bool {
-    let limit =
-        |value: &str| value.trim().parse::<i64>().map_or(u64::MAX, |limit| limit.try_into().unwrap_or(u64::MAX));
+    let limit = |value: &str| parse_limit(value).unwrap_or(u64::MAX);
     let is_on = |value: &str| parse_bool(value.trim()) == Some(true);
     match name {
-        CLEANUP_POLICY => list(new).any(|item| !list(old).any(|other| other == item)),
+        CLEANUP_POLICY => list(new).any(|item| !list_contains(old, item)),
         REMOTE_LOG_DELETE_ON_DISABLE => is_on(new) && !is_on(old),
         REMOTE_STORAGE_ENABLE => is_on(old) && !is_on(new),
         _ => RETENTION.contains(&name) && limit(new) < limit(old),

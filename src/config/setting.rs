@@ -260,6 +260,17 @@ pub fn list(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(move |_| !text.is_empty())
 }
 
+/// Whether `item` is in a comma-separated list, such as the value of `cleanup.policy`.
+pub fn list_contains(text: &str, item: &str) -> bool {
+    list(text).any(|other| other == item)
+}
+
+/// Parses a limit such as `retention.ms`. A negative number means that there is none, and so does other text.
+pub fn parse_limit(text: &str) -> Option<u64> {
+    let number: i64 = text.trim().parse().ok()?;
+    u64::try_from(number).ok()
+}
+
 fn offset_reset(value: &str) -> bool {
     matches!(value, "earliest" | "latest") || by_duration_ms(value).is_some()
 }

@@ -112,7 +112,7 @@ fn deliveries(group: &Configs) -> i64 {
 
 fn retention(topic: &Configs) -> Option<(Millis, i64)> {
     let policy = topic.get(declared!(Topic, "cleanup.policy"));
-    if policy.is_some_and(|policy| setting::list(policy).all(|item| item != "delete")) {
+    if policy.is_some_and(|policy| !setting::list_contains(policy, "delete")) {
         return None;
     }
     let limit = |name| number(topic, name).unwrap_or(-1);

@@ -5,7 +5,7 @@ use super::commit_rule::CommitRule;
 use super::error::ConfigError;
 use super::key::{declared, read};
 use super::remote::TopicRemoteSettings;
-use super::setting::{Setting, list};
+use super::setting::{Setting, list_contains};
 use super::share::DEAD_LETTERS_ENABLE;
 use super::table::topic::TOPIC;
 use super::table::{self, row};
@@ -136,7 +136,6 @@ impl TopicSettings {
     /// Reads all values through `value`, which must handle every topic config name.
     pub(super) fn read(value: impl Fn(&'static str) -> String) -> Result<TopicSettings, ConfigError> {
         let policy = value(declared!(Topic, "cleanup.policy"));
-        let has = |word: &str| list(&policy).any(|item| item == word);
         Ok(TopicSettings {
             segment_bytes: match value(declared!(Topic, "internal.segment.bytes")).trim() {
                 "" => read!(value, Topic, "segment.bytes")?,
@@ -148,8 +147,8 @@ impl TopicSettings {
             index_interval_bytes: read!(value, Topic, "index.interval.bytes")?,
             retention_ms: read!(value, Topic, "retention.ms")?,
             retention_bytes: read!(value, Topic, "retention.bytes", i64)?.max(-1),
-            delete: has("delete"),
-            compact: has("compact"),
+            delete: list_contains(&policy, "delete"),
+            compact: list_contains(&policy, "compact"),
             min_compaction_lag_ms: read!(value, Topic, "min.compaction.lag.ms")?,
             max_compaction_lag_ms: read!(value, Topic, "max.compaction.lag.ms")?,
             delete_retention_ms: read!(value, Topic, "delete.retention.ms")?,

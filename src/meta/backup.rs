@@ -12,6 +12,7 @@ use kq_base::collections::CollectMap;
 use kq_base::record::transactions::Cut;
 use kq_base::types::{Millis, Offset, Partition, TopicId};
 use kq_config::remote::check_disabling;
+use kq_config::setting::parse_bool;
 use kq_config::{BrokerSettings, ConfigError, TopicSettings, declared};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -21,9 +22,8 @@ const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state",
 
 /// Checks a topic's new configs against its old ones, which a new topic does not have.
 pub fn check_tiering(topic: &str, before: &Overrides, after: &Overrides) -> Result<(), ConfigError> {
-    let is_tiered = after
-        .get(declared!(Topic, "remote.storage.enable"))
-        .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+    let is_tiered =
+        after.get(declared!(Topic, "remote.storage.enable")).is_some_and(|value| parse_bool(value) == Some(true));
     if is_tiered && INTERNAL_TOPICS.contains(&topic) {
         return Err(ConfigError::new(format!("Remote log storage is not supported for the internal topic {topic}.")));
     }

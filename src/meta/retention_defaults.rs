@@ -10,6 +10,7 @@ use kq_base::types::NodeId;
 use kq_config::guard_rails::{
     Configs, PROTECTION, check_retention, is_retention_default, keeps_fewer, retention_in_file, retention_of,
 };
+use kq_config::setting::{list_contains, parse_limit};
 use kq_config::{BrokerSettings, declared};
 use kq_log::removal::Retention;
 use std::collections::{BTreeMap, BTreeSet};
@@ -173,8 +174,8 @@ fn shortened(topic: &str, before: &Configs, after: Configs) -> impl Iterator<Ite
 
 /// The retention in another broker's registered values, which are too few to build its `TopicSettings`.
 fn limits_of(configs: &Configs) -> Retention {
-    let deletes = configs.get(declared!(Topic, "cleanup.policy")).is_some_and(|policy| policy.contains("delete"));
-    let limit = |name: &str| configs.get(name).and_then(|value| value.trim().parse().ok()).unwrap_or(-1_i64).max(-1);
+    let deletes = configs.get(declared!(Topic, "cleanup.policy")).is_some_and(|policy| list_contains(policy, "delete"));
+    let limit = |name: &str| configs.get(name).and_then(|value| parse_limit(value)).map_or(-1, |limit| limit as i64);
     if deletes {
         Retention { ms: limit(declared!(Topic, "retention.ms")), bytes: limit(declared!(Topic, "retention.bytes")) }
     } else {

@@ -5,6 +5,7 @@ use super::points::stored;
 use kq_base::record::transactions::Cut;
 use kq_base::types::{Millis, Offset, Partition, Uuid};
 use kq_config::declared;
+use kq_config::setting::{list_contains, parse_bool, parse_limit};
 use kq_meta::TOPIC_PARTITIONS_MAX;
 use kq_meta::backup::TopicBackup;
 use kq_remote::{
@@ -115,8 +116,8 @@ pub(super) fn config<'a>(topic: &'a TopicBackup, name: &str) -> &'a str {
 
 /// The end of the segments that the topic's retention would delete now.
 fn retained_from(topic: &TopicBackup, segments: &[RemoteSegment], now: Millis) -> Offset {
-    let deletes = config(topic, declared!(Topic, "cleanup.policy")).contains("delete");
-    let limit = |name: &str| config(topic, name).parse::<u64>().ok().filter(|_| deletes).unwrap_or(u64::MAX);
+    let deletes = list_contains(config(topic, declared!(Topic, "cleanup.policy")), "delete");
+    let limit = |name: &str| parse_limit(config(topic, name)).filter(|_| deletes).unwrap_or(u64::MAX);
     let ms = limit(declared!(Topic, "retention.ms"));
     let bytes = limit(declared!(Topic, "retention.bytes"));
     let mut later_bytes = segments.iter().map(|segment| segment.bytes).sum::<u64>();
@@ -160,7 +161,7 @@ pub(super) fn warnings(topic: &TopicBackup, partitions: &[PartitionPlan], cuts: 
         (partitions.iter().map(|part| part.expired).sum(), expiry.as_str()),
     ];
     all.extend(counts.into_iter().filter(|(count, _)| *count > 0).map(|(count, text)| format!("{count} {text}")));
-    if config(topic, declared!(Topic, "remote.backup.enable")).eq_ignore_ascii_case("false") {
+    if parse_bool(config(topic, declared!(Topic, "remote.backup.enable"))) == Some(false) {
         all.push("it has remote.backup.enable=false, so its newest records do not come back".to_owned());
     }
     all

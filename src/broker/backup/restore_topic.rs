@@ -15,6 +15,7 @@ use kq_base::collections::CollectMap;
 use kq_base::record::transactions::Cut;
 use kq_base::types::{ErrorCode, Millis, Offset, Partition, TopicId};
 use kq_config::declared;
+use kq_config::setting::list_contains;
 use kq_meta::backup::{RestoredTopic, TopicBackup};
 use kq_meta::backup_state::keep_longer;
 use kq_meta::controller::backup::{Restore, RestoreMethod, decide_backup_write, decide_restore};
@@ -263,7 +264,7 @@ impl TopicRestorer {
             (false, false) => RestoreMethod::Replace,
         };
         let point = uses_point.then(|| point.point.as_ref().map_or(0, |point| point.number));
-        let is_replaceable = is_copy && config(&source, declared!(Topic, "cleanup.policy")).contains("compact");
+        let is_replaceable = is_copy && list_contains(config(&source, declared!(Topic, "cleanup.policy")), "compact");
         let manifests = (0..).zip(&found).filter_map(|(index, found)| Some((index, &found.as_ref()?.0)));
         // A rebuilt manifest has no owner, and no version of its own.
         let manifests = manifests.filter(|(_, manifest)| is_replaceable && !manifest.cluster_id.is_empty());
