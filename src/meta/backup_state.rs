@@ -14,7 +14,8 @@ row! {
         id: Option<Uuid> => Id("backup.id"),
         /// Counts the controller's leadership checks. It numbers the restore points and the versions of the metadata.
         writes: Option<i64> => Writes("writes"),
-        /// The controller that takes ReportBackup requests, and its `writes`. Release 0.3.0 raises only the latter.
+        /// The controller that takes ReportBackup requests, and `writes` as it has set it. The entry holds only while
+        /// that number is current.
         reports_to: Option<(NodeId, i64)> => ReportsTo("reports.to"),
         /// The metadata has been uploaded, so a store without it is the wrong one.
         is_stored: bool => Stored("stored"),

@@ -417,7 +417,8 @@ fn synced_by_all(broker: &Broker, log: LogId) -> Option<Offset> {
     ReplicaView::Leader(hosted.leader().ok()?).synced_by_all()
 }
 
-/// Without a reason, the follower would take this node for an earlier release, and obey.
+/// The reason for the log start offset, unless the follower already agrees with it. A follower that gets no reason
+/// deletes its records up to that offset unchecked.
 fn start_to_send(
     broker: &Broker,
     log: LogId,

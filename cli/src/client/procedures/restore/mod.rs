@@ -159,7 +159,7 @@ pub fn list_with_points(kafka: &mut Kafka) -> Result<Vec<Backup>, Failure> {
 /// The controller cannot be reached.
 pub fn track(kafka: &mut Kafka, begun: &[String], ended: &[String]) -> Result<(), Failure> {
     kafka.reset_deadline();
-    // A controller of release 0.3.0 never becomes active, and a newer one does soon after its election.
+    // A controller becomes active soon after its election, but never if it has no remote store or another one.
     let wait = Wait::every(POLL_INTERVAL).within(ACTIVATION_WAIT);
     loop {
         match backup_status(kafka)? {

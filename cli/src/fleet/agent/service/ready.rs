@@ -180,7 +180,8 @@ impl AgentRequest for Probe {
     }
 }
 
-/// Names the topics that block a restart, which the reasons of kqd 0.5.0 and earlier do not.
+/// Names the topics that block a restart. A reason names a topic only if waiting does not help, and otherwise counts
+/// partitions.
 fn probe_hint(report: &Value) -> String {
     let mut reasons = report["reasons"].as_array().into_iter().flatten().filter_map(Value::as_str);
     if let Some((_, fix)) = reasons.find_map(|reason| reason.split_once(WAITING_DOES_NOT_HELP)) {
