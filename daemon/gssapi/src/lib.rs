@@ -17,6 +17,8 @@
 //! # Ok::<(), libgssapi::error::Error>(())
 //! ```
 
+#![warn(unreachable_pub)]
+
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// The client's side of a security context with mutual authentication. Errors are messages for the user.

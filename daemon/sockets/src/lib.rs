@@ -12,6 +12,8 @@
 //! assert_eq!(attempt.unwrap_err().to_string(), "no route to zk1:2181");
 //! ```
 
+#![warn(unreachable_pub)]
+
 use async_io::Async;
 use futures_lite::io::{AsyncRead, AsyncWrite};
 use std::io::{self, IoSlice};
