@@ -4,11 +4,13 @@
 //! form a new cluster, and acknowledge records that vanish when the disks return. A node whose file has an ID may join that
 //! cluster, as after the replacement of a disk, but never forms one.
 
-use crate::bootstrap::{find_running_cluster, is_signalled};
+use crate::bootstrap::{find_running_cluster, is_broker_running, is_signalled};
 use crate::disk::{self, StoredCluster};
 use crate::format::named_id;
+use crate::zookeeper::find_cluster;
 use kq_base::types::Uuid;
 use kq_config::BrokerSettings;
+use kq_config::listener::split_host_port;
 use kq_log::checkpoint::META_PROPERTIES;
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
@@ -23,7 +25,7 @@ const SETTING: &str = kq_config::declared!(Broker, "cluster.id.file");
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// The wait after which it says so. The nodes of a cluster that is started at once find each other sooner.
 const WARNING_DELAY: Duration = Duration::from_secs(3);
-const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(250);
 
 pub(crate) struct ClusterIdFile {
     path: PathBuf,
@@ -62,8 +64,7 @@ impl ClusterIdFile {
     /// # Errors
     /// Neither happens in time, or a stop signal arrives.
     pub(crate) fn await_cluster_or_disks(&self, settings: &BrokerSettings, signals: &UnixStream) -> Result<(), String> {
-        // With ZooKeeper, the ensemble shows whether the cluster exists.
-        let Some(id) = self.id.filter(|_| settings.cluster.zookeeper.is_none()) else { return Ok(()) };
+        let Some(id) = self.id else { return Ok(()) };
         let is_formatted = |dir: &String| Path::new(dir).join(META_PROPERTIES).exists();
         let since = Instant::now();
         let mut has_warned = false;
@@ -71,7 +72,7 @@ impl ClusterIdFile {
             if !kq::engine::has_peers(settings) || since.elapsed() >= WAIT_MAX {
                 return Err(self.refusal(settings, id));
             }
-            if find_running_cluster(settings, id)? {
+            if self.is_cluster_running(settings, id, signals)? {
                 return Ok(());
             }
             if is_signalled(signals) {
@@ -85,6 +86,20 @@ impl ClusterIdFile {
             std::thread::sleep(RETRY_BACKOFF);
         }
         Ok(())
+    }
+
+    /// ZooKeeper keeps a cluster while all brokers lack their disks, and a registration outlives a crash. Only a broker that
+    /// responds therefore shows that the cluster runs.
+    fn is_cluster_running(&self, settings: &BrokerSettings, id: Uuid, signals: &UnixStream) -> Result<bool, String> {
+        let Some(ensemble) = &settings.cluster.zookeeper else { return find_running_cluster(settings, id) };
+        let stored = StoredCluster { id: Some(id), has_logs: false, refusal: Some(self.refusal(settings, id)) };
+        let security = &settings.security.zookeeper;
+        let cluster = find_cluster(ensemble, security, settings.node_id, stored, || Ok(id), || is_signalled(signals))?;
+
+        let listener = &settings.listeners[settings.cluster.inter_broker_listener];
+        let prefix = format!("{}://", listener.name);
+        let mut addresses = cluster.endpoints.iter().filter_map(|url| split_host_port(url.strip_prefix(&prefix)?));
+        Ok(addresses.any(|(host, port)| is_broker_running(settings, &host, port, id)))
     }
 
     /// Gives new log directories the recorded ID, and checks that formatted ones have it.

@@ -22,7 +22,7 @@ use kq_base::event::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse
 use kq_base::types::{NodeId, Uuid};
 use kq_config::ZooKeeperSettings;
 use kq_config::security::ZooKeeperSecurity;
-use kq_meta::zookeeper::{CLUSTER_ID, broker_address_of, broker_path, cluster_id_node, cluster_id_of};
+use kq_meta::zookeeper::{BROKERS, CLUSTER_ID, broker_address_of, broker_path, cluster_id_node, cluster_id_of};
 use order::after_earlier_responses;
 use retry::{is_transient, retry};
 use security::{acls, explain, restrict_znodes, tls_failure};
@@ -100,6 +100,8 @@ pub(crate) struct RegisteredCluster {
     pub id: Uuid,
     /// The host and port that are registered under the node's id, if any.
     pub broker_address: Option<(String, u16)>,
+    /// The endpoints of all registered brokers, as `NAME://HOST:PORT`.
+    pub endpoints: Vec<String>,
 }
 
 /// Reads the cluster id from ZooKeeper. The first node of a cluster creates it, with the id that its log directories
@@ -169,15 +171,30 @@ async fn read_cluster(
     };
     let registration = retry(timeout, async || client.get_data(&broker_path(node)).await).await.ok();
     let broker_address = registration.and_then(|(json, _)| broker_address_of(&json));
+    let endpoints = retry(timeout, async || registered_endpoints(&client).await).await.unwrap_or_default();
     close(client).await;
     restricted.map_err(|e| format!("cannot set the ACLs of the znodes in ZooKeeper at {connect}: {}", explain(&e)))?;
     match found.map_err(|e| e.unwrap_or_else(failed))? {
-        id if is_own_cluster => Ok(RegisteredCluster { id, broker_address }),
+        id if is_own_cluster => Ok(RegisteredCluster { id, broker_address, endpoints }),
         id => Err(format!(
             "ZooKeeper at {connect} holds cluster {id}, but the log directories belong to another cluster (hint: \
              check zookeeper.connect, including its chroot)"
         )),
     }
+}
+
+async fn registered_endpoints(client: &Client) -> Result<Vec<String>, Error> {
+    let mut endpoints = Vec::new();
+    for id in client.list_children(BROKERS).await? {
+        let json = match client.get_data(&format!("{BROKERS}/{id}")).await {
+            Err(Error::NoNode) => continue,
+            read => read?.0,
+        };
+        let registration: serde_json::Value = serde_json::from_slice(&json).unwrap_or_default();
+        let listed = registration["endpoints"].as_array().into_iter().flatten();
+        endpoints.extend(listed.filter_map(|endpoint| endpoint.as_str()).map(str::to_owned));
+    }
+    Ok(endpoints)
 }
 
 /// Why the cluster id could not be read or created.

@@ -6,6 +6,8 @@ use crate::setup::ports;
 use crate::zookeeper::{connect_to, start_zookeeper};
 use kq_base::types::Uuid;
 use std::fs;
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
 
 #[test]
 fn a_copied_broker_id_is_reported_and_can_be_corrected_until_there_are_partitions() {
@@ -37,6 +39,34 @@ fn a_copied_broker_id_is_reported_and_can_be_corrected_until_there_are_partition
     assert_eq!(second.stop(), Some(0));
     let (code, why) = run_to_exit(command(&copy, &["broker.id=2", &connect]));
     assert!(code == Some(1) && why.contains("belongs to node 1, but node.id is 2"), "{why}");
+}
+
+#[test]
+fn a_broker_without_its_disk_joins_only_a_cluster_that_is_running() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = start_zookeeper(dir.path());
+    let connect = connect_to(&zookeeper);
+    let files = [1, 2].map(|id| format!("cluster.id.file={}", dir.path().join(format!("{id}.id")).display()));
+    let first_settings = ["broker.id=1", &connect, &files[0], "zookeeper.session.timeout.ms=4000"];
+    let second_settings = ["broker.id=2", &connect, &files[1]];
+    let first = Broker::start(&dir.path().join("first"), &first_settings);
+    assert_eq!(Broker::start(&dir.path().join("second"), &second_settings).stop(), Some(0));
+    // Its registration stays in ZooKeeper until the session expires.
+    first.kill();
+
+    let unmounted = dir.path().join("unmounted");
+    let mut waiting = command(&unmounted, &second_settings).stderr(Stdio::piped()).spawn().unwrap();
+    let mut warning = String::new();
+    let mut stderr = BufReader::new(waiting.stderr.take().unwrap());
+    stderr.read_line(&mut warning).unwrap();
+    let is_formatted = unmounted.join("data/meta.properties").exists();
+    waiting.kill().unwrap();
+    waiting.wait().unwrap();
+    assert!(warning.starts_with("kqd: waiting: ") && !is_formatted, "{warning}");
+
+    let first = Broker::start(&dir.path().join("first"), &first_settings);
+    let _replaced = Broker::start(&unmounted, &second_settings);
+    eventually("both brokers are live", || describe(&first).1 == [1, 2]);
 }
 
 #[test]

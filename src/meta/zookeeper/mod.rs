@@ -26,7 +26,7 @@ mod znodes;
 #[cfg(test)]
 mod tests;
 
-pub use znodes::{CLUSTER_ID, Endpoint, broker_address_of, broker_path, cluster_id_node, cluster_id_of};
+pub use znodes::{BROKERS, CLUSTER_ID, Endpoint, broker_address_of, broker_path, cluster_id_node, cluster_id_of};
 
 pub(crate) use continuity::Position;
 pub use copy::{CopyRecord, LocalCopy};

@@ -18,7 +18,7 @@ use kq_base::types::{Millis, NodeId, Uuid};
 
 /// Path of the cluster id znode.
 pub const CLUSTER_ID: &str = "/cluster/id";
-pub(super) const BROKERS: &str = "/brokers/ids";
+pub const BROKERS: &str = "/brokers/ids";
 pub(super) const CONTROLLER: &str = "/controller";
 pub(super) const EPOCH: &str = "/controller_epoch";
 pub(super) const LOG: &str = "/kq/log";
