@@ -141,7 +141,7 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     ui.accept(args.waits.loss(&mut kafka, &args.group, &args.topic), &args.loss.consent(false))?;
     args.waits.apply(&mut kafka, ui, &args.group, &args.topic)?;
     prepare_group(&mut kafka, ui, &args.group, args.from_beginning)?;
-    configure_new_group(&mut kafka, ui, &args.group, &args.topic, DeadLetters::Needed);
+    configure_new_group(&mut kafka, ui, &args.group, DeadLetters::Needed(&args.topic));
     let mut group = ShareGroup::new(kafka.settings(), &args.group, args.drop_failed);
     if let Some(warning) = group.dead_letter_warning() {
         ui.warn(warning);

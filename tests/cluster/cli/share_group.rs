@@ -47,6 +47,7 @@ fn check_start_offsets(broker: &Broker) {
             $ kq group seek crew --share --to earliest --topic chores -y -o tsv
             crew	chores	0		0	moved
             crew	chores	1		0	moved
+            ! Set share.isolation.level=read_committed for the new group crew
             exit 0
             $ kq group seek crew --to +1 --topic chores:0 -y -o tsv
             crew	chores	0	0	1	moved

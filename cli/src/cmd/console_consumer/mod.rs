@@ -187,8 +187,7 @@ fn run_queue(ui: &mut Ui, kafka: &mut Kafka, args: &ConsumerArgs, group: &str) -
             kafka,
             ui,
             group,
-            topic,
-            if can_fail { DeadLetters::Needed } else { DeadLetters::NotNeeded },
+            if can_fail { DeadLetters::Needed(topic) } else { DeadLetters::NotNeeded },
         );
         // Skipping a record that cannot be printed is the user's decision to give it up.
         let drops_failed = args.drop_failed || options.exec.is_none();

@@ -70,7 +70,7 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
                 .confirm(ui, &format!("replace the offsets of group {} in {replaced} partition(s)?", args.to))?;
             kafka.reset_deadline();
         }
-        results = commit_all(&mut kafka, &args.to, kind, &offsets, "copied", &mut failures)?;
+        results = commit_all(&mut kafka, ui, &args.to, kind, &offsets, "copied", &mut failures)?;
     }
     let row = |(partition, committed): (&TopicPartition, &Committed)| Row {
         partition: partition.clone(),

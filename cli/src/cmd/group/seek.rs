@@ -112,7 +112,7 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.yes {
         let offsets: Offsets =
             plan.iter().map(|(partition, offset)| (partition.clone(), Committed::at(*offset))).collect_map();
-        results = commit_all(&mut kafka, group, kind, &offsets, MOVED, &mut failures)?;
+        results = commit_all(&mut kafka, ui, group, kind, &offsets, MOVED, &mut failures)?;
     }
     let rows: Vec<Row> = plan
         .iter()

@@ -7,6 +7,7 @@ use crate::web::route::Reply;
 use kq_base::collections::CollectMap;
 use kq_base::types::ErrorCode;
 use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Silent;
 use kq_client::admin::groups::offsets::group_offsets;
 use kq_client::admin::groups::select::TopicSelection;
 use kq_client::connection::Kafka;
@@ -64,7 +65,7 @@ pub(crate) fn commit(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fail
     let kind = kind.ok_or_else(|| explain(ErrorCode::GroupIdNotFound, format!("group {name}"), None))?;
     let offsets: Offsets = planned.into_iter().map(|(key, offset)| (key, Committed::at(offset))).collect_map();
     let mut failures = Vec::new();
-    commit_all(kafka, name, kind, &offsets, "moved", &mut failures)?;
+    commit_all(kafka, &Silent, name, kind, &offsets, "moved", &mut failures)?;
     let failed = failures.len();
     let count = offsets.len();
     match failures.pop() {

@@ -30,14 +30,15 @@ const NAME_CHARACTERS_MAX: usize = 200;
 
 /// Whether a member can fail to process a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DeadLetters {
-    Needed,
+pub enum DeadLetters<'a> {
+    /// For the records of this topic.
+    Needed(&'a str),
     NotNeeded,
 }
 
 /// Configures `group` unless it has read a topic before. Settings that it already has stay. A missing right is no error,
 /// because a member needs only `READ`.
-pub fn configure_new_group(kafka: &mut Kafka, reporter: &dyn Reporter, group: &str, topic: &str, letters: DeadLetters) {
+pub fn configure_new_group(kafka: &mut Kafka, reporter: &dyn Reporter, group: &str, letters: DeadLetters<'_>) {
     kafka.reset_deadline();
     match share_offsets_of(kafka, group) {
         Ok(offsets) if offsets.partitions.is_empty() => {}
@@ -58,7 +59,9 @@ pub fn configure_new_group(kafka: &mut Kafka, reporter: &dyn Reporter, group: &s
         return warn_of_aborted_records(reporter, group, &failure);
     }
 
-    if letters == DeadLetters::Needed && is_unset(DEAD_LETTER_TOPIC) {
+    if let DeadLetters::Needed(topic) = letters
+        && is_unset(DEAD_LETTER_TOPIC)
+    {
         let stored = create_dead_letter_topic(kafka, group, topic).and_then(|name| {
             let mut values = vec![(DEAD_LETTER_TOPIC, name)];
             if is_unset(COPY_RECORD) {

@@ -5,12 +5,14 @@ use crate::admin::groups::describe::find_group;
 use crate::admin::groups::offsets::group_offsets;
 use crate::admin::groups::select::{TopicSelection, is_selected};
 use crate::admin::groups::share::set_start_offsets;
+use crate::admin::share::new_group::{DeadLetters, configure_new_group};
 use crate::connection::coordinator::explain;
 use crate::connection::{Kafka, TopicPartition};
 use crate::records::commits::{Offsets, commit_offsets};
 use kq_base::collections::CollectMap;
 use kq_base::types::ErrorCode;
 use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use kq_cli_base::shell::quoted;
 use std::collections::BTreeMap;
 
@@ -31,12 +33,14 @@ pub fn offsets_of_inactive_group(kafka: &mut Kafka, group: &str) -> Result<(Opti
     Ok((Some(kind), group_offsets(kafka, group, kind)?))
 }
 
-/// Stores the offsets and returns each partition's result: `done`, or the Kafka error name.
+/// Stores the offsets and returns each partition's result: `done`, or the Kafka error name. A share group that gets its
+/// first offsets in this way is configured now, because its members would take it for an existing one.
 ///
 /// # Errors
 /// If the coordinator is unreachable.
 pub fn commit_all(
     kafka: &mut Kafka,
+    reporter: &dyn Reporter,
     group: &str,
     kind: OffsetKind,
     offsets: &Offsets,
@@ -49,7 +53,11 @@ pub fn commit_all(
     }
     let stored = match kind {
         OffsetKind::Committed => commit_offsets(kafka, group, offsets)?,
-        OffsetKind::ShareStart => set_start_offsets(kafka, group, offsets)?,
+        OffsetKind::ShareStart => {
+            configure_new_group(kafka, reporter, group, DeadLetters::NotNeeded);
+            kafka.reset_deadline();
+            set_start_offsets(kafka, group, offsets)?
+        }
     };
     for (partition, result) in stored {
         let word = match result {
