@@ -168,7 +168,10 @@ fn grow_from_one_host(stage: &Stage) {
     }
     let status = stage.run("cluster status").exits_with(0);
     assert!(!status.stdout.contains("outdated"), "{}", status.stdout);
-    stage.kq(&["topic", "alter", "-C", "prod", "orders", "--replication-factor", "3"]).exits_with(0);
+    stage
+        .kq(&["topic", "alter", "-C", "prod", "orders", "--replication-factor", "3"])
+        .exits_with(0)
+        .prints("topic alter orders --unset min.insync.replicas");
 }
 
 /// The removal of the dead host would be refused if a partition had its only replica there.

@@ -231,6 +231,11 @@ fn set_replication_factor(ui: &mut Ui, kafka: &mut Kafka, args: &Args, factor: u
     for note in defaults.raise_min_isr(kafka, &factors)? {
         ui.note(note);
     }
+    for name in &args.names {
+        if let Some(warning) = defaults.low_minimum_warning(kafka, name, factor)? {
+            ui.warn(warning);
+        }
+    }
     Ok(())
 }
 

@@ -145,6 +145,28 @@ impl BrokerDefaults {
         Ok(notes)
     }
 
+    /// A warning if a topic keeps a `min.insync.replicas` below the brokers' default, although `factor` replicas could meet
+    /// that and spare one. A scale-out pins such a value, but so does an operator, so it is not raised unasked.
+    ///
+    /// # Errors
+    /// The topic cannot be described.
+    pub fn low_minimum_warning(
+        &self,
+        kafka: &mut Kafka,
+        topic: &str,
+        factor: usize,
+    ) -> Result<Option<String>, Failure> {
+        let default = self.highest(MIN_ISR);
+        let own = min_isr(kafka, topic)?;
+        if own >= default || factor <= default {
+            return Ok(None);
+        }
+        Ok(Some(format!(
+            "topic {topic} keeps {MIN_ISR}={own}, so an acknowledged record may be on fewer replicas than the default of \
+             {default} (hint: run `kq topic alter {topic} --unset {MIN_ISR}`)"
+        )))
+    }
+
     /// A broker that has run since the cluster was smaller may still have the value for that size.
     fn highest(&self, name: &str) -> usize {
         self.0.iter().filter_map(|configs| number(configs, name)).max().unwrap_or(1)
