@@ -162,6 +162,9 @@ def test_kq_manages_a_token_by_its_id(cluster, tmp_path):
     assert (token["owner"], token["requester"], token["renewers"]) == ("User:alice", "User:proxy", ["User:yarn"])
     await_logins(cluster, login(token["id"]).but(override=token["hmac"], is_token=True))
     assert kq("list", "yarn", "--show-hmac") == [token]
+    deletion = [BIN / "kq", "user", "delete", "alice", "--dry-run", *connection_options(cluster, tmp_path, login("admin"))]
+    planned = subprocess.run(deletion, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    assert "can still log in as alice" in planned.stderr, planned.stderr
     del token["hmac"]
     assert kq("list", "yarn") == kq("expire", token["id"], "--dry-run") == [token]
     assert kq("expire", token["id"], "--in", "1h", "-y")[0]["expires"] < token["expires"]
