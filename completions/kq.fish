@@ -397,7 +397,7 @@ complete -c kq -n "__fish_kq_using_subcommand console-producer" -l color -d 'Whe
 always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -s y -l yes -d 'Let the broker create the topic although its name is within a typo of an existing one'
-complete -c kq -n "__fish_kq_using_subcommand console-producer" -s Z -l tombstone -d 'Send empty values as tombstones (null). CSV without a value column needs this'
+complete -c kq -n "__fish_kq_using_subcommand console-producer" -s Z -l tombstone -d 'Send empty values as tombstones (null). CSV or a template without a value needs this'
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l whole -d 'Write all of the input as one record, such as a file or a JSON document of several lines'
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l no-registry -d 'Write the input as it is, although the topic has a schema'
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l sync -d 'Send one record at a time and wait for its acknowledgement'

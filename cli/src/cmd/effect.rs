@@ -2,12 +2,11 @@
 
 use clap::ArgMatches;
 
-/// The last words of the commands that change nothing, or only add topics and records. Any other command alters.
-const HARMLESS: [&str; 24] = [
+/// The last words of the commands that change nothing, or only add topics and records. Any other command alters, except for
+/// those that [`Effect::of`] judges by their flags.
+const HARMLESS: [&str; 20] = [
     "api-versions",
     "check",
-    "console-consumer",
-    "console-producer",
     "describe",
     "diff",
     "doctor",
@@ -19,19 +18,14 @@ const HARMLESS: [&str; 24] = [
     "list",
     "logdirs",
     "offsets",
-    "push",
     "status",
     "top",
     "topic create",
-    "ui",
     "verify",
     "bench consume",
     "bench e2e",
     "bench produce",
 ];
-
-/// The flags with which a member changes the settings of its share group.
-const GROUP_FLAGS: [&str; 4] = ["delay", "ordering", "retry_backoff", "retry_backoff_max"];
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Effect {
@@ -62,8 +56,13 @@ impl Effect {
             "restore" => !has("list"),
             _ => only_plans,
         };
-        let sets_group = GROUP_FLAGS.iter().any(|flag| arguments.try_contains_id(flag).unwrap_or(false));
-        let is_harmless = !sets_group && HARMLESS.iter().any(|end| path == *end || words.last() == Some(end));
+        let is_harmless = match path.as_str() {
+            // A member moves its group's offsets, so that the group's real members miss those records.
+            "console-consumer" => !arguments.contains_id("group") && !arguments.contains_id("queue"),
+            "console-producer" => !has("tombstone"),
+            "ui" => has("read_only"),
+            _ => HARMLESS.iter().any(|end| path == *end || words.last() == Some(end)),
+        };
         Effect { prints_plan, alters: !(is_harmless || only_plans || has("status") || has("list")) }
     }
 }

@@ -157,6 +157,8 @@ fn the_producer_refuses_a_likely_typo_and_unintended_tombstones() {
          'a\\n' | console-producer -t invoice-1 -y -q
          'key\\nk\\n' | console-producer -t invoices-1 --input csv -q
          'key\\nk\\n' | console-producer -t invoices-1 --input csv -Z -q
+         'k:7\\n' | console-producer -t invoices-1 -f %k:%V -q
+         'k\\n' | console-producer -t invoices-1 -f %k -Z -q
          topic list -o tsv",
         expect![[r#"
             $ kq 'a\n' | console-producer -t invoicse-1
@@ -178,6 +180,12 @@ fn the_producer_refuses_a_likely_typo_and_unintended_tombstones() {
             !   hint:  name a column `value`, or pass -Z to delete these keys
             exit 3
             $ kq 'key\nk\n' | console-producer -t invoices-1 --input csv -Z -q
+            exit 0
+            $ kq 'k:7\n' | console-producer -t invoices-1 -f %k:%V -q
+            ! error: the template has no %v, so every record would be a tombstone
+            !   hint:  add %v, or pass -Z to delete these keys
+            exit 3
+            $ kq 'k\n' | console-producer -t invoices-1 -f %k -Z -q
             exit 0
             $ kq topic list -o tsv
             invoice-1	1	1	0	0	false	THE-22-LETTERS-OF-A-ID

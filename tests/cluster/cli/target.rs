@@ -34,11 +34,19 @@ fn commands_warn_if_the_directory_and_the_profile_differ() {
     );
     assert_eq!(run(home, "topic create aimed --dry-run"), format!("{warning}{plan}"));
     assert_eq!(run(home, "topic create aimed --dry-run -C prod"), plan);
-    run(home, "topic create aimed");
-    let refused =
-        kq(home).current_dir(scratch(home)).args(["topic", "delete", "aimed", "-y"]).output().expect("run kq");
-    let advice = String::from_utf8_lossy(&refused.stderr);
-    assert!(refused.status.code() == Some(2) && advice.contains("add -C staging, or -C prod"), "{refused:?}");
+    run(home, "topic create aimed --wait");
+    assert!(run(home, "consume aimed -e").starts_with(&warning));
+    for line in [
+        "topic delete aimed -y",
+        "produce aimed -Z",
+        "consume aimed -g billing -e",
+        "consume aimed --queue workers --timeout-ms 1",
+        "ui",
+    ] {
+        let refused = kq(home).current_dir(scratch(home)).args(line.split(' ')).output().expect("run kq");
+        let advice = String::from_utf8_lossy(&refused.stderr);
+        assert!(refused.status.code() == Some(2) && advice.contains("add -C staging, or -C prod"), "{refused:?}");
+    }
     run(home, "topic delete aimed -y -C prod");
     assert!(run(home, "cluster show").starts_with("warning: using cluster staging from cluster.toml, but"));
     assert_eq!(run(home, "cluster show --topology cluster.toml"), "");

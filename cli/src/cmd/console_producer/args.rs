@@ -117,7 +117,7 @@ pub(crate) struct ProducerArgs {
     /// Let the broker create the topic although its name is within a typo of an existing one
     #[arg(short = 'y', long, help_heading = "Sending")]
     pub yes: bool,
-    /// Send empty values as tombstones (null). CSV without a value column needs this
+    /// Send empty values as tombstones (null). CSV or a template without a value needs this
     #[arg(short = 'Z', long, help_heading = "Records")]
     pub tombstone: bool,
     /// Timestamp for every record: epoch milliseconds, 2026-11-23T01:02:03Z or -1h [default: from the input, or now]

@@ -67,6 +67,9 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Fai
     let (reader, cut) = match (&args.format, args.input.unwrap_or_default()) {
         (Some(template), _) => {
             let (pieces, end) = message::split_end(template);
+            if !pieces.contains(&Piece::Field(Field::Value)) && !args.tombstone {
+                return Err(only_tombstones("the template has no %v", "add %v"));
+            }
             (Reader::Template(pieces), if end == b"\n" { Delimiter::Line } else { Delimiter::Bytes(end) })
         }
         (None, InputFormat::Raw) => (Reader::Lines(LineReader::new(&properties)), Delimiter::Line),
@@ -232,6 +235,12 @@ struct Job<'a> {
     interrupted: Arc<AtomicBool>,
 }
 
+/// The refusal of an input format without values, which would delete its keys from a compacted topic.
+fn only_tombstones(cause: &str, fix: &str) -> Failure {
+    Failure::refusal("DATA_LOSS", format!("{cause}, so every record would be a tombstone"))
+        .hint(format!("{fix}, or pass -Z to delete these keys"))
+}
+
 impl Job<'_> {
     fn run(&mut self, ui: &mut Ui, kafka: &mut Kafka, source: &mut Source, sender: &mut Sender) -> Result<(), Failure> {
         let prompts = self.args.file.is_none() && std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
@@ -266,11 +275,7 @@ impl Job<'_> {
                 if let (true, Reader::Csv(Some(table))) = (lacked_heading, &self.reader) {
                     source.use_csv_rows(table.delimiter());
                     if !table.has_values() && !self.args.tombstone {
-                        return Err(Failure::refusal(
-                            "DATA_LOSS",
-                            "the input has no value column, so every record would be a tombstone",
-                        )
-                        .hint("name a column `value`, or pass -Z to delete these keys"));
+                        return Err(only_tombstones("the input has no value column", "name a column `value`"));
                     }
                 }
                 if self.interrupted.load(Ordering::Relaxed) {
