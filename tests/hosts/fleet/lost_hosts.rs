@@ -237,6 +237,12 @@ fn replace_on_zookeeper(stage: &mut Stage) {
     zookeeper::topology(stage, &ensemble, &[]);
     replace(stage);
     stage.kq(&["cluster", "recover"]).exits_with(2).prints("does not apply");
+
+    // A broker with a new disk finds the running cluster through the secured inter-broker listener.
+    stage.kq(&["cluster", "stop", "-N", "kq3", "-y"]).exits_with(0);
+    on(stage, "kq3", &format!("test -s /opt/kq/config/cluster.id && find {DATA} -mindepth 1 -delete"));
+    stage.kq(&["cluster", "start"]).exits_with(0);
+    eventually("the broker has copied its replicas", || stage.kq(&["cluster", "status"]).code == 0);
 }
 
 /// Replaces the second of three hosts with a fourth. kq is killed in the middle of the command.
@@ -252,7 +258,10 @@ fn replace(stage: &mut Stage) {
     stage.kq(&["cluster", "replace", "kq[1-2]", "kq4"]).exits_with(2).prints("must each name one host");
 
     cut_off(stage, 1);
-    stage.kq(&["cluster", "scale-in", "kq2", "--dead", "-y"]).prints("kq cluster replace kq2 NEW");
+    // If the host had the controller, the refusal names the host only after the next election.
+    eventually("the removal is refused in favour of a replacement", || {
+        stage.kq(&["cluster", "scale-in", "kq2", "--dead", "-y"]).stderr.contains("kq cluster replace kq2 NEW")
+    });
     eventually("broker 2 is fenced", || stage.kq(&with("--dry-run")).code == 0);
     assert!(file(stage) == original && !stage.machines[3].path("/opt/kq").exists(), "a dry run changes nothing");
 
