@@ -64,7 +64,8 @@ timers! {
     broker, out;
     stage(RecordPath) {
         broker.purgatory.deadline() => broker.expire_due(out);
-        broker.security.sessions.revocation_deadline() => broker.security.sessions.close_revoked(&broker.state, out);
+        broker.security.sessions.revocation_deadline()
+            => broker.security.sessions.close_revoked_if_due(&broker.state, out);
         broker.security.sessions.deadline() => broker.security.sessions.tick(broker.state.now, out);
         // The node flushes these two at the end of the step, after the last entry.
         broker.state.audit.borrow().deadline();

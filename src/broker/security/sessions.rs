@@ -257,6 +257,14 @@ impl Sessions {
         self.revocation_at
     }
 
+    /// The check visits every connection, so it must not run in every step.
+    #[inline]
+    pub(crate) fn close_revoked_if_due(&mut self, state: &NodeState, out: &mut Vec<Effect<'_>>) {
+        if self.revocation_at.is_some_and(|at| at <= state.now) {
+            self.close_revoked(state, out);
+        }
+    }
+
     /// Closes the connections whose SCRAM user has no credential left, or whose delegation token is no longer valid. Kafka
     /// serves them until they log in again, which by default is never.
     pub(crate) fn close_revoked(&mut self, state: &NodeState, out: &mut Vec<Effect<'_>>) {
