@@ -16,6 +16,18 @@ impl Broker {
     /// Routes all pending events, and those that they cause.
     #[inline]
     pub(crate) fn route(&mut self, out: &mut Vec<Effect<'_>>) {
+        if !self.events.is_empty() || self.has_readers_to_serve() {
+            self.route_pending(out);
+        }
+    }
+
+    fn has_readers_to_serve(&self) -> bool {
+        !self.readers.is_driven && !self.readers.is_empty()
+    }
+
+    /// A step calls [`Broker::route`] about ten times, mostly with nothing pending. Those calls skip this large frame.
+    #[inline(never)]
+    fn route_pending(&mut self, out: &mut Vec<Effect<'_>>) {
         loop {
             while let Some(event) = self.events.pop_front() {
                 if !event.is_on_record_path() {
@@ -23,7 +35,7 @@ impl Broker {
                 }
                 self.route_one(event, out);
             }
-            if self.readers.is_driven || self.readers.is_empty() {
+            if !self.has_readers_to_serve() {
                 return;
             }
             self.serve_reader(out);
