@@ -1,6 +1,7 @@
 //! `Disk`: the file system interface of the log. The daemon implements it with real files, and the simulator with
 //! memory that loses unsynced writes.
 
+use kq_base::collections::resize_with_zeros;
 use kq_base::types::{DiskSpace, Millis};
 use std::fmt;
 
@@ -113,6 +114,11 @@ pub trait Disk: Clone + Send + 'static {
     fn elapsed_us(&self) -> u64 {
         0
     }
+
+    /// The microseconds for which the calling thread has run or has waited for a core. It takes system calls.
+    fn scheduled_us(&self) -> u64 {
+        0
+    }
 }
 
 /// An open file.
@@ -129,6 +135,14 @@ pub trait DiskFile: Clone + Send + 'static {
     }
     /// Fills `buffer` from `position`. Returns the number of bytes read, which is short only at the end of the file.
     fn read_at(&self, buffer: &mut [u8], position: u64) -> DiskResult<usize>;
+    /// Appends up to `len` bytes from `position` to `buffer`, and returns their number. An error appends nothing.
+    fn read_onto(&self, buffer: &mut Vec<u8>, position: u64, len: usize) -> DiskResult<usize> {
+        let start = buffer.len();
+        resize_with_zeros(buffer, start + len);
+        let read = self.read_at(&mut buffer[start..], position);
+        buffer.truncate(start + read.as_ref().map_or(0, |read| *read));
+        read
+    }
     /// Like `read_at`, but reads only bytes that are available without blocking. Returns 0 on error.
     fn read_cached(&self, buffer: &mut [u8], position: u64) -> usize {
         self.read_at(buffer, position).unwrap_or(0)

@@ -3,6 +3,7 @@
 //! A read cannot serve as the probe, not even with `RWF_NOWAIT`: a miss starts readahead in the calling thread, and
 //! each hit on those pages starts more.
 
+use crate::runtime::uninitialized;
 use rustix::fd::{AsRawFd, BorrowedFd};
 use rustix::fs::Advice;
 use rustix::io::{Errno, ReadWriteFlags};
@@ -41,6 +42,18 @@ pub(super) fn read_cached(fd: BorrowedFd<'_>, buffer: &mut [u8], position: u64) 
         }
         Err(_) => 0,
     }
+}
+
+/// Like [`read_cached`], into a new buffer. Returns `None` unless all `len` bytes are available.
+pub(super) fn read_all_cached(fd: BorrowedFd<'_>, position: u64, len: usize) -> Option<Vec<u8>> {
+    let mut bytes = Vec::with_capacity(len);
+    let read = match uninitialized::read_without_waiting(fd, &mut bytes, position, len) {
+        Err(Errno::OPNOTSUPP | Errno::NOSYS) if is_cached(fd, position, len as u64) => {
+            uninitialized::read(fd, &mut bytes, position, len)
+        }
+        read => read,
+    };
+    if read == Ok(len) { Some(bytes) } else { None }
 }
 
 /// Loads `len` bytes from `position` into the page cache and waits for them. Errors are left to the read that follows.

@@ -4,6 +4,7 @@ use super::file_cache::FileCache;
 use super::handle::{Directory, Handle};
 use super::page_cache;
 use super::progress::Progress;
+use crate::runtime::uninitialized;
 use kq_base::types::{DiskSpace, Millis};
 use kq_log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use kq_meta::METADATA_TOPIC;
@@ -226,6 +227,12 @@ impl Disk for RealDisk {
     fn elapsed_us(&self) -> u64 {
         self.opened.elapsed().as_micros() as u64
     }
+
+    fn scheduled_us(&self) -> u64 {
+        // The first two fields are the nanoseconds on a core and in its queue.
+        let fields = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
+        fields.split(' ').take(2).filter_map(|ns| ns.parse::<u64>().ok()).sum::<u64>() / 1_000
+    }
 }
 
 impl RealFile {
@@ -240,6 +247,12 @@ impl RealFile {
     /// The file cannot be reopened.
     pub(crate) fn descriptor(&self) -> DiskResult<Arc<File>> {
         self.handle.descriptor()
+    }
+
+    /// The `len` bytes at `position`, if all of them are available without waiting for the disk.
+    pub(crate) fn read_all_cached(&self, position: u64, len: usize) -> Option<Vec<u8>> {
+        let file = self.descriptor().ok()?;
+        page_cache::read_all_cached(file.as_fd(), position, len)
     }
 
     fn write_all_at(&self, file: &File, parts: &[&[u8]], mut position: u64) -> DiskResult<()> {
@@ -293,6 +306,11 @@ impl DiskFile for RealFile {
             }
         }
         Ok(done)
+    }
+
+    fn read_onto(&self, buffer: &mut Vec<u8>, position: u64, len: usize) -> DiskResult<usize> {
+        let file = self.descriptor()?;
+        uninitialized::read(file.as_fd(), buffer, position, len).map_err(|e| read_error(e, self.path()))
     }
 
     fn read_uncached(&self, buffer: &mut [u8], position: u64) -> DiskResult<usize> {

@@ -3,9 +3,9 @@
 
 use crate::net::budget::{Account, Reservation};
 use crate::net::buffer_pool::{BUFFER_BYTES, BufferPool, SPARE_BYTES_MAX};
+use crate::runtime::uninitialized;
 use crate::tls::{Received, Session};
 use kq_storage::SharedBytes;
-use rustix::buffer::spare_capacity;
 use rustix::fd::AsFd;
 use rustix::io::Errno;
 use std::ops::Range;
@@ -15,6 +15,8 @@ use std::sync::Arc;
 pub(crate) const READ_BYTES_MAX: usize = 1024 * 1024;
 /// Buffer size for a busy connection: enough for five requests with the default `batch.size`.
 const BUSY_BUFFER_BYTES: usize = 2 * BUFFER_BYTES;
+/// The first read of a frame that is expected to be large.
+const FIRST_READ_BYTES: usize = 4096;
 
 /// The receiving half of a connection.
 #[derive(Debug)]
@@ -83,20 +85,19 @@ impl Inbound {
             if !self.ensure_capacity(buffers) {
                 return (total, ReadEnd::MemoryThrottled);
             }
-            let spare = self.buffer.capacity() - self.buffer.len();
-            match rustix::io::read(&socket, spare_capacity(&mut self.buffer)) {
+            let wanted = self.next_read_bytes();
+            match uninitialized::receive(socket.as_fd(), &mut self.buffer, wanted) {
                 Ok(0) => return (total, ReadEnd::Closed),
                 Ok(n) => {
                     total += n;
                     // A short read drained the socket, so skip the call that would return EAGAIN.
-                    if n < spare {
+                    if n < wanted {
                         return (total, ReadEnd::Drained);
                     }
                     if total >= bytes_max || !self.wants_more() {
                         return (total, ReadEnd::More);
                     }
                 }
-                Err(Errno::INTR) => {}
                 Err(Errno::AGAIN) => return (total, ReadEnd::Drained),
                 Err(_) => return (total, ReadEnd::Closed),
             }
@@ -229,7 +230,22 @@ impl Inbound {
 
     /// Whether the first frame is still incomplete.
     fn wants_more(&self) -> bool {
-        self.length_prefix().is_some_and(|length| length as usize + 4 > self.unread())
+        self.frame_bytes() > self.unread()
+    }
+
+    /// The size of the next read. A large frame gets a buffer of its own, so any part of it that is read into another
+    /// buffer has to be copied.
+    fn next_read_bytes(&self) -> usize {
+        let spare = self.buffer.capacity() - self.buffer.len();
+        let frame = self.frame_bytes();
+        if frame >= BUSY_BUFFER_BYTES && frame > self.unread() {
+            // The next length prefix shows whether the socket has more.
+            spare.min(frame - self.unread() + 4)
+        } else if frame == 0 && self.last_frame_bytes >= BUSY_BUFFER_BYTES {
+            spare.min(FIRST_READ_BYTES)
+        } else {
+            spare
+        }
     }
 
     fn initial_bytes(&self) -> usize {
@@ -372,6 +388,20 @@ mod tests {
     }
 
     #[test]
+    fn a_read_ends_with_a_large_frame_so_that_the_next_one_is_not_copied() {
+        let mut link = Link::new(&MemoryBudget::new(-1));
+        let mut theirs = link.theirs.try_clone().unwrap();
+        let frames = [frame(160_000), frame(150_000), frame(170_000), frame(10)];
+        let sent = frames.concat();
+        let sender = std::thread::spawn(move || theirs.write_all(&sent).unwrap());
+        for expected in frames {
+            assert!((*link.finish_frame()).as_ref().starts_with(&expected));
+            assert!(link.inbound.unread() <= 4);
+        }
+        sender.join().unwrap();
+    }
+
+    #[test]
     fn a_large_frame_waits_until_earlier_ones_are_dropped() {
         let frame = frame(200_000);
         let budget = MemoryBudget::new(150_000);
@@ -389,7 +419,7 @@ mod tests {
         assert!(!budget.is_exhausted() && !first.inbound.account.is_pushed_back());
 
         // A waiting connection has priority over a new frame.
-        assert_eq!(first.receive(&frame[..100_000]), (BUFFER_BYTES, ReadEnd::MemoryThrottled));
+        assert_eq!(first.receive(&frame[..100_000]), (FIRST_READ_BYTES, ReadEnd::MemoryThrottled));
         drop(waiter);
         second.inbound.reserve();
         second.theirs.write_all(&frame[100_000..]).unwrap();

@@ -1,4 +1,4 @@
-//! The clock, timers, worker threads, and the mailbox through which they report.
+//! What the daemon needs of its process: the clock, timers, memory, worker threads, and the mailbox through which they report.
 
 pub(crate) mod clock;
 pub(crate) mod mailbox;
@@ -6,3 +6,4 @@ pub(crate) mod memory;
 pub(crate) mod poller;
 pub(crate) mod thread_pool;
 pub(crate) mod timers;
+pub(crate) mod uninitialized;

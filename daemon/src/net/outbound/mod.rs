@@ -9,7 +9,6 @@ use crate::net::unsent::UnsentBytes;
 use crate::tls::Session;
 use kq::api::Api;
 use kq::api::produce::Produce;
-use kq_log::DiskFile as _;
 use rustix::fd::OwnedFd;
 use rustix::io::Errno;
 use rustix::net::{SendAncillaryBuffer, SendFlags, send, sendmsg};
@@ -393,8 +392,7 @@ impl FilePart {
 
     /// The bytes that are left, if all are in the page cache.
     pub(crate) fn read_cached(&self) -> Option<Vec<u8>> {
-        let mut bytes = vec![0; self.left as usize];
-        if self.file.read_cached(&mut bytes, self.position) == bytes.len() { Some(bytes) } else { None }
+        self.file.read_all_cached(self.position, self.left as usize)
     }
 }
 
