@@ -1,4 +1,4 @@
-//! Lets rounds of group commit grow while they [bypass](super::Bypass) the write-ahead log.
+//! Lets rounds of group commit grow while they bypass the write-ahead log.
 //!
 //! Such a round costs nearly the same number of writes whatever its size, and an append during it costs another commit
 //! of the file system's journal. So syncs wait until the producers have sent all that they keep in flight.
@@ -39,7 +39,7 @@ impl Gathering {
         self.jobs += 1;
     }
 
-    /// If the next rounds bypass the write-ahead log, `copy_round_us` is the time that a round took with it.
+    /// If the next rounds bypass the write-ahead log, `copy_round_us` is the time from one round to the next with it.
     pub fn note_round(&mut self, now: Millis, jobs: u64, copy_round_us: Option<u64>) {
         self.jobs -= jobs;
         if !self.is_on {

@@ -8,14 +8,13 @@
 //! may skip. The window does not see a replica that no commit waits for, so a rate limiter (`Pace`) throttles producers
 //! when such a replica falls behind.
 //!
-//! Three more rules tune group commit, in which one *round* of the flusher syncs all pending appends. Under heavy load,
-//! rounds skip the write-ahead log (`Bypass`) and linger for more appends (`Gathering`). Under light load, they keep a
-//! minimum interval (`Spacing`). docs/flow-control.md describes each rule.
+//! Two more rules tune group commit, in which one *round* of the flusher syncs all pending appends. Rounds that bypass
+//! the write-ahead log linger for more appends (`Gathering`). Under light load, rounds keep a minimum interval
+//! (`Spacing`). docs/flow-control.md describes each rule.
 
 #![warn(unreachable_pub)]
 
 mod backlog;
-mod bypass;
 mod dir;
 mod gather;
 mod pace;
@@ -26,10 +25,9 @@ mod turns;
 mod window;
 
 pub use spacing::{RoundSize, Spacing};
-pub use tuning::{BypassTuning, Tuning};
+pub use tuning::Tuning;
 
 pub use backlog::{Backlog, Ledger};
-pub use bypass::{Bypass, Load};
 pub use dir::DirFlow;
 pub use gather::Gathering;
 pub use pace::{Pace, Replicated, Scope};

@@ -57,7 +57,6 @@ pub struct Tuning {
     /// A turn ends after this time, because its consumer may not be reading.
     pub turn_ms: Millis,
     pub gather: GatherTuning,
-    pub bypass: BypassTuning,
     pub spacing: SpacingTuning,
 }
 
@@ -82,46 +81,13 @@ pub struct GatherTuning {
     pub wait_ms_max: Millis,
     /// Producers that send nothing for this long have no more in flight.
     pub quiet_ms: Millis,
-    /// The wait is also capped at this multiple of a round's duration with the write-ahead log. Gathered rounds cannot
+    /// The wait is also capped at this multiple of the interval between rounds with the write-ahead log. Gathered rounds cannot
     /// serve as the reference, because waiting makes them longer.
     pub wait_rounds_max: u64,
     /// A round starts once this many bytes are pending, because a larger one gains little.
     pub round_bytes_max: u64,
     /// The limit for one log in a round, which lets producers send the next round's data while this one is synced.
     pub log_bytes_max: u64,
-}
-
-/// Constants of `Bypass`: when rounds of group commit sync their segments instead of writing the write-ahead log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BypassTuning {
-    /// The length of a measurement period, which spans several slices of a throttled volume. A bypass may fall two
-    /// periods behind the write-ahead log's estimated time, so that one slow round does not end it.
-    pub period_us: u64,
-    /// A bypass begins after this many costly periods in a row. A stall of the disk causes two at most.
-    pub begin_periods: usize,
-    /// Hysteresis: a period is costly if copying to the write-ahead log takes `begin_percent` of it, and a bypass ends
-    /// when copying would take less than `end_percent`.
-    pub begin_percent: u64,
-    pub end_percent: u64,
-    /// The throughput that a bypass must keep, in percent of that before it. Below that, either the bypass slows the
-    /// producers down, or they no longer need it.
-    pub rate_percent_min: u64,
-    /// The back-off after a bypass has proved slower. The disk or the load may have changed by the end of it.
-    pub pause_us: u64,
-    /// The average size of appends from which a bypass may be faster: half a batch of the default `batch.size`.
-    pub append_bytes_min: u64,
-    /// Below this average size, appends are single batches of the default `batch.size`. Syncing one in its segment
-    /// takes about four writes, which pays only if the write-ahead log limits throughput: the flusher is busy for
-    /// `saturated_percent` of the time, in `saturated_periods` periods in a row. That outlasts a checkpoint's burst of
-    /// syncs.
-    pub queued_bytes_min: u64,
-    pub saturated_percent: u64,
-    pub saturated_periods: usize,
-    /// The smallest average round for which a bypass may be faster. In smaller ones, appends hardly wait for each
-    /// other.
-    pub round_bytes_min: u64,
-    /// The bytes per second that the rate-limited background syncs of segments are sure to keep up with.
-    pub bulk_rate: u64,
 }
 
 impl Tuning {
@@ -151,20 +117,6 @@ impl Tuning {
             round_bytes_max: 4 << 20,
             log_bytes_max: 512 << 10,
         },
-        bypass: BypassTuning {
-            period_us: 250_000,
-            begin_periods: 3,
-            begin_percent: 15,
-            end_percent: 4,
-            rate_percent_min: 75,
-            pause_us: 30_000_000,
-            append_bytes_min: 8 << 10,
-            queued_bytes_min: 17 << 10,
-            saturated_percent: 90,
-            saturated_periods: 8,
-            round_bytes_min: 64 << 10,
-            bulk_rate: 20 << 20,
-        },
         spacing: SpacingTuning { interval_us: 800, synced_logs_max: 4, written_logs_min: 32, overlap_rounds: 32 },
     };
 
@@ -193,15 +145,6 @@ impl Tuning {
                 round_bytes_max: full.gather.round_bytes_max / size_divisor,
                 log_bytes_max: full.gather.log_bytes_max / size_divisor,
                 ..full.gather
-            },
-            bypass: BypassTuning {
-                period_us: full.bypass.period_us / time_divisor,
-                pause_us: full.bypass.pause_us / time_divisor,
-                append_bytes_min: full.bypass.append_bytes_min / size_divisor,
-                queued_bytes_min: full.bypass.queued_bytes_min / size_divisor,
-                round_bytes_min: full.bypass.round_bytes_min / size_divisor,
-                bulk_rate: full.bypass.bulk_rate * time_divisor / size_divisor,
-                ..full.bypass
             },
             spacing: SpacingTuning { interval_us: full.spacing.interval_us / time_divisor, ..full.spacing },
             ..full

@@ -241,7 +241,7 @@ impl<D: Disk> LogDir<D> {
             first_write: Arc::clone(&self.first_write),
             flusher: Arc::clone(&self.flusher),
             wal_limits: options.wal_limits,
-            bypass: options.tuning.bypass,
+            background_waits: self.wal.waits(),
             tasks: std::mem::take(&mut self.tasks),
             jobs: 1,
         }

@@ -13,10 +13,9 @@ use super::job::SharedJob;
 use super::probe::Probe;
 use super::recover::OpenJob;
 use super::truncate::TruncatedLog;
-use super::wal::{Limits, Request, RoundReport, WriteAheadLog};
+use super::wal::{BackgroundWaits, Limits, Request, RoundReport, WriteAheadLog};
 use super::write::WriteJob;
 use kq_base::types::{LogId, Offset};
-use kq_flow::BypassTuning;
 use kq_log::checkpoint::Offsets;
 use kq_log::start_reasons::StartReasons;
 use kq_log::{DeferredIo, DirEpoch, DirtyFiles, Disk, DiskError, DiskResult, Log, TailAppend, UnsyncedTail, WholeLog};
@@ -143,7 +142,7 @@ pub(crate) struct FlushJob<D: Disk> {
     pub first_write: Arc<FirstWrite>,
     pub flusher: Arc<Mutex<Flusher<D>>>,
     pub wal_limits: Limits,
-    pub bypass: BypassTuning,
+    pub background_waits: BackgroundWaits,
     pub tasks: Vec<Task<D>>,
     /// The number of jobs that are merged in this one.
     pub jobs: u64,
@@ -185,6 +184,7 @@ impl<D: Disk> FlushJob<D> {
         self.tasks.extend(later.tasks);
         self.jobs += later.jobs;
         self.wal_limits = later.wal_limits;
+        self.background_waits = later.background_waits;
     }
 
     /// Each phase relies on the earlier ones: a checkpoint, for example, may only name what is synced. After a failure,
@@ -194,6 +194,8 @@ impl<D: Disk> FlushJob<D> {
         let mut round = FlushRound {
             disk: &self.disk,
             started_us: self.disk.elapsed_us(),
+            wal_limits: self.wal_limits,
+            background_waits: self.background_waits,
             frees_space: self.tasks.iter().any(Task::frees_space),
             result: FlushResult::new(&self, flusher.failure.clone()),
             flusher: &mut flusher,
@@ -201,7 +203,7 @@ impl<D: Disk> FlushJob<D> {
 
         round.prepare_dir(&self.first_write);
         let plan = round.take_tasks(self.tasks);
-        round.sync_logs(plan.syncs, self.wal_limits, &self.bypass);
+        round.sync_logs(plan.syncs);
         round.record_metadata_end(plan.metadata_end);
         round.rename_deleted(plan.deletions);
         round.write_checkpoints(plan.checkpoints);
@@ -263,7 +265,7 @@ mod tests {
             first_write: dir.first_write.clone(),
             flusher: dir.flusher.clone(),
             wal_limits: Limits::default(),
-            bypass: kq_flow::Tuning::DEFAULT.bypass,
+            background_waits: BackgroundWaits::default(),
             tasks,
             jobs: 1,
         }

@@ -5,6 +5,7 @@
 use crate::coverage::{self, Counter};
 use crate::rng::Rng;
 use kq_base::event::{Level, LogName, Opened, Tombstones};
+use kq_base::monitoring::metrics::{Metric, Sink, WRITE_AHEAD_BYPASSED, WRITE_AHEAD_BYTES};
 use kq_base::record::{Builder, Codec, batches, decode};
 use kq_base::types::{Epoch, LogId, Millis, Offset, Uuid};
 use kq_config::BrokerSettings;
@@ -14,7 +15,7 @@ use kq_log::memory::MemoryDisk;
 use kq_log::removal::{Cleanup, Removal};
 use kq_log::{Disk, DiskResult, LogConfig};
 use kq_step::{Effect, Input};
-use kq_storage::{Job, LogDir, Pass, StorageManager, Worker};
+use kq_storage::{Job, LogDir, MetricsCursor, Pass, StorageManager, Worker};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -26,9 +27,10 @@ const TICK_MS: Millis = 20;
 const COMPACTED: usize = 0;
 const KEYS: usize = 2;
 const SCRIPT_LOGS: usize = 3;
-/// With syncs this slow, a few rounds of large appends make the flusher bypass the write-ahead log.
-const BULK_SYNC_US: u64 = 2_500;
-/// It makes an append of 272 bytes a large one.
+/// The time of a sync in a bulk script, which changes after each step. Slow syncs start a bypass of the write-ahead log, end
+/// it, and use up the pause before the next one. A bypass lasts while they are quick.
+const BULK_SYNC_US: [u64; 2] = [4_000_000, 1_000];
+/// It shortens the waits of flow control.
 const TUNING_DIVISOR: u64 = 64;
 
 static SETTINGS: LazyLock<BrokerSettings> = LazyLock::new(BrokerSettings::default);
@@ -72,8 +74,27 @@ struct Driver {
     fault: Fault,
     segment_bytes: u32,
     is_bulk: bool,
+    /// For each flush job of a bulk script without a fault that has taken appends, whether they bypassed the write-ahead log.
+    bypasses: Vec<bool>,
     now: Millis,
     rng: Rng,
+}
+
+/// The metrics of the write-ahead logs, summed over the directories.
+#[derive(Default)]
+struct Usage {
+    used_bytes: f64,
+    bypassed: f64,
+}
+
+impl Sink for Usage {
+    fn sample(&mut self, metric: &'static Metric, _: &[(&'static str, &str)], value: f64) {
+        if metric.name == WRITE_AHEAD_BYTES.name {
+            self.used_bytes += value;
+        } else if metric.name == WRITE_AHEAD_BYPASSED.name {
+            self.bypassed += value;
+        }
+    }
 }
 
 fn load_dir(dir: usize, disk: &MemoryDisk) -> DiskResult<LogDir<MemoryDisk>> {
@@ -116,6 +137,7 @@ impl Driver {
             fault: Fault::None,
             segment_bytes,
             is_bulk: false,
+            bypasses: Vec::new(),
             now: START,
             rng,
         }
@@ -196,9 +218,28 @@ impl Driver {
                 job = job.merge(self.jobs.remove(later));
             }
         }
+        let before = self.usage();
         self.manager.complete(self.now, job.run());
         self.take_output();
+        let after = self.usage();
+        if after.bypassed > before.bypassed || after.used_bytes > before.used_bytes {
+            self.bypasses.push(after.bypassed > before.bypassed);
+        }
         true
+    }
+
+    fn usage(&self) -> Usage {
+        let mut usage = Usage::default();
+        if self.is_bulk && matches!(self.fault, Fault::None) {
+            assert!(self.manager.collect_metrics(self.now, &mut MetricsCursor::default(), &mut usage));
+        }
+        usage
+    }
+
+    fn set_bulk_sync_time(&self, step: usize) {
+        if self.is_bulk {
+            self.disks.iter().for_each(|disk| disk.set_sync_us(BULK_SYNC_US[step % BULK_SYNC_US.len()]));
+        }
     }
 
     fn first_job_of(&self, worker: Worker) -> Option<usize> {
@@ -486,9 +527,7 @@ fn play(seed: u64, fault: Fault) -> Driver {
         Fault::FailSync { dir, sync } => driver.disks[dir].fail_sync(sync.saturating_sub(driver.disks[dir].syncs())),
     }
     driver.warm_up(SCRIPT_LOGS);
-    if is_bulk {
-        driver.disks.iter().for_each(|disk| disk.set_sync_us(BULK_SYNC_US));
-    }
+    driver.set_bulk_sync_time(0);
     // A seed's cost grows with the square of its script's length, so each has one of the long steps.
     let long: [Step; 3] = [Driver::recreate, Driver::compact, Driver::move_and_return];
     let mut steps: Vec<Step> = vec![
@@ -501,6 +540,7 @@ fn play(seed: u64, fault: Fault) -> Driver {
     (0..3).for_each(|_| driver.round());
     while !steps.is_empty() && !driver.is_frozen() {
         let step = steps.swap_remove(driver.rng.below(steps.len()));
+        driver.set_bulk_sync_time(steps.len() + 1);
         let partition = COMPACTED + 1 + driver.rng.below(SCRIPT_LOGS - 1);
         if !driver.has_failed() {
             step(&mut driver, partition);
@@ -547,6 +587,19 @@ fn spacious(logs: usize) -> Driver {
         driver.idle();
     }
     driver
+}
+
+/// [`run`] cuts the power at each change of these scripts.
+#[test]
+fn the_bulk_scripts_switch_the_bypass_on_and_off() {
+    let switches = |seed: u64| {
+        let mut bypasses = play(4 * seed + 3, Fault::None).bypasses;
+        bypasses.dedup();
+        bypasses.len() - 1
+    };
+    let counts: Vec<usize> = (0..8).map(switches).collect();
+    assert!(counts.iter().filter(|count| **count >= 2).count() > 4, "most scripts turn it on and off: {counts:?}");
+    assert!(counts.iter().any(|count| *count >= 3), "a script turns it on again: {counts:?}");
 }
 
 #[test]

@@ -5,10 +5,9 @@ use crate::dir::{FirstWrite, sync_each_log};
 use crate::ignore_missing;
 use crate::probe::Probe;
 use crate::reserve::{Purpose, ensure_working_space, release_part};
-use crate::wal::{Limits, Request, RoundReport, sync_tails};
+use crate::wal::{BackgroundWaits, Limits, Request, Round, RoundReport, sync_tails};
 use kq_base::simulation::Flaw;
 use kq_base::types::Offset;
-use kq_flow::{BypassTuning, Load};
 use kq_log::checkpoint::{CACHE_TRUSTED, LOG_STARTS, Offsets, RECOVERY_POINTS, write_offsets};
 use kq_log::start_reasons::{self, StartReasons};
 use kq_log::{
@@ -39,7 +38,16 @@ pub(super) struct PlannedSyncs<D: Disk> {
     requests: Vec<Request<D::File>>,
     /// The write-ahead log is to be overwritten after the appends.
     erases: bool,
-    load: Load,
+    load: Round,
+}
+
+impl<D: Disk> PlannedSyncs<D> {
+    fn count_append(&mut self, bytes: u64, limits: Limits) {
+        self.load.appended_bytes += bytes;
+        if bytes > limits.bypass_append_bytes() {
+            self.load.large_bytes += bytes;
+        }
+    }
 }
 
 /// The latest version of each file.
@@ -61,7 +69,7 @@ impl<D: Disk> FlushPlan<D> {
                 cancelled: BTreeSet::new(),
                 requests: Vec::new(),
                 erases: false,
-                load: Load::default(),
+                load: Round::default(),
             },
             metadata_end: None,
             deletions: Vec::new(),
@@ -76,6 +84,8 @@ pub(super) struct FlushRound<'a, D: Disk> {
     pub disk: &'a D,
     pub flusher: &'a mut Flusher<D>,
     pub started_us: u64,
+    pub wal_limits: Limits,
+    pub background_waits: BackgroundWaits,
     /// The round may use the [reserve](crate::reserve) file, because it trims or deletes a log.
     pub frees_space: bool,
     pub result: FlushResult<D>,
@@ -107,8 +117,7 @@ impl<D: Disk> FlushRound<'_, D> {
             match task {
                 Task::Sync { log, generation, dirty, tail, bytes } => {
                     self.result.synced.push((log, generation, dirty.end));
-                    syncs.load.appends += u64::from(bytes > 0);
-                    syncs.load.bytes += bytes;
+                    syncs.count_append(bytes, self.wal_limits);
                     syncs.dirty_set.tails.extend(tail);
                     syncs.dirty_set.files.extend(dirty.files);
                     syncs.dirty_set.dirs.extend(dirty.dirs);
@@ -116,8 +125,7 @@ impl<D: Disk> FlushRound<'_, D> {
                 }
                 Task::Append { log, generation, append } => {
                     self.result.synced.push((log, generation, append.end));
-                    syncs.load.appends += 1;
-                    syncs.load.bytes += append.positions.len() as u64;
+                    syncs.count_append(append.positions.len() as u64, self.wal_limits);
                     syncs.appends.push(append);
                 }
                 Task::FirstSync(sync) => self.result.first_syncs.push(sync),
@@ -173,29 +181,25 @@ impl<D: Disk> FlushRound<'_, D> {
     }
 
     /// Makes the appends and the changed files durable, through the write-ahead log or by syncing them.
-    pub(crate) fn sync_logs(&mut self, syncs: PlannedSyncs<D>, limits: Limits, bypass: &BypassTuning) {
+    pub(crate) fn sync_logs(&mut self, syncs: PlannedSyncs<D>) {
         if self.has_failed() {
             return;
         }
-        match self.try_sync_logs(syncs, limits, bypass) {
+        match self.try_sync_logs(syncs) {
             Ok(report) => self.result.wal = Some(report),
             Err(error) => self.result.failure = Some(error),
         }
     }
 
-    fn try_sync_logs(
-        &mut self,
-        syncs: PlannedSyncs<D>,
-        limits: Limits,
-        bypass: &BypassTuning,
-    ) -> DiskResult<RoundReport<D::File>> {
+    fn try_sync_logs(&mut self, syncs: PlannedSyncs<D>) -> DiskResult<RoundReport<D::File>> {
         let PlannedSyncs { dirty_set, mut appends, cancelled, requests, erases, load } = syncs;
-        self.flusher.wal.begin_round(self.disk, limits, requests)?;
-        let bypassing = self.flusher.wal.take_bypassing(&mut appends, load, bypass);
+        self.flusher.wal.begin_round(self.disk, self.wal_limits, requests)?;
+        let bypassing = self.flusher.wal.take_bypassing(&mut appends);
         let has_appends = !appends.is_empty();
 
         dirty_set.sync_with(self.disk, self.flusher, appends, &bypassing, &cancelled)?;
-        self.flusher.wal.note_round(self.started_us, self.disk.elapsed_us(), load, bypass);
+        let round = Round { started_us: self.started_us, ..load };
+        self.flusher.wal.note_round(self.disk, round, self.background_waits);
         if erases {
             self.flusher.wal.erase().map_err(DiskError::unsynced)?;
         }

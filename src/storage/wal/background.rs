@@ -1,7 +1,8 @@
 //! The write-ahead log's work off the flusher: syncing segments, and creating files. It runs in small jobs with pauses,
 //! because a burst would use up the writes that a cloud volume allows, and stall the rounds.
 
-use super::format::{file_name, unused_block};
+use super::bypass::BackgroundWaits;
+use super::format::{BLOCK_BYTES, begin_aligned, file_name, unused_block};
 use super::writer::{Request, RoundReport, sync_tails};
 use kq_base::monitoring::metrics::{self, Sink};
 use kq_base::types::Millis;
@@ -13,8 +14,7 @@ const PAUSE_MS: Millis = 20;
 /// What one job syncs. A segment with this many unsynced bytes does not wait for a checkpoint.
 const JOB_BYTES: u64 = 512 << 10;
 const JOB_FILES: usize = 16;
-/// The factor by which jobs are larger under a bulk load, or while the write-ahead log is nearly full. They have no
-/// pauses then.
+/// The factor by which jobs are larger while the write-ahead log is about to run out of space. They have no pauses then.
 const URGENT_FACTOR: usize = 16;
 /// The write-ahead log grows only while the file system has this many times its size free.
 const FREE_SPACE_FACTOR: u64 = 16;
@@ -51,10 +51,18 @@ impl<F: DiskFile> NewFile<F> {
             None => disk.create(&file_name(self.index))?,
         };
         let end = self.bytes.min(self.filled + bytes);
-        // The page cache's units follow the size of a write, and some file systems write a whole unit for any change.
         let block = unused_block();
-        (self.filled..end).step_by(block.len()).try_for_each(|at| file.write_at(&[&block], at))?;
+        let chunk_bytes = (end - self.filled).min(JOB_BYTES) as usize;
+        let mut buffer = Vec::new();
+        let padding = begin_aligned(&mut buffer, chunk_bytes);
+        (0..chunk_bytes / BLOCK_BYTES).for_each(|_| buffer.extend_from_slice(&block));
+        for position in (self.filled..end).step_by(chunk_bytes) {
+            let len = chunk_bytes.min((end - position) as usize);
+            file.write_uncached(&buffer[padding..][..len], position)?;
+        }
         file.sync()?;
+        // Without direct I/O, the page cache now has large units, and some file systems write a whole unit for any change.
+        file.drop_cache();
         self.filled = end;
         if end < self.bytes {
             self.file = Some(file);
@@ -74,6 +82,7 @@ pub(crate) struct Background<F> {
     used_bytes: u64,
     overflows: u64,
     bypassed: u64,
+    waits: BackgroundWaits,
 }
 
 impl<F: DiskFile> Background<F> {
@@ -89,6 +98,7 @@ impl<F: DiskFile> Background<F> {
             used_bytes: 0,
             overflows: 0,
             bypassed: 0,
+            waits: BackgroundWaits::default(),
         }
     }
 
@@ -105,6 +115,10 @@ impl<F: DiskFile> Background<F> {
         self.overflows = report.overflows;
         self.is_urgent = report.is_urgent;
         self.bypassed = report.bypassed;
+    }
+
+    pub(crate) fn waits(&self) -> BackgroundWaits {
+        self.waits
     }
 
     /// When the next job is due.
@@ -151,7 +165,9 @@ impl<F: DiskFile> Background<F> {
         now: Millis,
         done: BackgroundResult<D>,
     ) -> DiskResult<Vec<Request<F>>> {
-        let BackgroundResult(job, result) = done;
+        let BackgroundResult { job, result, wait_us } = done;
+        self.waits.wait_us += wait_us;
+        self.waits.syncs += job.tails.len() as u64;
         // A failed sync frees nothing, so the next start replays what the segment may have lost.
         result.map_err(|error| error.unsynced())?;
         self.is_running = false;
@@ -177,18 +193,26 @@ pub(crate) struct BackgroundJob<D: Disk> {
     fill_bytes: u64,
 }
 
-pub(crate) struct BackgroundResult<D: Disk>(BackgroundJob<D>, DiskResult<()>);
+pub(crate) struct BackgroundResult<D: Disk> {
+    job: BackgroundJob<D>,
+    result: DiskResult<()>,
+    wait_us: u64,
+}
 
 impl<D: Disk> BackgroundResult<D> {
     pub(crate) fn dir(&self) -> usize {
-        self.0.dir
+        self.job.dir
     }
 }
 
 impl<D: Disk> BackgroundJob<D> {
     pub(crate) fn run(mut self) -> BackgroundResult<D> {
+        let scheduled_before_us = self.disk.scheduled_us();
+        let started_us = self.disk.elapsed_us();
         let result = sync_tails(&self.tails).and_then(|()| self.fill());
-        BackgroundResult(self, result)
+        let elapsed_us = self.disk.elapsed_us() - started_us;
+        let scheduled_us = self.disk.scheduled_us().saturating_sub(scheduled_before_us);
+        BackgroundResult { job: self, result, wait_us: elapsed_us.saturating_sub(scheduled_us) }
     }
 
     fn fill(&mut self) -> DiskResult<()> {

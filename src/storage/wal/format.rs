@@ -31,6 +31,16 @@ pub(super) fn entry_bytes(payload_bytes: usize) -> u64 {
     (payload_bytes.div_ceil(BLOCK_PAYLOAD_BYTES) * BLOCK_BYTES) as u64
 }
 
+/// Empties `buffer`, reserves `bytes` that begin at a multiple of the block size in memory, as a direct write needs, and
+/// pads the buffer up to them. Returns the length of that padding.
+pub(super) fn begin_aligned(buffer: &mut Vec<u8>, bytes: usize) -> usize {
+    buffer.clear();
+    buffer.reserve(BLOCK_BYTES + bytes);
+    let padding = buffer.as_ptr().addr().wrapping_neg() % BLOCK_BYTES;
+    resize_with_zeros(buffer, padding);
+    padding
+}
+
 /// Appends the blocks of an entry to `out`.
 pub(super) fn encode_entry(number: i64, payload: &[u8], out: &mut Vec<u8>) {
     let entry_crc = crc32c(payload);
@@ -128,8 +138,7 @@ pub(super) fn put_append<F: DiskFile>(append: &TailAppend<F>, payload: &mut Vec<
         return true;
     }
     let from = payload.len();
-    resize_with_zeros(payload, from + length);
-    let read = append.file.read_at(&mut payload[from..], u64::from(append.positions.start));
+    let read = append.file.read_onto(payload, u64::from(append.positions.start), length);
     let is_intact = read == Ok(length) && are_intact(&payload[from..]);
     if !is_intact {
         payload.truncate(start);

@@ -2,13 +2,12 @@
 
 use super::Limits;
 use super::background::{NewFile, Step};
+use super::bypass::{BackgroundWaits, Bypass, Gauges, Round};
 use super::format::{
-    BLOCK_BYTES, Control, append_bytes, encode_entry, entry_bytes, put_append, put_cancel, unused_block,
+    Control, append_bytes, begin_aligned, encode_entry, entry_bytes, put_append, put_cancel, unused_block,
 };
 use super::replay::remove_files;
-use kq_base::collections::resize_with_zeros;
 use kq_base::simulation::Flaw;
-use kq_flow::{Bypass, BypassTuning, Load};
 use kq_log::checkpoint::add_write_ahead_marker;
 use kq_log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, NO_ENTRY, TailAppend, UnsyncedTail};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -41,7 +40,7 @@ pub(crate) struct RoundReport<F> {
     pub is_urgent: bool,
     /// The appends since startup that found no space.
     pub overflows: u64,
-    /// The appends since startup that were synced during a bypass.
+    /// The appends since startup that bypassed it.
     pub bypassed: u64,
     /// See [`Bypass::copy_round_us`].
     pub copy_round_us: Option<u64>,
@@ -69,6 +68,8 @@ pub(crate) struct WriteAheadLog<F> {
     overflows: u64,
     bypass: Bypass,
     bypassed: u64,
+    /// The bytes that this round has copied.
+    copied_bytes: u64,
     is_growing: bool,
     lacks_space: bool,
     is_checkpoint_requested: bool,
@@ -91,6 +92,7 @@ impl<F> Default for WriteAheadLog<F> {
             overflows: 0,
             bypass: Bypass::default(),
             bypassed: 0,
+            copied_bytes: 0,
             is_growing: false,
             lacks_space: false,
             is_checkpoint_requested: false,
@@ -140,26 +142,31 @@ impl<F: DiskFile> WriteAheadLog<F> {
         Ok(())
     }
 
-    /// Takes out the appends of a round if they are to sync their segments, because that is faster.
-    pub(crate) fn take_bypassing(
-        &mut self,
-        appends: &mut Vec<TailAppend<F>>,
-        load: Load,
-        tuning: &BypassTuning,
-    ) -> Vec<Arc<UnsyncedTail<F>>> {
-        self.bypassed += if self.bypass.is_on() { load.appends } else { 0 };
-        if !self.bypass.applies_to(load, tuning) {
+    /// Takes out the appends that are to sync their segments, because the device cannot take them twice.
+    pub(crate) fn take_bypassing(&mut self, appends: &mut Vec<TailAppend<F>>) -> Vec<Arc<UnsyncedTail<F>>> {
+        if !self.bypass.is_on() {
             return Vec::new();
         }
-
-        appends.drain(..).map(|append| append.tail).collect()
+        let copied_bytes_max = self.limits.bypass_append_bytes();
+        let bypassing = appends.extract_if(.., |append| append.positions.len() as u64 > copied_bytes_max);
+        let tails: Vec<_> = bypassing.map(|append| append.tail).collect();
+        self.bypassed += tails.len() as u64;
+        tails
     }
 
-    /// Records how long a round with this load took.
-    pub(crate) fn note_round(&mut self, started_us: u64, ended_us: u64, load: Load, tuning: &BypassTuning) {
-        if self.limits.total_bytes > 0 {
-            self.bypass.note_round(started_us, ended_us, load, tuning);
+    /// Records that a round has just made its appends durable, in whichever way.
+    pub(crate) fn note_round<D: Disk<File = F>>(&mut self, disk: &D, round: Round, background: BackgroundWaits) {
+        if self.limits.total_bytes == 0 {
+            return;
         }
+        let round =
+            Round { ended_us: disk.elapsed_us(), copied_bytes: std::mem::take(&mut self.copied_bytes), ..round };
+        self.bypass.note_round(round, self.limits.sample_bytes(), || Gauges {
+            scheduled_us: disk.scheduled_us(),
+            background,
+            backlog_bytes: self.logs.values().map(|tail| tail.bytes()).sum(),
+            file_bytes: self.control.bytes,
+        });
     }
 
     /// Makes appends durable, and returns those that have to sync their segments instead.
@@ -185,7 +192,8 @@ impl<F: DiskFile> WriteAheadLog<F> {
         if copied.is_empty() || !self.write_entry()? {
             refused.append(copied);
         }
-        for TailAppend { tail, .. } in copied.drain(..) {
+        for TailAppend { tail, positions, .. } in copied.drain(..) {
+            self.copied_bytes += positions.len() as u64;
             if tail.last_entry.swap(number, Relaxed) == NO_ENTRY {
                 let earlier = self.logs.insert(tail.dir.clone(), tail);
                 assert!(earlier.is_none(), "a log's appends are cancelled when it is reopened");
@@ -226,16 +234,16 @@ impl<F: DiskFile> WriteAheadLog<F> {
         let bytes = total.clamp(self.limits.first_file_bytes(), self.limits.file_bytes());
         let may_grow = !self.lacks_space && total + bytes <= self.limits.total_bytes;
         let capacity = if may_grow { self.limits.total_bytes } else { total };
-        let grows = has_appends && may_grow && !self.is_growing && free <= taken.min(self.limits.file_bytes());
+        let spare_bytes_min = taken.min(self.limits.file_bytes());
+        let grows = has_appends && may_grow && !self.is_growing && free <= spare_bytes_min;
         self.is_growing |= grows;
-        if self.is_growing {
-            self.bypass.note_growth();
-        }
         let new_file = if grows { Some(NewFile::new(self.control.files, bytes, total)) } else { None };
         let is_half_full = has_appends && used_bytes >= capacity / 2;
         let is_checkpoint_due = std::mem::take(&mut self.is_checkpoint_requested) || is_half_full;
         let steps = if is_checkpoint_due { self.start_checkpoint() } else { Vec::new() };
-        let is_urgent = self.bypass.is_bulk() || used_bytes > capacity / 4 * 3;
+        // An append that finds no space syncs its segment, which costs more than a burst of background work.
+        let is_file_late = self.is_growing && total - used_bytes < spare_bytes_min / 2;
+        let is_urgent = is_file_late || used_bytes > capacity / 4 * 3;
         RoundReport {
             steps,
             new_file,
@@ -351,10 +359,7 @@ impl<F: DiskFile> WriteAheadLog<F> {
 
     /// Writes and syncs the payload. Returns false if the disk is full.
     fn write_entry(&mut self) -> DiskResult<bool> {
-        self.blocks.clear();
-        self.blocks.reserve(BLOCK_BYTES + entry_bytes(self.payload.len()) as usize);
-        let padding = self.blocks.as_ptr().addr().wrapping_neg() % BLOCK_BYTES;
-        resize_with_zeros(&mut self.blocks, padding);
+        let padding = begin_aligned(&mut self.blocks, entry_bytes(self.payload.len()) as usize);
         encode_entry(self.next_number, &self.payload, &mut self.blocks);
         self.payload.clear();
 

@@ -20,7 +20,7 @@ use trio::{PASSES_PER_MS, Trio};
 
 const NAMES: [&str; 4] = ["allocations", "disk calls", "jobs", "messages"];
 /// The counts for a batch on all three nodes, at the light load and at the full one.
-const RECORDED: [[f64; 4]; 2] = [[183.55, 12.19, 6.04, 6.14], [52.02, 4.92, 3.12, 0.168]];
+const RECORDED: [[f64; 4]; 2] = [[180.25, 9.14, 6.04, 6.14], [49.95, 3.25, 3.13, 0.166]];
 
 const PARTITIONS: usize = 100;
 const RECORD_BYTES: usize = 1_000;
