@@ -5,14 +5,12 @@
 //! more than half of a *sample* of appended bytes, twice in a row. The fixed latency of a sync does not count, and neither
 //! does a thread's time on a core or in the queue for one. A stall of the device fills only one sample.
 //!
-//! The second sample also shows the highest rate that the device allows with copies, and the bypass lasts while it keeps
-//! ahead of that rate. It falls behind when the load ends, or if the syncs of many segments use up the device's operations.
+//! Those samples also show the rate that the device allows with copies, and the bypass lasts while it keeps up with that
+//! rate. It falls behind when the load ends, or if the syncs of many segments use up the device's operations.
 
 /// The share of a sample in which a saturated device is seen to transfer bytes. It is well below 100, because the device
 /// also works while the threads prepare their next writes.
 const SATURATED_PERCENT: u64 = 50;
-/// A bypass delays light clients, so it has to raise the rate by this much. A load that was not held back does not rise.
-const GAIN_PERCENT_MIN: u64 = 10;
 /// How long a decision holds. The device or the load may have changed by then, so the other way is tried again. That loses
 /// about a second on a volume of 30 MB/s, and less on a faster one.
 const DECISION_US: u64 = 30_000_000;
@@ -95,11 +93,11 @@ impl Sample {
     }
 }
 
-/// A bypass in progress. It earns time with each byte, at the rate that it has to reach, and is behind once it has spent more.
+/// A bypass in progress. It earns time with each byte, at the rate of copies, and is behind once it has spent more.
 #[derive(Debug)]
 struct Race {
     /// In bytes per second.
-    rate_min: u64,
+    copy_rate: u64,
     /// The time from one round to the next with copies.
     copy_round_us: u64,
     head_start_us: u64,
@@ -114,7 +112,7 @@ impl Race {
     fn start(now_us: u64, copy_rate: u64, copy_round_us: u64, sample_bytes: u64) -> Race {
         let head_start_us = (sample_bytes * 1_000_000 / copy_rate).min(HEAD_START_US_MAX);
         Race {
-            rate_min: copy_rate * (100 + GAIN_PERCENT_MIN) / 100,
+            copy_rate,
             copy_round_us,
             head_start_us,
             behind_at_us: now_us + head_start_us,
@@ -126,7 +124,7 @@ impl Race {
     /// The lead is limited and small appends earn nothing, so that a bypass ends soon after its load.
     fn add(&mut self, round: Round) {
         if round.large_bytes * 2 > round.appended_bytes {
-            let earned_us = round.appended_bytes * 1_000_000 / self.rate_min;
+            let earned_us = round.appended_bytes * 1_000_000 / self.copy_rate;
             let limit_us = round.ended_us + 2 * self.head_start_us;
             self.behind_at_us = limit_us.min(self.behind_at_us + earned_us);
             self.has_won |= self.behind_at_us == limit_us;
@@ -137,8 +135,8 @@ impl Race {
 #[derive(Debug, Default)]
 pub(super) struct Bypass {
     sample: Sample,
-    /// The previous sample has called for a bypass.
-    was_saturated: bool,
+    /// The rate of copies in the previous sample, if that has called for a bypass.
+    previous_rate: Option<u64>,
     race: Option<Race>,
     /// A bypass has lost its race, and no other begins before this time.
     paused_until_us: u64,
@@ -188,12 +186,19 @@ impl Bypass {
         let next = Sample { started_us: now_us, at_start: gauges, ..Sample::default() };
         let sample = std::mem::replace(&mut self.sample, next);
         let length_us = (now_us - sample.started_us).max(1);
-        let is_saturated = sample.calls_for_bypass(length_us, latency_us, gauges);
-        let was_saturated = std::mem::replace(&mut self.was_saturated, is_saturated);
-        if is_saturated && was_saturated && now_us >= self.paused_until_us {
-            let copy_rate = sample.copy_rate(length_us, gauges);
-            self.race = Some(Race::start(now_us, copy_rate, length_us / sample.rounds, sample_bytes));
-            self.was_saturated = false;
+        let previous_rate = self.previous_rate.take();
+        if now_us < self.paused_until_us || !sample.calls_for_bypass(length_us, latency_us, gauges) {
+            return;
+        }
+
+        let copy_rate = sample.copy_rate(length_us, gauges);
+        match previous_rate {
+            None => self.previous_rate = Some(copy_rate),
+            // The estimates vary by a quarter. A tie should go to the bypass, which writes half as many bytes.
+            Some(previous_rate) => {
+                let copy_round_us = length_us / sample.rounds;
+                self.race = Some(Race::start(now_us, copy_rate.min(previous_rate), copy_round_us, sample_bytes));
+            }
         }
     }
 }
@@ -276,11 +281,7 @@ mod tests {
     fn a_saturated_device_gets_each_byte_once_unless_that_is_slower() {
         assert!(Flusher::with_latency(300).run(SATURATED, 120) >= 97);
         assert!(Flusher::with_latency(300).run(Load { bypass_us: 32_000, ..SATURATED }, 120) <= 2);
-    }
-
-    #[test]
-    fn a_paced_load_that_keeps_the_device_busy_mostly_keeps_its_copies() {
-        assert!(Flusher::with_latency(300).run(Load { interval_us: 20_000, ..SATURATED }, 120) <= 15);
+        assert!(Flusher::with_latency(300).run(Load { bypass_us: 16_000, ..SATURATED }, 120) >= 45);
     }
 
     #[test]
