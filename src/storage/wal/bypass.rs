@@ -103,7 +103,7 @@ struct Race {
     head_start_us: u64,
     /// The time that it has earned reaches until then.
     behind_at_us: u64,
-    /// It has doubled its head start.
+    /// The bypass has doubled its head start.
     has_won: bool,
     ends_at_us: u64,
 }

@@ -34,8 +34,8 @@ impl Limits {
         if self.total_bytes == 0 { 0 } else { (self.file_bytes() / 4).min(128 << 10) }
     }
 
-    /// The same during a bypass: half a batch of the default `batch.size`. The sync of a smaller append would rewrite more
-    /// bytes than it saves, in the segment's last page and in the file system's journal.
+    /// The largest append that is copied during a bypass: half a batch of the default `batch.size`. The sync of a smaller
+    /// append would rewrite more bytes than it saves, in the segment's last page and in the file system's journal.
     pub(crate) fn bypass_append_bytes(self) -> u64 {
         self.file_bytes().min(512 << 10) / 64
     }
