@@ -156,7 +156,9 @@ pub use recover::{Checks, Opening, Recovered, exists};
 pub use resume::{CheckpointWrite, LogCheckpoint};
 pub use retain::unindexed_for_cleanup;
 pub use roll::PendingRoll;
-pub use segments::{CheckStep, Checked, CopyRing, LogSnapshot, SegmentCursor, TimeLookup};
+pub use segments::{
+    CacheMiss, CachedRead, CheckStep, Checked, CopyRing, LogSnapshot, ReadAhead, SegmentCursor, TimeLookup,
+};
 pub use side_writes::{SideResult, SideWrites};
 pub use stray::{Stray, StrayBatches, StrayCursor, StrayWriter, WholeLog};
 pub use sync_guard::SyncGuard;

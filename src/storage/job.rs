@@ -295,7 +295,7 @@ impl<D: Disk> JobResult<D> {
     /// Whether the job has loaded the records of a fetch. Completing it locates file ranges, so no other job may
     /// complete until the node's response has taken them.
     pub fn is_cold_fetch(&self) -> bool {
-        matches!(&self.0, Outcome::LookedUp(lookup) if matches!(**lookup, Lookup::Locate { .. }))
+        matches!(&self.0, Outcome::LookedUp(lookup) if matches!(**lookup, Lookup::Locate { .. } | Lookup::Ahead { .. }))
     }
 
     /// The result is empty unless the job was a round of group commit.

@@ -67,6 +67,8 @@ pub(crate) struct TimeQuery {
 pub(crate) enum Lookup<D: Disk> {
     /// Loads the cold reads of a fetch into the page cache.
     Locate { query: LocateQuery, cold: Vec<(Read, Snapshot<D>)>, ahead_bytes: u64 },
+    /// Loads the bytes after reads that were answered already.
+    Ahead { reads: Vec<(Read, Snapshot<D>)> },
     /// Loads a cold read of the node's own into the page cache.
     Content { token: u64, read: Read, snapshot: Snapshot<D>, ahead_bytes: u64 },
     /// Searches a log by time, and sets `found`.
@@ -85,6 +87,7 @@ impl<D: Disk> Lookup<D> {
         let overlaps = |read: &Read| read.log == log && read.offset < end;
         match self {
             Lookup::Locate { query, .. } => query.reads.iter().any(overlaps),
+            Lookup::Ahead { reads } => reads.iter().any(|(read, _)| overlaps(read)),
             Lookup::Content { read, .. } => overlaps(read),
             Lookup::Time { snapshot, .. } => snapshot.id == log && end > 0,
             Lookup::Record { search, snapshot, .. } => snapshot.id == log && search.offsets.start < end,
@@ -95,7 +98,7 @@ impl<D: Disk> Lookup<D> {
 
     pub(crate) fn snapshots(&self) -> impl Iterator<Item = &Snapshot<D>> {
         let cold = match self {
-            Lookup::Locate { cold, .. } => Some(cold),
+            Lookup::Locate { cold, .. } | Lookup::Ahead { reads: cold } => Some(cold),
             _ => None,
         };
         let single = match self {
@@ -103,7 +106,7 @@ impl<D: Disk> Lookup<D> {
             | Lookup::Time { snapshot, .. }
             | Lookup::Record { snapshot, .. }
             | Lookup::Cleanup { snapshot, .. } => Some(snapshot),
-            Lookup::Locate { .. } | Lookup::Space { .. } => None,
+            Lookup::Locate { .. } | Lookup::Ahead { .. } | Lookup::Space { .. } => None,
         };
         cold.into_iter().flatten().map(|(_, snapshot)| snapshot).chain(single)
     }
@@ -122,7 +125,7 @@ impl<D: Disk> Lookup<D> {
     /// The directory that the lookup reads, if that is only one.
     pub(crate) fn dir(&self) -> Option<usize> {
         match self {
-            Lookup::Locate { cold, .. } => {
+            Lookup::Locate { cold, .. } | Lookup::Ahead { reads: cold } => {
                 let dir = cold.first()?.1.dir;
                 if cold.iter().all(|(_, snapshot)| snapshot.dir == dir) { Some(dir) } else { None }
             }
@@ -137,6 +140,11 @@ impl<D: Disk> Lookup<D> {
             Lookup::Locate { cold, ahead_bytes, .. } => {
                 for (read, snapshot) in cold {
                     let _ = snapshot.log.prefetch(read, *ahead_bytes);
+                }
+            }
+            Lookup::Ahead { reads } => {
+                for (read, snapshot) in reads {
+                    let _ = snapshot.log.read_ahead(read);
                 }
             }
             Lookup::Content { read, snapshot, ahead_bytes, .. } => {

@@ -17,10 +17,15 @@ use kq_base::event::{DirUse, Level, QueryResult, Read, StorageError, StorageQuer
 use kq_base::record::RecordError;
 use kq_base::record::inspect::LogValidator;
 use kq_base::types::{FileRange, LogId, Millis, Offset};
-use kq_log::{CopyRing, Disk, DiskErrorKind, DiskResult, Log, RecordSearch, unindexed_for_cleanup};
+use kq_log::{
+    CacheMiss, CachedRead, CopyRing, Disk, DiskErrorKind, DiskResult, Log, ReadAhead, RecordSearch,
+    unindexed_for_cleanup,
+};
 use kq_step::Input;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::Arc;
 
 /// The number of ranges per pass whose bytes are kept from the lookup for the response.
 const LOADED_MAX: usize = 16;
@@ -45,11 +50,18 @@ pub(crate) struct LocateQuery {
     skipped: BTreeSet<LogId>,
 }
 
+struct RunningReadAhead {
+    _loading: Arc<ReadAhead>,
+    /// The fetches that have caught up with the job.
+    waiting: Vec<LocateQuery>,
+}
+
 pub(super) struct Reads<D: Disk> {
     /// Short ranges that were read while they were located in this pass.
     loaded: Vec<(FileRange, Vec<u8>)>,
     /// The queries that wait for each log's promotion, with their tokens.
     awaiting_promotion: BTreeMap<LogId, Vec<(u64, StorageQuery)>>,
+    reading_ahead: BTreeMap<LogId, RunningReadAhead>,
     /// The lookups that wait for each log's swap.
     awaiting_swap: BTreeMap<LogId, Vec<Lookup<D>>>,
 }
@@ -80,7 +92,12 @@ pub(super) struct FinishedLookup<D: Disk> {
 
 impl<D: Disk> Reads<D> {
     pub(crate) fn new() -> Self {
-        Reads { loaded: Vec::new(), awaiting_promotion: BTreeMap::new(), awaiting_swap: BTreeMap::new() }
+        Reads {
+            loaded: Vec::new(),
+            awaiting_promotion: BTreeMap::new(),
+            reading_ahead: BTreeMap::new(),
+            awaiting_swap: BTreeMap::new(),
+        }
     }
 
     pub(crate) fn query(
@@ -207,6 +224,11 @@ impl<D: Disk> Reads<D> {
         match lookup {
             // If a log is gone, locating its read reports that.
             Lookup::Locate { query, .. } => self.locate_loaded(cx, parts, now, query, &unverified),
+            Lookup::Ahead { reads } => {
+                for (read, _) in reads {
+                    self.read_ahead_done(cx, parts, now, read.log);
+                }
+            }
             Lookup::Content { token, read, snapshot, .. } if snapshot.was_promoted(cx.logs) => {
                 self.query(cx, parts, now, token, StorageQuery::Content(read));
             }
@@ -352,22 +374,30 @@ impl<D: Disk> Reads<D> {
         let share = FETCH_AHEAD_BYTES / query.reads.len().max(1) as u64;
         let ahead_bytes = share.clamp(AHEAD_BYTES_MIN, AHEAD_BYTES_MAX);
         let mut cold = Vec::new();
+        let mut due = Vec::new();
         let mut bytes = 0;
         for read in &query.reads {
             let is_swapping = parts.cleaner.is_swapping(read.log, read.offset);
             let Some((open, copies)) = cx.logs.with_copies(read.log) else { continue };
-            let cached = match is_swapping {
-                true => None,
-                false => copies
-                    .bytes_from(&open.segments, read.offset)
-                    .or_else(|| open.segments.probe(now, read, ahead_bytes)),
+            let cached = if is_swapping {
+                Err(CacheMiss::NotLoaded)
+            } else if let Some(bytes) = copies.bytes_from(&open.segments, read.offset) {
+                Ok(CachedRead { bytes, due_read_ahead: None })
+            } else {
+                open.segments.probe(now, read, ahead_bytes)
             };
             match cached {
-                Some(cached) => bytes += cached,
-                None if !is_swapping && bytes >= u64::from(query.max_bytes) && !read.at_least_one => {
+                Ok(cached) => {
+                    bytes += cached.bytes;
+                    due.extend(cached.due_read_ahead.map(|read_ahead| (*read, read_ahead)));
+                }
+                Err(_) if !is_swapping && bytes >= u64::from(query.max_bytes) && !read.at_least_one => {
                     query.skipped.insert(read.log);
                 }
-                None => {
+                Err(CacheMiss::Loading) if let Some(running) = self.reading_ahead.get_mut(&read.log) => {
+                    return running.waiting.push(query);
+                }
+                Err(_) => {
                     let size = open.size_bytes();
                     bytes += size.min(u64::from(read.max_bytes));
                     cold.push(*read);
@@ -379,9 +409,35 @@ impl<D: Disk> Reads<D> {
             }
         }
         if cold.is_empty() {
+            self.read_ahead(cx, parts, due);
             self.locate_all(cx, parts, query);
         } else {
             self.load_reads(cx, parts, query, &cold, ahead_bytes);
+        }
+    }
+
+    /// Starts one job for the logs that have none yet.
+    fn read_ahead(&mut self, cx: &mut Cx<'_, D>, parts: &Parts<'_, D>, due: Vec<(Read, ReadAhead)>) {
+        let mut ahead = Vec::new();
+        for (read, read_ahead) in due {
+            let Entry::Vacant(slot) = self.reading_ahead.entry(read.log) else { continue };
+            let Some(open) = cx.log_mut(read.log) else { continue };
+            let loading = open.segments.begin_read_ahead(read_ahead);
+            let Ok(snapshot) = Snapshot::take(cx, read.log, read.offset) else { continue };
+            cx.dirs[snapshot.dir].record_cold_read(loading.bytes());
+            slot.insert(RunningReadAhead { _loading: loading, waiting: Vec::new() });
+            ahead.push((read, snapshot));
+        }
+        if !ahead.is_empty() {
+            self.start_lookup(cx, parts, Lookup::Ahead { reads: ahead });
+        }
+    }
+
+    fn read_ahead_done(&mut self, cx: &mut Cx<'_, D>, parts: &Parts<'_, D>, now: Millis, log: LogId) {
+        let waiting = self.reading_ahead.remove(&log).map(|running| running.waiting);
+        for query in waiting.unwrap_or_default() {
+            let locate = StorageQuery::Locate { reads: query.reads, max_bytes: query.max_bytes };
+            self.query(cx, parts, now, query.token, locate);
         }
     }
 
@@ -462,7 +518,7 @@ pub(super) fn file_of<D: Disk>(logs: &mut Logs<D>, range: &FileRange) -> Result<
 
 fn is_cold<D: Disk>(cx: &mut Cx<'_, D>, parts: &Parts<'_, D>, now: Millis, read: &Read, ahead_bytes: u64) -> bool {
     parts.cleaner.is_swapping(read.log, read.offset)
-        || cx.log_mut(read.log).is_some_and(|open| open.segments.probe(now, read, ahead_bytes).is_none())
+        || cx.log_mut(read.log).is_some_and(|open| open.segments.probe(now, read, ahead_bytes).is_err())
 }
 
 /// The first log of `reads` that is being promoted.

@@ -5,6 +5,7 @@ use crate::client::batch_at;
 use rustix::fs::Advice;
 use std::fs::File;
 use std::num::NonZeroU64;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 const BATCHES: i64 = 2_000;
@@ -86,4 +87,33 @@ fn the_event_loop_leaves_an_uncached_log_to_other_threads() {
         }
         assert_eq!(broker.stop(), Some(0));
     }
+}
+
+#[test]
+fn damage_in_the_bytes_that_are_read_ahead_is_not_served() {
+    const DAMAGED_OFFSET: i64 = 1_200;
+    let dir = tempfile::tempdir().unwrap();
+    let partition = dir.path().join("data/t-0");
+    let broker = Broker::start(dir.path(), &[]);
+    let mut client = broker.client();
+    assert_eq!(client.create("t", 1, &[("segment.bytes", "28000000"), ("retention.ms", "-1")]), 0);
+    let batch = batch_at(1000, &[&"x".repeat(VALUE_BYTES)]);
+    for offset in 0..BATCHES {
+        assert_eq!(client.produce("t", 0, 1, &batch), (0, offset));
+    }
+    let segment = File::options().write(true).open(partition.join("00000000000000000000.log")).unwrap();
+    segment.write_all_at(b"y", DAMAGED_OFFSET as u64 * batch.len() as u64 + 1_000).unwrap();
+    evict(&partition, false);
+
+    let mut offset = 0;
+    while offset < BATCHES {
+        let fetched = client.fetch("t", 0, offset, 1 << 20, 0);
+        if fetched.error != 0 {
+            break;
+        }
+        offset += (fetched.bytes.len() / batch.len()) as i64;
+    }
+    // Where nothing can be evicted, as on tmpfs, no read is verified.
+    let was_evicted = broker.metric("kqd_cold_reads_total").unwrap() > 0.0;
+    assert_eq!(offset, if was_evicted { DAMAGED_OFFSET } else { BATCHES });
 }

@@ -127,7 +127,7 @@ impl Metrics {
             ("kqd_batches_appended_total", "Record batches appended.", self.batches_appended),
             ("kqd_append_writes_total", "Writes used to append record batches.", self.append_writes),
             ("kqd_requests_crowded_total", "Large requests that waited for memory.", self.requests_crowded),
-            ("kqd_cold_reads_total", "Reads that waited for the disk.", self.cold_reads),
+            ("kqd_cold_reads_total", "Reads that needed the disk, including read-ahead.", self.cold_reads),
             ("kqd_unclean_elections_total", "Elections that may have lost records.", now.unclean_elections),
         ] {
             page.counter(name, help).add(&[], value as f64);

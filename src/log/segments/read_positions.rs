@@ -2,6 +2,7 @@
 
 use super::cached_ranges::CachedRanges;
 use super::copies::CopiedWrites;
+use super::read_ahead::Loads;
 use super::recent_batches::RecentBatches;
 use super::snapshot::VerifiedRanges;
 use kq_base::types::Offset;
@@ -41,6 +42,7 @@ pub(super) struct ReadPositionCache {
     pub(super) recent: RecentBatches,
     pub(super) copies: CopiedWrites,
     pub(super) verified: VerifiedRanges,
+    pub(super) loads: Loads,
 }
 
 impl ReadPositionCache {

@@ -19,7 +19,7 @@ use kq_base::types::{Millis, Offset};
 use std::ops::Range;
 
 /// The number of readers of one log whose progress is remembered.
-const RANGES_MAX: usize = 16;
+pub(super) const RANGES_MAX: usize = 16;
 /// The part of a damaged segment that is in memory at a time.
 const STEP_BYTES: u64 = 1 << 20;
 
@@ -28,6 +28,8 @@ pub struct LogSnapshot<D: Disk> {
     pub segments: Segments<D>,
     /// The damage that prefetching has found.
     found: Vec<DamagedRegion>,
+    /// The bytes that it has loaded and verified, by segment.
+    loaded: Vec<(Offset, Range<u64>)>,
 }
 
 /// Positions that were verified, by segment, oldest first.
@@ -101,23 +103,35 @@ impl<D: Disk> LogSnapshot<D> {
         }
         let position = self.segments.start_position(i, read.offset)?;
         let left = size - position;
-        self.verify_ahead(i, read, position..position + left.min(u64::from(read.max_bytes) + ahead_bytes))?;
+        let end = position + left.min(u64::from(read.max_bytes) + ahead_bytes);
+
+        let base = segment.base;
+        let file = self.segments.file(base)?;
+        let verified_end = self.segments.read_positions.verified.end(base, position);
+        let from = if file.is_cached(position, verified_end - position) { verified_end } else { position };
+        file.prefetch(from, end.saturating_sub(from));
+        self.verify(i, read, position..end, from)?;
         Ok(left)
     }
 
-    /// Verifies `bytes` of segment `i`, which begin at or before the batch of `read`. Blocks.
-    fn verify_ahead(&mut self, i: usize, read: &Read, bytes: Range<u64>) -> DiskResult<()> {
-        let base = self.segments.list[i].base;
-        let size = u64::from(self.segments.list[i].size);
-        let file = self.segments.file(base)?;
-        let known = self.segments.read_positions.verified.end(base, bytes.start);
-        let from =
-            if known > bytes.start && file.is_cached(bytes.start, known - bytes.start) { known } else { bytes.start };
-        file.prefetch(bytes.start, bytes.end - bytes.start);
+    /// Does the [read-ahead](super::read_ahead) that had just begun for `read` when the snapshot was taken. Blocks.
+    pub fn read_ahead(&mut self, read: &Read) -> DiskResult<()> {
+        let Some(running) = self.segments.read_positions.loads.running.upgrade() else { return Ok(()) };
+        let bytes = running.reader_position..running.bytes.end;
+        self.verify(self.segments.floor(read.offset), read, bytes, running.bytes.start)
+    }
+
+    /// Verifies the batches that begin in `bytes` of segment `i`, which holds the batch of `read`. Those before `from` are
+    /// verified already. Blocks.
+    fn verify(&mut self, i: usize, read: &Read, bytes: Range<u64>, from: u64) -> DiskResult<()> {
         if !self.segments.damage.is_kept() {
             return Ok(());
         }
-        let mut walk = BatchScanner::new(&file, from, size, SCAN_BYTES).skipping(self.segments.damage.regions_in(base));
+        let base = self.segments.list[i].base;
+        let size = u64::from(self.segments.list[i].size);
+        let file = self.segments.file(base)?;
+        let regions = self.segments.damage.regions_in(base);
+        let mut walk = BatchScanner::new(&file, from, size, SCAN_BYTES).skipping(regions);
         let mut is_intact = true;
         while is_intact && walk.position() < bytes.end {
             is_intact = match walk.next()? {
@@ -130,7 +144,7 @@ impl<D: Disk> LogSnapshot<D> {
             self.find_damage(read.offset.max(base)..self.segments.end_of(i))?;
             end = size;
         }
-        self.segments.read_positions.verified.insert(base, bytes.start..end);
+        self.loaded.push((base, bytes.start..end));
         Ok(())
     }
 
@@ -163,7 +177,7 @@ impl<D: Disk> Segments<D> {
             writes_rebuilt_indexes: false,
             ..Segments::new(self.disk.clone(), &self.name, self.config.clone(), list, self.active_file.clone())
         };
-        LogSnapshot { segments, found: Vec::new() }
+        LogSnapshot { segments, found: Vec::new(), loaded: Vec::new() }
     }
 
     /// Whether segments were replaced or truncated since `snapshot` was taken, which invalidates its results.
@@ -205,9 +219,9 @@ impl<D: Disk> Segments<D> {
         }
         let regions = snapshot.found.iter().filter(|region| self.damage_mut().add_region((*region).clone()));
         let found = regions.map(|region| region.offsets.clone()).collect();
-        // A read touches two segments at most.
-        for (segment, range) in snapshot.segments.read_positions.verified.0.iter().rev().take(2).cloned() {
-            self.read_positions.verified.insert(segment, range);
+        for (segment, bytes) in &snapshot.loaded {
+            self.read_positions.verified.insert(*segment, bytes.clone());
+            self.read_positions.loads.insert(*segment, bytes.clone());
         }
         found
     }
