@@ -14,10 +14,19 @@ const PAUSE_MS: Millis = 20;
 /// What one job syncs. A segment with this many unsynced bytes does not wait for a checkpoint.
 const JOB_BYTES: u64 = 512 << 10;
 const JOB_FILES: usize = 16;
-/// The factor by which jobs are larger while the write-ahead log is about to run out of space. They have no pauses then.
+/// The factor by which jobs are larger while the write-ahead log is nearly full.
 const URGENT_FACTOR: usize = 16;
 /// The write-ahead log grows only while the file system has this many times its size free.
 const FREE_SPACE_FACTOR: u64 = 16;
+
+/// Whether the write-ahead log is about to run out of space. The jobs have no pauses then.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Urgency {
+    None,
+    /// The next file is late. The jobs stay small, because a round on a slow volume would wait behind a whole file.
+    FileLate,
+    NearlyFull,
+}
 
 pub(crate) enum Step<F> {
     Sync(Arc<UnsyncedTail<F>>),
@@ -41,7 +50,7 @@ impl<F: DiskFile> NewFile<F> {
     }
 
     /// Returns the request for the flusher once there is nothing more to do.
-    fn fill<D: Disk<File = F>>(&mut self, disk: &D, bytes: u64) -> DiskResult<Option<Request<F>>> {
+    fn fill<D: Disk<File = F>>(&mut self, disk: &D) -> DiskResult<Option<Request<F>>> {
         let wanted = (self.others_bytes + self.bytes) * FREE_SPACE_FACTOR;
         let file = match self.file.take() {
             Some(file) => file,
@@ -50,16 +59,13 @@ impl<F: DiskFile> NewFile<F> {
             }
             None => disk.create(&file_name(self.index))?,
         };
-        let end = self.bytes.min(self.filled + bytes);
+        let end = self.bytes.min(self.filled + JOB_BYTES);
         let block = unused_block();
-        let chunk_bytes = (end - self.filled).min(JOB_BYTES) as usize;
+        let bytes = (end - self.filled) as usize;
         let mut buffer = Vec::new();
-        let padding = begin_aligned(&mut buffer, chunk_bytes);
-        (0..chunk_bytes / BLOCK_BYTES).for_each(|_| buffer.extend_from_slice(&block));
-        for position in (self.filled..end).step_by(chunk_bytes) {
-            let len = chunk_bytes.min((end - position) as usize);
-            file.write_uncached(&buffer[padding..][..len], position)?;
-        }
+        let padding = begin_aligned(&mut buffer, bytes);
+        (0..bytes / BLOCK_BYTES).for_each(|_| buffer.extend_from_slice(&block));
+        file.write_uncached(&buffer[padding..], self.filled)?;
         file.sync()?;
         // Without direct I/O, the page cache now has large units, and some file systems write a whole unit for any change.
         file.drop_cache();
@@ -77,7 +83,7 @@ pub(crate) struct Background<F> {
     steps: VecDeque<Step<F>>,
     new_file: Option<NewFile<F>>,
     is_running: bool,
-    is_urgent: bool,
+    urgency: Urgency,
     pause_end: Millis,
     used_bytes: u64,
     overflows: u64,
@@ -93,7 +99,7 @@ impl<F: DiskFile> Background<F> {
             steps,
             new_file,
             is_running: false,
-            is_urgent: false,
+            urgency: Urgency::None,
             pause_end: 0,
             used_bytes: 0,
             overflows: 0,
@@ -113,7 +119,7 @@ impl<F: DiskFile> Background<F> {
         self.new_file = self.new_file.take().or(report.new_file);
         self.used_bytes = report.used_bytes;
         self.overflows = report.overflows;
-        self.is_urgent = report.is_urgent;
+        self.urgency = report.urgency;
         self.bypassed = report.bypassed;
     }
 
@@ -125,7 +131,7 @@ impl<F: DiskFile> Background<F> {
     pub(crate) fn deadline(&self) -> Option<Millis> {
         let has_work = !self.steps.is_empty() || self.new_file.is_some();
         if has_work && !self.is_running {
-            Some(self.pause_end - if self.is_urgent { PAUSE_MS } else { 0 })
+            Some(self.pause_end - if self.urgency == Urgency::None { 0 } else { PAUSE_MS })
         } else {
             None
         }
@@ -139,12 +145,11 @@ impl<F: DiskFile> Background<F> {
         disk: &D,
     ) -> Option<Box<BackgroundJob<D>>> {
         self.deadline().filter(|at| *at <= now)?;
-        let factor = if self.is_urgent { URGENT_FACTOR } else { 1 };
+        let factor = if self.urgency == Urgency::NearlyFull { URGENT_FACTOR } else { 1 };
         let mut bytes = 0;
         let disk = disk.clone();
         let new_file = self.new_file.take();
-        let fill_bytes = JOB_BYTES * factor as u64;
-        let mut job = BackgroundJob { dir, disk, tails: Vec::new(), requests: Vec::new(), new_file, fill_bytes };
+        let mut job = BackgroundJob { dir, disk, tails: Vec::new(), requests: Vec::new(), new_file };
         while job.tails.len() < JOB_FILES * factor && bytes < JOB_BYTES * factor as u64 {
             match self.steps.pop_front() {
                 Some(Step::Sync(tail)) => {
@@ -190,7 +195,6 @@ pub(crate) struct BackgroundJob<D: Disk> {
     /// For the flusher, if the job succeeds.
     requests: Vec<Request<D::File>>,
     new_file: Option<NewFile<D::File>>,
-    fill_bytes: u64,
 }
 
 pub(crate) struct BackgroundResult<D: Disk> {
@@ -217,7 +221,7 @@ impl<D: Disk> BackgroundJob<D> {
 
     fn fill(&mut self) -> DiskResult<()> {
         let Some(mut new_file) = self.new_file.take() else { return Ok(()) };
-        match new_file.fill(&self.disk, self.fill_bytes) {
+        match new_file.fill(&self.disk) {
             Ok(None) => self.new_file = Some(new_file),
             Ok(Some(request)) => self.requests.push(request),
             Err(error) if error.kind == DiskErrorKind::Full => {

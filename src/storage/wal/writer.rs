@@ -1,7 +1,7 @@
 //! The flusher's side of the write-ahead log: it writes entries, and decides when to grow and when to checkpoint.
 
 use super::Limits;
-use super::background::{NewFile, Step};
+use super::background::{NewFile, Step, Urgency};
 use super::bypass::{BackgroundWaits, Bypass, Gauges, Round};
 use super::format::{
     Control, append_bytes, begin_aligned, encode_entry, entry_bytes, put_append, put_cancel, unused_block,
@@ -36,8 +36,7 @@ pub(crate) struct RoundReport<F> {
     pub used_bytes: u64,
     /// The number of logs that have appends in it.
     pub logs: usize,
-    /// The background jobs must not pause.
-    pub is_urgent: bool,
+    pub urgency: Urgency,
     /// The appends since startup that found no space.
     pub overflows: u64,
     /// The appends since startup that bypassed it.
@@ -243,13 +242,19 @@ impl<F: DiskFile> WriteAheadLog<F> {
         let steps = if is_checkpoint_due { self.start_checkpoint() } else { Vec::new() };
         // An append that finds no space syncs its segment, which costs more than a burst of background work.
         let is_file_late = self.is_growing && total - used_bytes < spare_bytes_min / 2;
-        let is_urgent = is_file_late || used_bytes > capacity / 4 * 3;
+        let urgency = if used_bytes > capacity / 4 * 3 {
+            Urgency::NearlyFull
+        } else if is_file_late {
+            Urgency::FileLate
+        } else {
+            Urgency::None
+        };
         RoundReport {
             steps,
             new_file,
             used_bytes,
             logs: self.logs.len(),
-            is_urgent,
+            urgency,
             overflows: self.overflows,
             bypassed: self.bypassed,
             copy_round_us: self.bypass.copy_round_us(),
