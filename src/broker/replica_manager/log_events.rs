@@ -31,7 +31,13 @@ impl ReplicaManager {
             State::Offline(_) if result.is_ok() => return,
             State::Opening | State::Offline(_) => {}
         }
+        let is_released = hosted.release_if_replicated(cx);
         let status = match result {
+            // The partition has gained other replicas during the open, so a missing log can be copied from them.
+            Err(fault) if is_released => {
+                hosted.take_offline(fault);
+                return self.replicas.reopen_offline_log(cx, log);
+            }
             Ok(mut opened) => {
                 if hosted.producer_gaps.take_kept().is_some_and(|kept| opened.producers.restore_newer(*kept)) {
                     let offset = opened.end;

@@ -2,7 +2,7 @@
 
 use super::integrity::Integrity;
 use super::log_dirs::{LogLocation, offline_dir_error};
-use super::partition::effective_min_isr;
+use super::partition::{effective_min_isr, partition_of};
 use super::state::Transition;
 use super::{HostedReplica, ReplicaManager, State, damage, mirrored, tiered};
 use crate::broker::context::{Cx, Event};
@@ -41,9 +41,12 @@ impl ReplicaManager {
         let is_assigned = cx.image.partition(id, partition)?.replicas.contains(&cx.node);
         match (self.replicas.find(id, partition), is_assigned) {
             (Some(log), true) => {
-                let has_others = cx.image.partition(id, partition).is_some_and(|known| known.replication_factor() > 1);
                 let hosted = self.replicas.expect_mut(log);
-                if has_others && hosted.integrity.replicated() && matches!(hosted.state, State::Offline(_)) {
+                // An open in progress keeps the decision with which it began. Its end decides again.
+                if !matches!(hosted.state, State::Opening)
+                    && hosted.release_if_replicated(cx)
+                    && matches!(hosted.state, State::Offline(_))
+                {
                     self.replicas.reopen_offline_log(cx, log);
                 }
                 self.change_role(cx, log);
@@ -384,6 +387,13 @@ impl ReplicaManager {
         if was_used {
             cx.emit(Event::RemoteRoleChanged(log));
         }
+    }
+}
+
+impl HostedReplica {
+    /// Allows a missing log to be created once the partition has other replicas. Returns whether that is new.
+    pub(super) fn release_if_replicated(&mut self, cx: &Cx<'_, '_>) -> bool {
+        partition_of(cx.state, self).is_some_and(|known| known.replication_factor() > 1) && self.integrity.replicated()
     }
 }
 
