@@ -87,11 +87,12 @@ def test_producer_payloads(broker, topic, tmp_path):
 def test_throttled_producer_reports_each_interval(broker, topic):
     create(broker, topic)
     shapes = []
-    for run in RUNNERS:
+    # Kafka's tool does not throttle within its first millisecond, in which a warm JVM can send 20 records.
+    for run, count in ((drop_in, 20), (kafka_tool, 20_000)):
         started = time.monotonic()
-        done = run(PRODUCER, "--bootstrap-server", broker.bootstrap, "--topic", topic, "--num-records", 20,
-                   "--record-size", 10, "--throughput", 40, "--reporting-interval", 100)
-        # All 20 records would fit in one batch.
+        done = run(PRODUCER, "--bootstrap-server", broker.bootstrap, "--topic", topic, "--num-records", count,
+                   "--record-size", 10, "--throughput", 2 * count, "--reporting-interval", 100)
+        # kq's 20 records would fit in one batch.
         assert done.returncode == 0 and time.monotonic() - started > 0.4, done.stderr
         shapes.append({re.sub(r"^\d+", "N", line) for line in mask_producer(done.stdout).splitlines()})
     assert shapes[0] == shapes[1] and len(shapes[0]) == 2
