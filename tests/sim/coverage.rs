@@ -60,6 +60,7 @@ pub const WORK: &[&str] = &[
     "records saved by a fail-back",
     "restores",
     "quorum recoveries",
+    "nodes replaced or added",
     "automatic demotions",
     "crashes",
 ];

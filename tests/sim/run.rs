@@ -3,6 +3,7 @@
 use crate::coverage::{Counter, Coverage};
 use crate::flaws;
 use crate::known_failures::{KNOWN, Known};
+use crate::operators::past::Past;
 use crate::operators::{mirror, restore};
 use crate::scenario::presets::{PRESETS, Preset};
 use crate::scenario::{Part, Scenario};
@@ -42,12 +43,17 @@ pub fn play(scenario: Scenario) -> Result<(), String> {
     if cluster.scenario.has(Part::Standby) {
         return mirror::run(cluster);
     }
+    let past = cluster.scenario.has(Part::Past).then(|| Past::play(&mut cluster));
     cluster.run_with_faults();
     if cluster.scenario.has(Part::RecoverQuorum) {
         cluster.lose_and_recover_quorum();
     }
     if cluster.scenario.has(Part::Restore) {
         return restore::run(cluster);
+    }
+    if let Some(mut past) = past {
+        cluster.recover_from_faults();
+        past.renew_node(&mut cluster);
     }
     cluster.finish();
     cluster.result()

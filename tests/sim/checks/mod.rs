@@ -29,12 +29,17 @@ use invariants::{compare, compare_keys};
 use std::collections::BTreeMap;
 
 impl Cluster {
-    pub fn finish(&mut self) {
+    /// Ends the passing faults, and waits until clients are served.
+    pub fn recover_from_faults(&mut self) {
         self.busy = true;
         self.end_faults();
         self.advance(self.hosts.iter().map(|host| host.paused_until).max().unwrap_or(0));
         self.expect("a node does not start", |cluster| cluster.hosts.iter().all(|host| host.process.is_some()));
         self.await_service("after all faults healed");
+    }
+
+    pub fn finish(&mut self) {
+        self.recover_from_faults();
         // After a restart under load, an unclean election may lose acknowledged records, as the setting allows.
         let is_unclean = self.topics.iter().any(|topic| topic.config("unclean.leader.election.enable").is_some());
         if self.scenario.stream("restart").one_in(3) && !is_unclean && !self.oracle.is_fault_free {

@@ -4,6 +4,7 @@ pub mod admin;
 pub mod config_admin;
 mod lost_quorum;
 pub mod mirror;
+pub mod past;
 pub mod quorum_admin;
 pub mod reassigner;
 pub mod restore;

@@ -95,6 +95,8 @@ parts! {
         Restore 25,
         /// The standby takes over by force.
         Failover 50,
+        /// The cluster has a [past](crate::operators::past), and a node is replaced or added after the faults.
+        Past 30,
     }
     Fault {
         Kill 40,
@@ -180,6 +182,10 @@ const EXCLUSIONS: &[(&[Part], &[Part], &str)] = &[
     (&[Standby, Bucket], &[LazyFlush], "the other copy may be ahead of the topic"),
     (&[Standby], &[RecoverQuorum, Restore], "a run has one disaster besides the recovery of the quorum"),
     (&[SpareBrokers], &[RecoverQuorum], "the lost nodes may hold the only in-sync replicas"),
+    (&[OneBroker, TwoBrokers], &[Past], "a replaced node leaves no majority"),
+    (&[PageCache, UnequalMinIsr, MixedFlush], &[Past], "a replaced node may have the only durable copy"),
+    (&[Tombstones], &[Past], "a new copy may outlast a tombstone"),
+    (&[Standby, Restore, RecoverQuorum], &[Past], "the run ends with a disaster instead"),
     (&[Restore], &[PermanentFault], "the former cluster must be whole when it returns"),
 ];
 

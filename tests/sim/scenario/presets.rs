@@ -117,6 +117,12 @@ pub const PRESETS: &[Preset] = &[
         &[NODE, &[ZooKeeper, SpareBrokers, DedicatedControllers, Commits, AllSync, SmallBacklog]],
         10,
     ),
+    preset(
+        "past",
+        &[Past],
+        &[NODE, CRASHES, &[ZooKeeper, SpareBrokers, DedicatedControllers, Commits, CriticalCrash, UnmountedDisk]],
+        5,
+    ),
     preset("configs", &[ChangeConfigs], &[NODE, &[ZooKeeper]], 50),
     script(preset("failback", &[], &[NODE, &[ZooKeeper, Racks]], 40), failback::run),
     script(preset("diverged-source", &[OneBroker], &[&[SpareCores]], 8), diverged_source::run),
@@ -212,6 +218,7 @@ pub const PRESETS: &[Preset] = &[
     load_script(preset("busy-rejoin", &[], &[&[SpareCores, AllSync, DedicatedControllers]], 60), load::busy_rejoin),
     Preset { pace: ordinary::PACE, ..script(preset("ordinary", &[], ORDINARY, 10), ordinary::without_faults) },
     Preset { pace: ordinary::PACE, ..script(preset("slowed-disk", &[], ORDINARY, 40), ordinary::slowed_disk) },
+    Preset { pace: ordinary::PACE, ..script(preset("dipping-disks", &[], ORDINARY, 40), ordinary::dipping_disks) },
     script(
         preset("full-metadata-disk", &[], &[&[SpareCores, DedicatedControllers]], 25),
         replication::full_metadata_disk,

@@ -136,6 +136,19 @@ impl Cluster {
         id
     }
 
+    /// Sends a request to a broker from its own host, and waits for the response.
+    pub fn ask_host(&mut self, host: usize, request: Vec<u8>, timeout_ms: Millis) -> Option<Vec<u8>> {
+        let conn = self.connect(Initiator::Outside(host), host, DATA_PORT, self.now);
+        self.post(conn, Direction::ToServer, Packet::Frame(request));
+        let deadline = self.now + timeout_ms * self.scenario.pace;
+        while self.now < deadline && self.oracle.violation.is_none() && !self.outbox.contains_key(&conn) {
+            self.advance(self.now + 2 * self.scenario.pace);
+        }
+        let response = self.outbox.get_mut(&conn).and_then(|arrived| arrived.pop_front()).flatten();
+        self.close_from_outside(conn);
+        response
+    }
+
     /// Opens a peer connection to the address of a simulated host.
     pub fn connect_peer(
         &mut self,

@@ -3,8 +3,6 @@
 use crate::checks::oracle::PartitionId;
 use crate::workloads::client::{frame, read};
 use crate::world::bucket::GRACE_MS;
-use crate::world::host::DATA_PORT;
-use crate::world::net::{Direction, Initiator, Packet};
 use crate::world::{CLIENT_LOCATIONS, Cluster};
 use kq::api::delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse};
 use kq::api::describe_backup::{DescribeBackupRequest, DescribeBackupResponse};
@@ -108,11 +106,6 @@ impl Cluster {
     /// Sends a request to a broker from its own host.
     fn ask(&mut self, request: Vec<u8>, timeout_ms: Millis) -> Option<Vec<u8>> {
         let host = self.rng.below(self.brokers);
-        let conn = self.connect(Initiator::Outside(host), host, DATA_PORT, self.now);
-        self.post(conn, Direction::ToServer, Packet::Frame(request));
-        self.advance_until(timeout_ms, |cluster| cluster.outbox.contains_key(&conn));
-        let response = self.outbox.get_mut(&conn).and_then(|arrived| arrived.pop_front()).flatten();
-        self.close_from_outside(conn);
-        response
+        self.ask_host(host, request, timeout_ms)
     }
 }

@@ -84,6 +84,13 @@ pub fn steady_and_idle(hardware: &Hardware) -> Vec<Load> {
     vec![Load { kind: Kind::Steady, ..idle }.taking_percent(55, hardware), idle]
 }
 
+pub fn light_and_bulk(hardware: &Hardware, rng: &mut Rng) -> Vec<Load> {
+    let partitions = hardware.brokers() as i32;
+    let light = Load { kind: Kind::Light, partitions, replicas: 3, min_isr: 2, acks: -1, batch_bytes: 0 };
+    let batch_bytes = LARGEST_BATCH_BYTES / (1 + rng.below(4_usize));
+    vec![light, Load { kind: Kind::Bulk, acks: *rng.pick(&[1, -1]), batch_bytes, ..light }]
+}
+
 pub fn add_topics(cluster: &mut Cluster, loads: &[Load]) {
     for (index, load) in loads.iter().enumerate() {
         let name = format!("topic-{index}");

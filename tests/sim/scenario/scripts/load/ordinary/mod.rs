@@ -34,6 +34,9 @@ const DOWN_MS: Millis = ms(3_000);
 /// The time in which an event must be over. For a restart, it counts from the start of the broker.
 const EVENT_MS: Millis = ms(30_000);
 const AFTER_EVENT_MS: Millis = ms(3_000);
+const DIP_MS: Millis = ms(4_000);
+/// Any rule that reacts to a dip has done so by then.
+const AFTER_DIPS_MS: Millis = ms(15_000);
 const SLOWED_MS: Millis = ms(60_000);
 
 const fn ms(real_ms: Millis) -> Millis {
@@ -85,6 +88,24 @@ pub fn slowed_disk(scenario: Scenario) -> Result<(), String> {
         // A sync that has begun at the low bandwidth ends at it.
         cluster.busy = false;
         cluster.advance(cluster.now + 2 * SLOWED_MS);
+    })
+}
+
+/// Under a bulk load on five brokers, each volume in turn falls to a quarter for a few seconds, as shared cloud volumes do.
+pub fn dipping_disks(scenario: Scenario) -> Result<(), String> {
+    let mut rng = scenario.stream("dipping disks");
+    let hardware = Hardware::draw(5, &mut rng).limited_by_disks();
+    let loads = loads::light_and_bulk(&hardware, &mut rng);
+    let disks = hardware.disks.clone();
+    play(scenario, hardware, &loads, |cluster, watch| {
+        cluster.oracle.is_fault_free = true;
+        watch.run_for(cluster, DOWN_MS);
+        for (host, bytes_per_ms) in disks.into_iter().enumerate() {
+            set_disk_bandwidth(cluster, host, bytes_per_ms as u64 / 4);
+            watch.run_for(cluster, DIP_MS);
+            set_disk_bandwidth(cluster, host, bytes_per_ms as u64);
+        }
+        watch.run_for(cluster, AFTER_DIPS_MS);
     })
 }
 
