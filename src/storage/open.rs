@@ -124,7 +124,8 @@ impl Opener {
                 .to_owned(),
             false => format!("no log directory is online for {}", request.name.dir_name()),
         };
-        cx.out.inputs.push(Input::Opened { log, generation, result: Err(StorageError::new(message)) });
+        let fault = StorageError { is_missing: request.must_exist, ..StorageError::new(message) };
+        cx.out.inputs.push(Input::Opened { log, generation, result: Err(fault) });
     }
 
     /// The directory that holds the log; the one that the metadata names if several do. A new log goes where the
@@ -139,7 +140,7 @@ impl Opener {
             list_strays(cx, dir);
             return Some(dir);
         }
-        if !self.metadata_is_current && cx.dirs.len() > 1 {
+        if !self.metadata_is_current && (cx.dirs.len() > 1 || request.must_exist) {
             let aside = aside_dir_name(&request.name);
             if let Some(dir) = cx
                 .dirs

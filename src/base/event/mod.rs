@@ -63,12 +63,14 @@ pub struct StorageError {
     pub message: String,
     /// Whether the error is retriable: the disk was full.
     pub passes: bool,
+    /// An open has not found a log that must exist.
+    pub is_missing: bool,
 }
 
 impl StorageError {
     /// A non-retriable error.
     pub fn new(message: impl Into<String>) -> Self {
-        StorageError { code: ErrorCode::KafkaStorageError, message: message.into(), passes: false }
+        StorageError { code: ErrorCode::KafkaStorageError, message: message.into(), passes: false, is_missing: false }
     }
 }
 

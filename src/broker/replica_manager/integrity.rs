@@ -69,6 +69,10 @@ pub(super) enum Standing {
 #[derive(Debug, Default)]
 pub(crate) struct Integrity {
     if_missing: IfMissing,
+    /// `if_missing` follows from metadata that may be outdated, so no log is created yet.
+    is_provisional: bool,
+    /// At startup, a missing directory may have held the log, whichever one the metadata named.
+    is_suspect: bool,
     damage: Damage,
     loss: Option<Loss>,
     completeness: Completeness,
@@ -86,8 +90,21 @@ impl Integrity {
         Integrity { if_missing, ..Integrity::default() }
     }
 
+    pub(super) fn provisional(if_missing: IfMissing, is_suspect: bool) -> Integrity {
+        Integrity { is_provisional: true, is_suspect, ..Integrity::new(if_missing) }
+    }
+
     pub(super) fn must_exist(&self) -> bool {
-        self.if_missing != IfMissing::Create
+        self.is_provisional || self.if_missing != IfMissing::Create
+    }
+
+    pub(super) fn is_provisional(&self) -> bool {
+        self.is_provisional
+    }
+
+    /// Whether a missing log would be created if the metadata were current.
+    pub(super) fn is_creation_postponed(&self) -> bool {
+        self.is_provisional && self.if_missing == IfMissing::Create
     }
 
     /// Whether a missing directory may hold the partition's only log.
@@ -202,13 +219,18 @@ impl Integrity {
 
 /// The transitions that the metadata and the controller cause.
 impl Integrity {
-    /// The partition has other replicas. Returns whether that newly allows a missing log to be created.
-    pub(super) fn replicated(&mut self) -> bool {
-        let is_released = self.if_missing == IfMissing::FailWhileSole;
-        if is_released {
-            self.if_missing = IfMissing::Create;
-        }
-        is_released
+    /// Returns whether the decision about a missing log has changed, or has become final.
+    pub(super) fn metadata_is_current(&mut self, is_sole: bool, is_dir_gone: bool) -> bool {
+        let was_provisional = std::mem::take(&mut self.is_provisional);
+        let former = self.if_missing;
+        self.if_missing = match former {
+            IfMissing::Fail => IfMissing::Fail,
+            _ if !is_sole => IfMissing::Create,
+            _ if !was_provisional => former,
+            _ if self.is_suspect || is_dir_gone => IfMissing::FailWhileSole,
+            _ => IfMissing::Create,
+        };
+        was_provisional || self.if_missing != former
     }
 
     pub(super) fn standing_changed(&mut self, standing: Standing) {
@@ -322,8 +344,18 @@ mod tests {
     fn another_replica_does_not_excuse_a_log_that_may_have_moved() {
         for (if_missing, must_exist) in [(IfMissing::FailWhileSole, false), (IfMissing::Fail, true)] {
             let mut integrity = Integrity::new(if_missing);
-            integrity.replicated();
+            integrity.metadata_is_current(false, true);
             assert_eq!(integrity.must_exist(), must_exist, "{if_missing:?}");
+        }
+    }
+
+    #[test]
+    fn current_metadata_replaces_a_provisional_decision_in_both_directions() {
+        for (provisional, is_sole) in [(IfMissing::Create, true), (IfMissing::FailWhileSole, false)] {
+            let mut integrity = Integrity::provisional(provisional, false);
+            assert!(integrity.must_exist());
+            assert!(integrity.metadata_is_current(is_sole, true));
+            assert_eq!(integrity.must_exist(), is_sole, "{provisional:?}");
         }
     }
 }

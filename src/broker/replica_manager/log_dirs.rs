@@ -4,7 +4,6 @@
 //! controller then elects new leaders for the affected partitions only. A replica whose directory is missing at startup
 //! stays offline and is not recreated elsewhere, because the directory may come back.
 
-use super::integrity::IfMissing;
 use super::partition::partition_of;
 use super::{Replicas, State, damage};
 use crate::broker::context::{Cx, NodeState};
@@ -13,7 +12,7 @@ use kq_base::event::StorageError;
 use kq_base::simulation::Flaw;
 use kq_base::types::{ErrorCode, LogId, Millis, Uuid};
 use kq_config::BrokerSettings;
-use kq_meta::{Command, DirectoryAssignment, PartitionImage, Reply, directory};
+use kq_meta::{Command, DirectoryAssignment, Reply, directory};
 use kq_step::Effect;
 use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -193,24 +192,14 @@ impl LogDirs {
         }
     }
 
-    /// Decides what to do if a new replica's log is not found.
-    pub(super) fn if_missing(&mut self, cx: &Cx<'_, '_>, known: &PartitionImage, location: LogLocation) -> IfMissing {
-        // A crash can leave the recorded directory out of date, so at startup any missing directory may hold the log.
-        let recorded = known.directory(cx.node);
-        let may_be_missing = self.is_missing(recorded)
-            || (!cx.status.logs_loaded()
-                && (self.is_any_missing(cx) || self.suspected_dir(cx.state, recorded).is_some()));
-        // The controller believes that the replica is intact in an online directory, and may elect it.
-        let may_have_moved = may_be_missing && known.replication_factor() > 1 && matches!(location, LogLocation::In(_));
-        // A sole replica has no other source for its data.
-        let is_lost = recorded == directory::LOST && !self.accepts_lost_logs();
-        if may_have_moved {
-            IfMissing::Fail
-        } else if known.replication_factor() == 1 && (may_be_missing || is_lost) {
-            IfMissing::FailWhileSole
-        } else {
-            IfMissing::Create
-        }
+    /// Whether a missing directory may hold a log that the metadata at startup has `recorded` elsewhere.
+    pub(super) fn may_have_moved_away(&mut self, cx: &Cx<'_, '_>, recorded: Uuid) -> bool {
+        self.is_any_missing(cx) || self.suspected_dir(cx.state, recorded).is_some()
+    }
+
+    /// Whether a replica's directory is missing or lost, and the operator has not given its logs up.
+    pub(super) fn is_gone(&self, recorded: Uuid) -> bool {
+        self.is_missing(recorded) || (recorded == directory::LOST && !self.accept_lost)
     }
 
     /// Takes a directory offline. Returns whether it was online.

@@ -31,13 +31,11 @@ impl ReplicaManager {
             State::Offline(_) if result.is_ok() => return,
             State::Opening | State::Offline(_) => {}
         }
-        let is_released = hosted.release_if_replicated(cx);
+        if result.as_ref().is_err_and(|fault| fault.is_missing && self.on_log_missing(cx, log, fault)) {
+            return;
+        }
+        let hosted = self.replicas.expect_mut(log);
         let status = match result {
-            // The partition has gained other replicas during the open, so a missing log can be copied from them.
-            Err(fault) if is_released => {
-                hosted.take_offline(fault);
-                return self.replicas.reopen_offline_log(cx, log);
-            }
             Ok(mut opened) => {
                 if hosted.producer_gaps.take_kept().is_some_and(|kept| opened.producers.restore_newer(*kept)) {
                     let offset = opened.end;
@@ -73,8 +71,9 @@ impl ReplicaManager {
                 PartitionStatus::Done
             }
             Err(fault) => {
-                let message = format!("{} is offline: {}", hosted.name.dir_name(), fault.message);
-                cx.log(Level::Error, message);
+                if !(fault.is_missing && hosted.integrity.is_provisional()) {
+                    cx.log(Level::Error, format!("{} is offline: {}", hosted.name.dir_name(), fault.message));
+                }
                 if fault.passes {
                     self.full_dirs.schedule_reopen(cx.now);
                     self.resignations.failed(cx.now, log);

@@ -1,6 +1,5 @@
 //! Applies metadata changes to the local replicas: opens and deletes logs, assigns roles, and updates topic settings.
 
-use super::integrity::Integrity;
 use super::log_dirs::{LogLocation, offline_dir_error};
 use super::partition::{effective_min_isr, partition_of};
 use super::state::Transition;
@@ -41,14 +40,8 @@ impl ReplicaManager {
         let is_assigned = cx.image.partition(id, partition)?.replicas.contains(&cx.node);
         match (self.replicas.find(id, partition), is_assigned) {
             (Some(log), true) => {
-                let hosted = self.replicas.expect_mut(log);
-                // An open in progress keeps the decision with which it began. Its end decides again.
-                if !matches!(hosted.state, State::Opening)
-                    && hosted.release_if_replicated(cx)
-                    && matches!(hosted.state, State::Offline(_))
-                {
-                    self.replicas.reopen_offline_log(cx, log);
-                }
+                self.review_missing_log(cx, log);
+                self.update_sole_replica(cx, log);
                 self.change_role(cx, log);
                 // The recorded directory may predate a later move.
                 self.dirs.queue_assignment(log);
@@ -75,12 +68,11 @@ impl ReplicaManager {
         let settings = cx.state.topic_settings(&topic.name);
         let generation = self.replicas.next_generation();
         let location = self.dirs.locate(known.directory(cx.node));
-        let if_missing = self.dirs.if_missing(cx, known, location);
         let mut hosted = HostedReplica::new(name.clone(), generation, settings, lead_after);
         hosted.remote.settings = hosted.settings.remote;
         hosted.is_sole_replica = known.replication_factor() == 1;
         let config = hosted.log_config(cx.settings.producer_id_expiration_ms);
-        hosted.integrity = Integrity::new(if_missing);
+        hosted.integrity = self.initial_integrity(cx, known, location);
         let must_exist = hosted.integrity.must_exist();
         if known.isr.contains(&cx.node) {
             hosted.in_sync_epoch = known.leader_epoch;
@@ -101,6 +93,20 @@ impl ReplicaManager {
         self.startup.open_requested();
         cx.out.push(Effect::Open { log, generation, name, dir, config, replay: false, must_exist });
         Some(log)
+    }
+
+    /// Tells storage when a log becomes its partition's only one, or ceases to be.
+    fn update_sole_replica(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        let hosted = self.replicas.expect_mut(log);
+        let is_sole = partition_of(cx.state, hosted).is_some_and(|known| known.replication_factor() == 1);
+        if std::mem::replace(&mut hosted.is_sole_replica, is_sole) == is_sole {
+            return;
+        }
+        if hosted.open_replica().is_some() {
+            cx.out.push(Effect::Configure { log, config: hosted.log_config(cx.settings.producer_id_expiration_ms) });
+        } else {
+            hosted.defer_reconfiguration();
+        }
     }
 
     /// Removes replicas that are not assigned to this node, once the image has reached this process's registration.
@@ -184,12 +190,13 @@ impl ReplicaManager {
 
     /// Handles a change in broker registrations. Until this process's own registration appears, leader epochs may
     /// belong to a previous incarnation. Returns whether it has just appeared.
-    pub(crate) fn brokers_changed(&mut self, cx: &Cx<'_, '_>, has_crashed: bool) -> bool {
+    pub(crate) fn brokers_changed(&mut self, cx: &mut Cx<'_, '_>, has_crashed: bool) -> bool {
         self.proposals.check_all(&self.replicas);
         self.commit_sets.schedule_all_reviews(cx.state, &self.replicas);
         let has_appeared = cx.state.is_registered() && !self.startup.is_registered();
         if has_appeared {
             self.startup.registration_replayed(cx, &mut self.replicas, has_crashed);
+            self.replicas.logs().into_iter().for_each(|log| self.review_missing_log(cx, log));
         }
         has_appeared
     }
@@ -387,13 +394,6 @@ impl ReplicaManager {
         if was_used {
             cx.emit(Event::RemoteRoleChanged(log));
         }
-    }
-}
-
-impl HostedReplica {
-    /// Allows a missing log to be created once the partition has other replicas. Returns whether that is new.
-    pub(super) fn release_if_replicated(&mut self, cx: &Cx<'_, '_>) -> bool {
-        partition_of(cx.state, self).is_some_and(|known| known.replication_factor() > 1) && self.integrity.replicated()
     }
 }
 

@@ -42,6 +42,7 @@ pub(crate) mod log_start;
 pub(crate) mod loss;
 mod metadata_delta;
 pub(crate) mod mirrored;
+mod missing_logs;
 mod partition;
 mod recovery;
 mod rejected_sequences;

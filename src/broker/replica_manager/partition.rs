@@ -24,7 +24,7 @@ pub(crate) struct HostedReplica {
     /// leader epoch. Storage effects carry it and their completions return it, so a completion with another generation
     /// belongs to an earlier opening, and is dropped.
     generation: u32,
-    /// The partition had no other replica when this one was added.
+    /// The partition has no other replica.
     pub is_sole_replica: bool,
     /// Index of the log directory, once known.
     pub dir: Option<usize>,

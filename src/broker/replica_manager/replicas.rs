@@ -370,10 +370,15 @@ impl Replicas {
     }
 
     pub(super) fn request_open(&self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32) {
+        self.request_open_in(cx, log, generation, None);
+    }
+
+    /// `assigned` is the directory for a log that has not been open yet.
+    fn request_open_in(&self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32, assigned: Option<usize>) {
         let hosted = self.expect(log);
         let config = hosted.log_config(cx.settings.producer_id_expiration_ms);
         let name = hosted.name.clone();
-        let dir = hosted.dir;
+        let dir = hosted.dir.or(assigned);
         cx.out.push(Effect::Open {
             log,
             generation,
@@ -386,12 +391,12 @@ impl Replicas {
     }
 
     /// Retries opening an offline log.
-    pub(super) fn reopen_offline_log(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+    pub(super) fn reopen_offline_log(&mut self, cx: &mut Cx<'_, '_>, log: LogId, assigned: Option<usize>) {
         let generation = self.next_generation();
         let hosted = self.expect_mut(log);
         assert!(matches!(hosted.state, State::Offline(_)), "an open log is closed before it is reopened");
         hosted.begin_open(generation);
-        self.request_open(cx, log, generation);
+        self.request_open_in(cx, log, generation, assigned);
     }
 
     pub(super) fn take_offline(&mut self, cx: &mut Cx<'_, '_>, log: LogId, fault: StorageError) -> Transition {

@@ -53,7 +53,7 @@ impl FullDirs {
             return self.schedule_reopen(cx.now);
         }
         for log in replicas.select(|hosted| matches!(&hosted.state, State::Offline(fault) if fault.passes)) {
-            replicas.reopen_offline_log(cx, log);
+            replicas.reopen_offline_log(cx, log, None);
         }
     }
 
