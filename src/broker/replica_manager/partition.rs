@@ -16,6 +16,10 @@ use kq_replica::{Assignment, CommitSet, Durability, Epochs, Follower, IsrChange,
 use kq_step::Effect;
 use std::sync::Arc;
 
+/// The shortest `delete.retention.ms` with which a compacted topic may use page-cache mode. A replica whose sync takes half as
+/// long has left the ISR, which keeps tombstones from expiring.
+const PAGE_CACHE_DELETE_RETENTION_MS_MIN: Millis = 600_000;
+
 /// A local replica of a partition.
 #[derive(Debug)]
 pub(crate) struct HostedReplica {
@@ -196,8 +200,11 @@ impl HostedReplica {
     pub(crate) fn durability(&self) -> Durability {
         let TopicSettings { flush_messages, flush_ms, compact, delete_retention_ms, .. } = *self.settings;
         // A tombstone must be on disk before it expires on the other replicas, from which it could then not be fetched again.
-        let flush_ms = if compact { flush_ms.min(delete_retention_ms / 2) } else { flush_ms };
-        Durability::of(flush_messages, flush_ms)
+        match compact {
+            true if delete_retention_ms < PAGE_CACHE_DELETE_RETENTION_MS_MIN => Durability::Disk,
+            true => Durability::of(flush_messages, flush_ms.min(delete_retention_ms / 2)),
+            false => Durability::of(flush_messages, flush_ms),
+        }
     }
 }
 
