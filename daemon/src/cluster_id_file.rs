@@ -69,7 +69,7 @@ impl ClusterIdFile {
         let since = Instant::now();
         let mut has_warned = false;
         while !disk::storage_dirs(settings).iter().any(is_formatted) {
-            if !kq::engine::has_peers(settings) || since.elapsed() >= WAIT_MAX {
+            if !settings.has_peers() || since.elapsed() >= WAIT_MAX {
                 return Err(self.refusal(settings, id));
             }
             if self.is_cluster_running(settings, id, signals)? {
@@ -108,7 +108,7 @@ impl ClusterIdFile {
     /// They belong to another cluster, or the node would form the cluster by itself.
     pub(crate) fn apply_to(&self, settings: &BrokerSettings, stored: StoredCluster) -> Result<StoredCluster, String> {
         let Some(id) = self.id else { return Ok(stored) };
-        if !stored.has_logs && !kq::engine::has_peers(settings) {
+        if !stored.has_logs && !settings.has_peers() {
             return Err(self.refusal(settings, id));
         }
         let placeholder = settings.cluster.new_cluster_id();

@@ -287,6 +287,12 @@ impl BrokerSettings {
             || (self.security.authorizer.is_some() && !self.is_controller_listener(listener))
     }
 
+    /// Whether the settings name another node, which has the metadata and may have the records too.
+    pub fn has_peers(&self) -> bool {
+        let cluster = &self.cluster;
+        cluster.is_cluster() && (cluster.zookeeper.is_some() || cluster.founders(self.node_id) != [self.node_id])
+    }
+
     /// Whether this node serves the registry from this topic.
     pub fn is_registry_topic(&self, name: &str) -> bool {
         self.schema_registry.is_some() && self.registry_topic == name

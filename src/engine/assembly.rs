@@ -1,7 +1,6 @@
 //! Puts a node together. kqd and the simulator both use it, so that the simulated node is the one that ships.
 
 use super::{Engine, EngineConfig};
-use kq_config::BrokerSettings;
 use kq_log::Disk;
 use kq_storage::{LogDir, StorageManager};
 use std::path::PathBuf;
@@ -32,7 +31,7 @@ pub fn assemble<D: Disk>(mut config: EngineConfig, machine: Machine<D>) -> (Engi
     storage.set_memory_limit(config.memory_limit);
     storage.watch_dirs();
     storage.use_log_checkpoints();
-    if !has_peers(&config.settings) {
+    if !config.settings.has_peers() {
         storage.guard_metadata(config.accepts_damaged_metadata);
     }
     // A write that hangs on the event loop would stop the other directories.
@@ -41,11 +40,4 @@ pub fn assemble<D: Disk>(mut config: EngineConfig, machine: Machine<D>) -> (Engi
     }
     storage.use_scrubber(config.seed[0]);
     (Engine::new(config), storage)
-}
-
-/// Whether the settings name another node, which has the records that a damaged write-ahead log has lost.
-pub fn has_peers(settings: &BrokerSettings) -> bool {
-    let cluster = &settings.cluster;
-    let id = settings.node_id;
-    cluster.is_cluster() && (cluster.zookeeper.is_some() || cluster.founders(id) != [id])
 }

@@ -12,7 +12,7 @@ mod startup_topics;
 mod status;
 
 pub use crate::broker::MetricsCursor;
-pub use assembly::{Machine, assemble, has_peers};
+pub use assembly::{Machine, assemble};
 pub use config::{EngineConfig, LogDirFacts};
 use kq_step::{Channel, ConnectionFact, Effect, Input};
 pub use status::{AutomaticAction, Commits, Status};

@@ -172,7 +172,7 @@ pub(crate) fn open_all(
         return Err(reason.clone());
     }
     metadata_dir::refuse_two_logs(&paths)?;
-    let may_fetch_metadata = accepts_lost_logs && kq::engine::has_peers(settings);
+    let may_fetch_metadata = accepts_lost_logs && settings.has_peers();
     if unusable.is_empty() && !may_fetch_metadata && !metadata_dir::has_metadata_log(Path::new(&paths[0])) {
         metadata_dir::refuse_missing(&dirs, settings)?;
     }
@@ -218,7 +218,7 @@ pub(crate) fn open_all(
             let stored = meta.get_or_insert(new_meta.clone());
             all.placeholders.0.push((dir.disk.clone(), stored.clone()));
         }
-        let accepts_damage = accepts_lost_logs || kq::engine::has_peers(settings);
+        let accepts_damage = accepts_lost_logs || settings.has_peers();
         let has_metadata = all.loaded.is_empty();
         let loaded = LogDir::load_with(
             dir.path.clone(),

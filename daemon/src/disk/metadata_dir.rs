@@ -155,7 +155,7 @@ pub(super) fn check_separate(dir: &Path, log_dirs: &[String]) -> Result<(), Stri
 /// For a node without a metadata log: refuses to create one while the directory that had it is missing. An entry of
 /// `log.dirs` counts as a replaced disk if other nodes have the metadata.
 pub(super) fn refuse_missing(dirs: &[LockedDir], settings: &BrokerSettings) -> Result<(), String> {
-    let has_peers = kq::engine::has_peers(settings);
+    let has_peers = settings.has_peers();
     let if_lost = match has_peers {
         true => "start kqd once with --accept-lost-logs to fetch the metadata from the other nodes",
         false => "restore it from a copy, or empty all log directories to start a new cluster",

@@ -202,9 +202,7 @@ pub(super) fn request_cleanup(cx: &mut Cx<'_, '_>, log: LogId, hosted: &HostedRe
     if hosted.settings.delete && cx.state.settings.is_registry_topic(&hosted.name.topic) {
         return;
     }
-    // With the registration, the controller keeps this broker's file from shortening a protected topic's retention.
-    let is_registered = cx.image.broker(cx.node).is_some_and(|own| own.incarnation == cx.state.incarnation);
-    if !is_registered && is_protected(cx.image.overrides(ResourceType::Topic, &hosted.name.topic)) {
+    if !cx.state.is_registered() && must_await_registration(cx, hosted) {
         return;
     }
     let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
@@ -224,6 +222,14 @@ pub(super) fn request_cleanup(cx: &mut Cx<'_, '_>, log: LogId, hosted: &HostedRe
     }
     cleanup = cleanup.rolling_early(super::coordinator_logs::early_roll(cx.state, hosted));
     cx.out.push(Effect::Retain { log, generation: hosted.generation(), cleanup, tombstones });
+}
+
+/// Whether a log is left alone by a node that frees space in order to start.
+fn must_await_registration(cx: &Cx<'_, '_>, hosted: &HostedReplica) -> bool {
+    // The settings may have changed while this node was down, and no other replica would undo the removal.
+    let may_be_outdated = cx.settings.has_peers() && (hosted.is_sole_replica || hosted.settings.compact);
+    // With the registration, the controller keeps this broker's file from shortening a protected topic's retention.
+    may_be_outdated || is_protected(cx.image.overrides(ResourceType::Topic, &hosted.name.topic))
 }
 
 /// Stops reporting the aborted transactions with these marker offsets, whose batches compaction has removed.

@@ -104,6 +104,8 @@ pub(super) fn update(cx: &mut Cx<'_, '_>, replicas: &mut Replicas, log: LogId) -
             cx.log(Level::Error, message);
             cx.out.push(Effect::ForgetLoss { log });
         }
+    } else if !cx.state.is_registered() {
+        // A mark from before the registration, and its removal, belong to an earlier loss.
     } else if !is_lost {
         integrity.not_marked_lost();
     } else if recopy_leader != Some(known.leader) || !awaits_leader {
