@@ -18,7 +18,7 @@ pub(super) struct StepAside {
     silent_checks: u32,
     /// The Raft log is in a stalled directory, so the image cannot advance.
     is_metadata_stalled: bool,
-    /// The Raft log cannot store the latest changes, as on a full disk.
+    /// The Raft log cannot store the latest changes, as on a full or slow disk.
     is_metadata_behind: bool,
     /// When each connection was first answered from an image that may be stale.
     stale_since: BTreeMap<ConnId, Millis>,
@@ -68,7 +68,10 @@ impl StepAside {
         self.silent_checks = if is_silent { self.silent_checks.saturating_add(1) } else { 0 };
         // The controller unfences a returning broker once it has caught up on metadata.
         let is_returning = replicas.suspensions().is_cut_off() && lifecycle.is_fenced();
-        let cannot_advance = self.is_metadata_stalled || metadata.is_stuck() || metadata.is_zookeeper_unresponsive(cx);
+        let behind_since = metadata.quorum().and_then(|quorum| quorum.left_behind_since());
+        let is_slow = behind_since.is_some_and(|since| cx.now - since >= cx.state.tuning.slow_ms);
+        let cannot_advance =
+            is_slow || self.is_metadata_stalled || metadata.is_stuck() || metadata.is_zookeeper_unresponsive(cx);
         let contact = if self.silent_checks >= CONTACT_CHECKS {
             MetadataContact::Lost
         } else if cannot_advance || is_returning {
@@ -77,12 +80,13 @@ impl StepAside {
             MetadataContact::Current
         };
         let parts = replicas.parts_mut();
-        parts.suspensions.update_isolation(cx, parts.table, contact, fetch);
+        parts.suspensions.update_isolation(cx, parts.table, contact, fetch, parts.handovers);
         // Every metadata change waits for the disk of the quorum's leader.
         if cx.status.is_controller && metadata.quorum().is_some() && cx.image.is_slow_broker(cx.node) {
             cx.emit(Event::TransferQuorumLeadership);
         }
-        self.is_metadata_behind = metadata.has_missed_changes(cx.now.saturating_sub(contact_timeout_ms(cx.settings)));
+        self.is_metadata_behind =
+            is_slow || metadata.has_missed_changes(cx.now.saturating_sub(contact_timeout_ms(cx.settings)));
         if !self.may_mislead_clients(cx.state, replicas) {
             self.stale_since.clear();
         }

@@ -175,8 +175,13 @@ impl Handovers {
     #[inline]
     pub(crate) fn has_open_offer(&self, state: &NodeState, replicas: &Replicas, log: LogId) -> bool {
         self.is_active()
-            && (self.is_stop_offered() || matches!(self.pending.get(&log), Some((Stage::Offered(_), _))))
+            && (self.is_stop_offered() || self.is_offered(log))
             && replaceable_leader(state, replicas, log).is_some()
+    }
+
+    /// Whether the controller has been told that it may elect the successor that it asked for.
+    pub(super) fn is_offered(&self, log: LogId) -> bool {
+        matches!(self.pending.get(&log), Some((Stage::Offered(_), _)))
     }
 
     /// The offers for the next heartbeat.

@@ -1,6 +1,7 @@
 //! [`Suspensions`]: suspends the replicas that must not serve clients, because their disk is stalled or their role may be
 //! outdated. A suspended replica keeps its role, so that it needs neither the controller nor its disk to stop and to resume.
 
+use super::handover::Handovers;
 use super::partition::partition_of;
 use super::{HostedReplica, Replicas, State};
 use crate::broker::context::{Cx, Event};
@@ -55,7 +56,8 @@ pub(crate) enum MetadataContact {
 }
 
 /// Lack of contact. Without current metadata, only a follower's fetches show a leader that it has not been replaced. A
-/// leader that has neither is suspended, because the records that it acknowledged would be truncated.
+/// leader that has neither is suspended, because the records that it acknowledged would be truncated. So is one that has
+/// offered to hand over, and cannot learn the answer.
 impl Suspensions {
     /// Whether this broker has lost the controller and all brokers that it replicates with. It has at least one.
     pub(crate) fn is_isolated(&self) -> bool {
@@ -73,6 +75,7 @@ impl Suspensions {
         replicas: &mut Replicas,
         contact: MetadataContact,
         fetch: &Fetch,
+        handovers: &Handovers,
     ) {
         let was_cut_off = self.is_cut_off();
         if contact == MetadataContact::Current && !was_cut_off {
@@ -89,7 +92,8 @@ impl Suspensions {
             };
             let is_cut_off = match &hosted.state {
                 State::Leading(leader) if contact != MetadataContact::Current => {
-                    leader.isr().len() > 1 && !leader.in_sync_followers().any(is_fetching)
+                    leader.isr().len() > 1
+                        && (handovers.is_offered(log) || !leader.in_sync_followers().any(is_fetching))
                 }
                 State::Following(_) => is_isolated,
                 _ => false,

@@ -24,10 +24,15 @@ impl Quorum {
 
     /// Whether the metadata cannot advance until a write ends: that of a new term, a snapshot or a change of the voters.
     pub fn waits_for_disk(&self) -> bool {
-        let raft = &self.node.raft;
         let has_majority = !self.votes() || self.voters.len() > 2;
+        self.left_behind_since().is_some() || (!has_majority && !self.pending_writes.is_empty())
+    }
+
+    /// The start of a write that keeps this node from learning what the others may have committed.
+    pub fn left_behind_since(&self) -> Option<Millis> {
+        let raft = &self.node.raft;
         let is_behind = self.last_delivered() < raft.raft_log.committed || self.is_writing_snapshot();
-        !self.pending_writes.is_empty() && (!has_majority || is_behind || self.persisted_term < raft.term)
+        self.pending_writes.front().filter(|_| is_behind || self.persisted_term < raft.term).map(|write| write.since)
     }
 
     pub(super) fn unsynced_deadline(&self) -> Option<Millis> {
