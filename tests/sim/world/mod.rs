@@ -50,6 +50,7 @@ pub enum Event {
     Transmit,
     Arrive { conn: u64, way: Direction, packet: Packet },
     Release { conn: u64, way: Direction },
+    FetchProgress { conn: u64 },
     Stuck { conn: u64, since: Millis },
     Wake { client_index: usize, conn: u64 },
     RequestTimeout { client_index: usize, conn: u64, asked: u64 },
@@ -276,6 +277,7 @@ impl Cluster {
         }
         let host = match event {
             Event::Arrive { conn, way, .. } | Event::Release { conn, way } => self.conns.get(conn)?.host_at(*way)?,
+            Event::FetchProgress { conn } => self.conns.get(conn)?.host_at(Direction::ToClient)?,
             Event::Storage { host, .. }
             | Event::Remote { host, .. }
             | Event::MoveReplica { host, .. }
@@ -295,6 +297,7 @@ impl Cluster {
             Event::Transmit => self.transmit(),
             Event::Arrive { conn, way, packet } => self.arrive(conn, way, packet),
             Event::Release { conn, way } => self.release(conn, way),
+            Event::FetchProgress { conn } => self.report_progress(conn),
             Event::Stuck { conn, since } => self.stuck(conn, since),
             Event::Wake { client_index, conn } => self.wake(client_index, conn),
             Event::RequestTimeout { client_index, conn, asked } => self.request_timed_out(client_index, conn, asked),

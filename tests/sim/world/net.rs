@@ -18,6 +18,8 @@ const STUCK_MS: Millis = 60;
 const SILENCE_MS_MAX: Millis = 600;
 /// The longest time that a packet waits for a narrow link, in milliseconds.
 const BACKLOG_MS_MAX: Millis = 2_000;
+/// The interval at which a follower learns that a response is still arriving, in milliseconds.
+const PROGRESS_MS: Millis = 10;
 /// Reconnect backoff of a node, in milliseconds.
 const RECONNECT_MS: Millis = 10;
 
@@ -202,7 +204,26 @@ impl Cluster {
         let (latency_ms, transfer_ms) = self.faults.delay_ms(self.link(conn, way), packet.size());
         let queued_ms = if transfer_ms > 0 { (conn.last_at[way as usize] - self.now).max(0) } else { 0 };
         let ms = (queued_ms + transfer_ms).min(BACKLOG_MS_MAX).max(self.rng.below(4) + latency_ms);
+        if transfer_ms > 0
+            && way == Direction::ToClient
+            && matches!(conn.initiator, Initiator::Node(.., Channel::Fetch))
+        {
+            for after_ms in (queued_ms + PROGRESS_MS..ms).step_by(PROGRESS_MS as usize) {
+                self.at(self.now + after_ms, Event::FetchProgress { conn: id });
+            }
+        }
         self.post_after(id, way, packet, ms);
+    }
+
+    /// Tells a follower that a response is still arriving over a narrow link.
+    pub fn report_progress(&mut self, id: u64) {
+        let way = Direction::ToClient;
+        if let Some(conn) = self.conns.get(&id).filter(|conn| conn.initiator_open && !conn.has_gap[way as usize])
+            && let Initiator::Node(host, node, _) = conn.initiator
+            && !(self.is_blocked(id, conn, way) || self.is_late(conn, way) || self.faults.is_silent(id))
+        {
+            self.step(host, Input::FetchProgress { node });
+        }
     }
 
     fn post_after(&mut self, id: u64, way: Direction, packet: Packet, ms: Millis) {

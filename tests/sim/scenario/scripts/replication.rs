@@ -303,6 +303,10 @@ fn poller(cluster: &Cluster) -> &LeaderPoller {
 /// Runs a script on one partition, with producers that go on writing while nothing is committed.
 fn play(scenario: Scenario, settings: &'static str, script: impl FnOnce(&mut Cluster, Roles)) -> Result<(), String> {
     let mut cluster = one_partition(scenario);
+    if settings == UNSYNCED {
+        // A roll syncs the log, and one write can fill a small segment.
+        cluster.topics[0].use_large_segments();
+    }
     cluster.add_client(AnyClient::Reassigner(Reassigner::scripted()));
     cluster.add_client(AnyClient::Producer(Producer::idempotent(cluster.producer_number(), 0, 0)));
     run(cluster, settings, |cluster| {
