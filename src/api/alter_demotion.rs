@@ -6,6 +6,7 @@ use crate::broker::{Broker, cx, respond};
 use kq_base::message;
 use kq_base::wire::Str;
 use kq_meta::controller::set_demoted;
+use kq_meta::healing::ManualDemotion;
 use kq_meta::{ControllerContext, Refusal, Reply};
 use kq_step::Effect;
 
@@ -26,6 +27,8 @@ message! {
         broker_id: i32 [0..],
         // False also ends an automatic demotion.
         is_demoted: bool [0..],
+        // The demoted broker also leaves the ISRs that can spare it.
+        leaves_isrs: bool [0.., tag 0],
     }
 }
 
@@ -34,18 +37,26 @@ message! {
     struct AlterDemotionResponse<'a> {
         error_code: i16 [0..],
         error_message: Option<Str<'a>> [0.., null 0..],
+        // Confirms the request's field, which a controller of release 0.8.0 ignores.
+        leaves_isrs: bool [0.., tag 0],
     }
 }
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: AlterDemotionRequest, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
+    let wanted = match (request.is_demoted, request.leaves_isrs) {
+        (false, _) => ManualDemotion::None,
+        (true, false) => ManualDemotion::KeepsIsrs,
+        (true, true) => ManualDemotion::LeavesIsrs,
+    };
     let decide = move |controller: &mut ControllerContext| {
-        set_demoted(controller, request.broker_id, request.is_demoted).map(|()| (Vec::new(), Reply::Done))
+        set_demoted(controller, request.broker_id, wanted).map(|()| (Vec::new(), Reply::Done))
     };
     let done = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let refusal = (!matches!(reply, Some(Reply::Done))).then(|| Refusal::of(reply));
         let (error_code, error_message) = error_fields(refusal.as_ref());
-        to.reply(&AlterDemotionResponse { error_code, error_message }, out);
+        let leaves_isrs = refusal.is_none() && wanted == ManualDemotion::LeavesIsrs;
+        to.reply(&AlterDemotionResponse { error_code, error_message, leaves_isrs }, out);
     };
     broker.metadata.submit_decision(cx!(broker, out), decide, respond(done));
 }

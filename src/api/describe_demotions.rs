@@ -33,6 +33,8 @@ message! {
         is_manual: bool [0..],
         // Why the controller has demoted it.
         cause: Option<Str<'a>> [0.., null 0..],
+        // An operator has also taken it out of the ISRs that can spare it.
+        leaves_isrs: bool [0.., tag 0],
     }
 }
 
@@ -41,6 +43,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, _: DescribeDemotionsR
         broker_id: *id,
         is_manual: demotion.is_manual,
         cause: demotion.cause.as_deref().map(Into::into),
+        leaves_isrs: demotion.is_manual && demotion.leaves_isrs,
     });
     cx.to.reply(&DescribeDemotionsResponse { error_code: 0, brokers: brokers.collect() }, out);
 }

@@ -16,6 +16,7 @@ message! {
         // The problems of a dedicated controller, which no client can ask.
         problems: Vec<HealthProblem<'a>> [0.., tag 0],
         supports_commit_sets: bool [0.., tag 1],
+        supports_leave_isrs: bool [0.., tag 2],
     }
 }
 
@@ -41,6 +42,7 @@ pub(super) fn handle_frame(
         Ok(sender) => {
             if let Some(node) = sender {
                 broker.metadata.set_commit_set_support(node, request.supports_commit_sets);
+                broker.metadata.set_leave_isrs_support(node, request.supports_leave_isrs);
             }
             out.push(Effect::Reply { conn, slot, chunks: Vec::new(), throttle_ms: 0 });
         }
@@ -54,7 +56,12 @@ pub(crate) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     for (node, message) in broker.metadata.take_quorum_messages() {
         let is_for_controller = !broker.state.settings.cluster.roles.broker && broker.status().controller == Some(node);
         let problems = if is_for_controller { own_problems(broker) } else { Vec::new() };
-        let request = QuorumMessageRequest { message: message.into(), problems, supports_commit_sets: true };
+        let request = QuorumMessageRequest {
+            message: message.into(),
+            problems,
+            supports_commit_sets: true,
+            supports_leave_isrs: true,
+        };
         out.push(Effect::Send { node, channel: Channel::Quorum, frame: frame(0, 0, &request) });
     }
 }

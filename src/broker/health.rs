@@ -214,7 +214,7 @@ impl HealthView<'_> {
         }
         let (inspect, free) = match state.settings.cluster.roles.broker && state.settings.cluster.is_cluster() {
             true => (
-                format!("check the disk with `dmesg`; `kq broker demote {}` keeps leaders away meanwhile", state.node),
+                format!("check the disk with `dmesg`; meanwhile, run `kq broker demote {} --leave-isrs`", state.node),
                 "add space, lower the retention, or run `kq cluster rebalance` or `kq topic trim`",
             ),
             false => ("check the disk with `dmesg`".to_owned(), "add space, or see what uses it with `du`"),

@@ -1,4 +1,4 @@
-//! Every size and time of flow control, and of the rule that distinguishes a slow broker from a busy one.
+//! Every size and time of flow control, and of the warnings about a slow broker.
 
 use kq_base::types::Millis;
 
@@ -45,10 +45,6 @@ pub struct Tuning {
     pub wait_samples: usize,
     /// A slow broker takes this many times as long as a peer.
     pub slow_factor: Millis,
-    /// The highest disk throughput, in percent of a peer's, at which two brokers' loads count as comparable. Replicas
-    /// store the same bytes, so the margin only allows for reports from different times. A broker that is catching up
-    /// exceeds it, and counts as busy instead of slow.
-    pub comparable_load_percent: u64,
     /// A consumer that lags by more than this reads old records. While replication is late, such consumers take turns,
     /// and this caps their responses unless twice their limit per partition is more.
     pub old_read_bytes: u64,
@@ -106,7 +102,6 @@ impl Tuning {
         page_cache_sync_bytes: 160 << 10,
         wait_samples: 5,
         slow_factor: 5,
-        comparable_load_percent: 125,
         old_read_bytes: 3_200 << 10,
         consumers_per_turn: 8,
         turn_ms: 300,
@@ -154,12 +149,6 @@ impl Tuning {
     /// How long a measured commit wait stays in health reports. A wait that lasts longer is a health problem.
     pub fn wait_span_ms(&self) -> Millis {
         2 * self.lasting_ms
-    }
-
-    /// The time over which brokers' disk loads are compared. It covers the age of the waits in a report, plus the time
-    /// for which they must persist.
-    pub fn load_span_ms(&self) -> Millis {
-        2 * self.wait_span_ms()
     }
 }
 

@@ -3,6 +3,7 @@
 use super::MetadataRecord;
 use super::commit_set::COMMIT_SETS_FEATURE;
 use super::guard_rails::GUARD_RAILS_FEATURE;
+use super::healing::LEAVE_ISRS_FEATURE;
 use super::image::Image;
 use super::topic_usage::USAGE_FEATURE;
 
@@ -41,7 +42,7 @@ pub const REQUIRED_OF_PEERS: &str = "kq.leader.confirmation";
 
 /// The features that every broker registers, oldest first. A node of release 0.8.0 uses each only if all brokers have its
 /// name. For new behaviour between nodes, append a name, and start the behaviour once `Image::all_brokers_support` it.
-pub const REGISTERED: [&str; 16] = [
+pub const REGISTERED: [&str; 17] = [
     "kq.security.records",
     "kq.table.records",
     "kq.mirror.reversal",
@@ -58,6 +59,7 @@ pub const REGISTERED: [&str; 16] = [
     "kq.lag.times",
     "kq.leader.handover",
     REQUIRED_OF_PEERS,
+    LEAVE_ISRS_FEATURE,
 ];
 
 impl Image {

@@ -7,15 +7,31 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The most sizes, and the most damaged replicas, in one report.
 pub const REPORTED_REPLICAS_MAX: usize = 2_000;
 
+/// A broker that registers this respects [`Demotion::leaves_isrs`], as a leader and as the controller.
+pub(crate) const LEAVE_ISRS_FEATURE: &str = "kq.leave.isrs";
+
 row! {
     /// A demoted broker leads a partition only if no other replica can.
     struct Demotion, enum DemotionField {
         is_manual: bool => Manual("manual"),
         /// Why the controller has demoted it.
         cause: Option<String> => Cause("cause"),
-        /// Its disk or its network is slow, so it is only in the ISRs that need it.
+        /// The slow mark: a controller of release 0.8.0 has demoted it for a slow disk. It counts only with `cause`.
         is_slow: bool => Slow("slow"),
+        /// The operator wants it only in the ISRs that need it. It counts only with `is_manual`.
+        leaves_isrs: bool => LeavesIsrs("leaves.isrs"),
     }
+}
+
+/// The demotion that an operator asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ManualDemotion {
+    /// A promotion, which also ends an automatic demotion.
+    None,
+    /// The broker gives up the leadership of its partitions.
+    KeepsIsrs,
+    /// It also gives up the leadership of the quorum, and leaves the ISRs that can spare it.
+    LeavesIsrs,
 }
 
 /// The size of an ISR that does not need a slow replica.
@@ -24,8 +40,10 @@ pub fn isr_size_without_slow(min_isr: usize) -> usize {
 }
 
 impl super::Image {
+    /// Whether a broker belongs only in the ISRs that need it, and should not lead the quorum.
     pub fn is_slow_broker(&self, id: NodeId) -> bool {
-        self.tables().demotions.get(&id).is_some_and(|demotion| demotion.is_slow && demotion.cause.is_some())
+        let demotion = self.tables().demotions.get_or_default(&id);
+        (demotion.leaves_isrs && demotion.is_manual) || (demotion.is_slow && demotion.cause.is_some())
     }
 }
 
@@ -75,8 +93,8 @@ pub struct HealthReport {
     pub shortened_starts: Vec<super::topic_history::ShortenedStart>,
 }
 
-/// The record bytes that a broker has moved since its start. The heartbeat has all three counts, but the controller
-/// uses only `disk`.
+/// The record bytes that a broker has moved since its start. Only a controller of release 0.8.0 uses them, to
+/// compare the brokers' `disk` counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MovedBytes {
     /// Received and appended.

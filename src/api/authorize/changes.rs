@@ -187,7 +187,10 @@ changes! {
         let resources = names("resources", request.changes.iter().map(|change| &*change.name))?;
         (!request.validate_only).then(|| format!("owner={} {resources}", Quoted(&request.changes[0].owner)))
     },
-    AlterDemotion: request => Some(format!("broker={} demoted={}", request.broker_id, request.is_demoted)),
+    AlterDemotion: request => {
+        let flag = if request.leaves_isrs { " leaves_isrs=true" } else { "" };
+        Some(format!("broker={} demoted={}{flag}", request.broker_id, request.is_demoted))
+    },
     AlterBackup: request => {
         let ended = names("ended_restores", request.ended_restores.iter().map(|command| &**command));
         join([ended, request.reset_store.then(|| "reset_store=true".to_owned())])

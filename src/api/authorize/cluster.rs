@@ -210,7 +210,9 @@ requires! {
     };
     Envelope: ClusterAction, _ => EnvelopeResponse { response_data: None, error_code: DENIED };
     BrokerRegistration: ClusterAction, _ => BrokerRegistrationResponse { error_code: DENIED, ..Default::default() };
-    AlterDemotion: Alter, _ => AlterDemotionResponse { error_code: DENIED, error_message: denial() };
+    AlterDemotion: Alter, _ => {
+        AlterDemotionResponse { error_code: DENIED, error_message: denial(), ..Default::default() }
+    };
     DescribeClients: Describe, _ => DescribeClientsResponse { error_code: DENIED, ..Default::default() };
     DescribeTopicUsage: Describe, _ => DescribeTopicUsageResponse { error_code: DENIED, ..Default::default() };
     DescribeDemotions: Describe, _ => DescribeDemotionsResponse { error_code: DENIED, ..Default::default() };

@@ -21,8 +21,8 @@ use kq_base::types::{ConnId, ErrorCode, Millis, NodeId, Offset};
 use kq_config::BrokerSettings;
 use kq_flow::Tuning;
 use kq_log::removal::Trim;
-use kq_meta::controller::VoterSupport;
 use kq_meta::controller::heal::Healer;
+use kq_meta::controller::{QuorumSupport, VoterSupport};
 use kq_meta::healing::HealthReport;
 use kq_meta::quorum::{BadMessage, Entry, Index, Quorum, QuorumStatus, Ready, Restored, SnapshotData, Term, epoch_of};
 use kq_meta::record::BadRecord;
@@ -86,6 +86,8 @@ pub(crate) struct MetadataLog {
     refused: BTreeSet<NodeId>,
     /// Whether each quorum node supports commit sets, according to its last message.
     supports_commit_sets: SmallMap<NodeId, bool>,
+    /// The same for `kq broker demote --leave-isrs`.
+    supports_leave_isrs: SmallMap<NodeId, bool>,
     /// The controller that the log named last.
     logged_controller: Option<NodeId>,
     /// How often the local controller has become active.
@@ -136,6 +138,7 @@ impl MetadataLog {
             outbox: Vec::new(),
             refused: BTreeSet::new(),
             supports_commit_sets: SmallMap::new(),
+            supports_leave_isrs: SmallMap::new(),
             logged_controller: None,
             activations: 0,
         }
@@ -370,13 +373,23 @@ impl MetadataLog {
         self.supports_commit_sets.insert(node, has_support);
     }
 
+    pub(crate) fn set_leave_isrs_support(&mut self, node: NodeId, has_support: bool) {
+        self.supports_leave_isrs.insert(node, has_support);
+    }
+
+    fn voter_support(&self, cx: &Cx<'_, '_>) -> QuorumSupport {
+        QuorumSupport {
+            commit_sets: self.feature_support(cx, &self.supports_commit_sets),
+            leave_isrs: self.feature_support(cx, &self.supports_leave_isrs),
+        }
+    }
+
     /// A broker that is also a voter shows its support when it registers.
-    fn voter_support(&self, cx: &Cx<'_, '_>) -> VoterSupport {
+    fn feature_support(&self, cx: &Cx<'_, '_>, has_support: &SmallMap<NodeId, bool>) -> VoterSupport {
         let voters = self.quorum().map_or(&[][..], |quorum| quorum.voters()).iter().map(|voter| voter.node());
         let others: Vec<NodeId> = voters.filter(|id| *id != cx.node).collect();
-        let lacking = others.iter().find(|id| self.supports_commit_sets.get(id) == Some(&false));
-        let unknown =
-            others.iter().find(|id| !self.supports_commit_sets.contains_key(id) && cx.image.broker(**id).is_none());
+        let lacking = others.iter().find(|id| has_support.get(id) == Some(&false));
+        let unknown = others.iter().find(|id| !has_support.contains_key(id) && cx.image.broker(**id).is_none());
         match (lacking, unknown) {
             (Some(id), _) => VoterSupport::Lacking(*id),
             (None, Some(id)) => VoterSupport::Unknown(*id),

@@ -410,9 +410,10 @@ pub(crate) fn undrained_records(replicas: &Replicas) -> Offset {
     undrained.map(|leader| leader.uncommitted_acknowledged()).sum()
 }
 
-/// Whether the controller has demoted this broker, or the replica's disk lags.
+/// Whether this broker is demoted for a fault or with `--leave-isrs`, or the replica's disk lags.
 fn is_slow_leader(state: &NodeState, flow: &Flow, hosted: &HostedReplica) -> bool {
     state.image.tables().demotions.get_or_default(&state.node).cause.is_some()
+        || state.image.is_slow_broker(state.node)
         || hosted.dir.and_then(|dir| flow.backlog(dir)).is_some_and(Backlog::is_at_limit)
 }
 

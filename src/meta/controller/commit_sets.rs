@@ -5,20 +5,11 @@ use super::ControllerContext;
 use super::command::{ConfigChange, Refusal};
 use super::elect::PartitionChangeBuilder;
 use super::replication_policy::{ReplicationPolicy, has_own_unclean_elections};
+use super::voter_support::VoterSupport;
 use crate::MetadataRecord;
 use crate::commit_set::{COMMIT_SETS_FEATURE, CommitSetChange, FinalEnds, voters_support_record};
 use kq_base::types::{ErrorCode, NodeId};
 use kq_config::CommitRule;
-
-/// Whether all voters of the quorum support commit sets. Any of them may become the controller.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum VoterSupport {
-    #[default]
-    Complete,
-    /// This voter has not been in contact.
-    Unknown(NodeId),
-    Lacking(NodeId),
-}
 
 fn supports_commit_sets(features: &[(String, i16, i16)]) -> bool {
     features.iter().any(|(name, ..)| name == COMMIT_SETS_FEATURE)
@@ -73,7 +64,7 @@ fn decide_commit_set(
 
 /// A voter that is down counts as it did when all were last in contact.
 fn voter_without_commit_sets(cx: &ControllerContext) -> Option<NodeId> {
-    match cx.voter_support() {
+    match cx.voter_support().commit_sets {
         VoterSupport::Complete => None,
         VoterSupport::Unknown(id) => (!cx.image().commit_defaults().have_voters_support).then_some(id),
         VoterSupport::Lacking(id) => Some(id),

@@ -53,6 +53,7 @@ mod token_expiry;
 mod topic_usage;
 mod topics;
 mod uncommitted;
+mod voter_support;
 
 #[cfg(test)]
 mod tests;
@@ -62,8 +63,8 @@ pub use command::{
     IsrChange, LevelChange, LogEnds, MorePartitions, NewTopic, PartitionResult, PartitionState, Reassignment, Refusal,
     Registration, Reply,
 };
-pub use commit_sets::VoterSupport;
 pub use producer_ids::PRODUCER_ID_BLOCK;
 pub use replication_policy::{registered_min_isr, selects_page_cache, static_config_features, static_min_isr};
 pub use state_machine::{Controller, ControllerContext, set_demoted};
 pub use topics::{TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name};
+pub use voter_support::{QuorumSupport, VoterSupport};

@@ -45,7 +45,8 @@ pub(crate) fn alter_demotion(kafka: &mut Kafka, broker_id: i32, is_demoted: bool
     }
     let mut retry = kafka.retry();
     loop {
-        let answer = kafka.call::<AlterDemotion>(To::Any, &AlterDemotionRequest { broker_id, is_demoted })?;
+        let answer = kafka
+            .call::<AlterDemotion>(To::Any, &AlterDemotionRequest { broker_id, is_demoted, leaves_isrs: false })?;
         let response = answer.read()?;
         match ErrorCode::from_code(response.error_code) {
             ErrorCode::NotController if retry.after_error(ErrorCode::NotController, "demotion") => {}

@@ -22,7 +22,7 @@ impl Flow {
             return None;
         }
         let cause = format!("log directory {path} is behind with its syncs");
-        let hint = format!("see what else uses the disk; `kq broker demote {node}` keeps leaders away meanwhile");
+        let hint = format!("see what else uses the disk; meanwhile, run `kq broker demote {node} --leave-isrs`");
         Some(Problem { node, kind: "disk_lagging", is_warning: true, cause, hint })
     }
 }
@@ -39,7 +39,9 @@ fn stalled_writes(state: &NodeState, hosted: &HostedReplica) -> Option<Problem> 
             let slowest = watched.slowest_member(state.node, hosted.leader().ok()?)?;
             (
                 format!("writes to {} keep waiting for broker {slowest}", hosted.name.dir_name()),
-                format!("check that broker's disk and network; `kq broker demote {slowest}` moves its leaders away"),
+                format!(
+                    "check that broker's disk and network; meanwhile, run `kq broker demote {slowest} --leave-isrs`"
+                ),
             )
         }
     };

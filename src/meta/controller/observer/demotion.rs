@@ -1,5 +1,6 @@
 //! Starts and ends a broker's demotion, which is manual (by an operator) or automatic (because of a fault).
 
+use super::slowness::LongWaits;
 use super::{FaultHistory, Observer, Overview, is_lasting};
 use crate::controller::ControllerContext;
 use crate::{Image, MetadataRecord};
@@ -8,7 +9,7 @@ use kq_base::event::Level;
 use kq_base::monitoring::health::Problem;
 use kq_base::monitoring::log_message::LogMessage;
 
-use crate::healing::{Demotion, DemotionField};
+use crate::healing::{Demotion, DemotionField, ManualDemotion};
 use crate::rows::TableRow;
 use kq_base::types::NodeId;
 
@@ -27,38 +28,59 @@ pub(in crate::controller) struct DemotionChange {
 pub(in crate::controller) fn manual_demotion_records(
     image: &Image,
     id: NodeId,
-    is_demoted: bool,
+    wanted: ManualDemotion,
 ) -> Vec<MetadataRecord> {
+    let stored = image.tables().demotions.get_or_default(&id);
+    let is_demoted = wanted != ManualDemotion::None;
+    let leaves_isrs = wanted == ManualDemotion::LeavesIsrs;
+
     // Written even without a change, because the nodes may disagree: one that has loaded a snapshot stored by an early
     // release lacks demotions that the others have.
-    let mut records = vec![Demotion::record(id, DemotionField::Manual(is_demoted))];
-    if !is_demoted {
-        records.push(Demotion::record(id, DemotionField::Cause(None)));
-        records.extend(image.is_slow_broker(id).then(|| Demotion::record(id, DemotionField::Slow(false))));
+    let mut fields = vec![DemotionField::Manual(is_demoted)];
+    if leaves_isrs != stored.leaves_isrs {
+        fields.push(DemotionField::LeavesIsrs(leaves_isrs));
     }
-    records
+    if !is_demoted {
+        fields.push(DemotionField::Cause(None));
+        if stored.is_slow {
+            fields.push(DemotionField::Slow(false));
+        }
+    }
+    fields.into_iter().map(|field| Demotion::record(id, field)).collect()
 }
 
-/// The record that flags an automatically demoted broker as a slow follower, or clears the flag when that demotion has
-/// ended. `None` if nothing changes.
-pub(in crate::controller) fn slow_flag_record(image: &Image, id: NodeId, is_slow: bool) -> Option<MetadataRecord> {
-    let demotion_state = image.tables().demotions.get(&id)?;
-    let wanted = demotion_state.cause.is_some() && (demotion_state.is_slow || is_slow);
-    (wanted != demotion_state.is_slow).then(|| Demotion::record(id, DemotionField::Slow(wanted)))
+/// The records that clear the flags whose demotion has ended: a slow mark of release 0.8.0, and the `leaves_isrs` that a
+/// controller of that release leaves behind when it promotes a broker.
+pub(in crate::controller) fn stale_flag_records(image: &Image, id: NodeId) -> Vec<MetadataRecord> {
+    let stored = image.tables().demotions.get_or_default(&id);
+    let mut records = Vec::new();
+    if stored.is_slow && stored.cause.is_none() {
+        records.push(Demotion::record(id, DemotionField::Slow(false)));
+    }
+    if stored.leaves_isrs && !stored.is_manual {
+        records.push(Demotion::record(id, DemotionField::LeavesIsrs(false)));
+    }
+    records
 }
 
 impl Observer {
     /// The health problems: one for each demoted broker (only a warning unless its fault may persist), a warning for
     /// each other slow broker, and the broken links that need an operator's decision.
     pub(crate) fn problems(&self, cx: &ControllerContext) -> Vec<Problem> {
-        let Overview { links, waits } = self.overview(cx);
+        let Overview { links } = self.overview(cx);
+        let reports: Vec<_> = self.sound_reports(cx).collect();
+        let waits = LongWaits::new(self, cx, &reports);
         let demoted_brokers = cx.image().tables().demotions.iter().filter(|(id, _)| cx.image().broker(**id).is_some());
         let problems = demoted_brokers.map(|(&node, demotion_state)| {
             let history = self.histories.get(&node);
-            let is_faulty = history.is_some_and(|history| history.is_unreachable || history.slow_since.is_some());
+            let is_faulty = history.is_some_and(|history| history.is_unreachable);
             let is_faulty = is_faulty || self.slow_probes(cx, node).is_some() || links.needs_demotion(cx, node);
             let (cause, when) = match &demotion_state.cause {
                 Some(cause) => (format!("demoted because {cause}"), "once its disk and network work"),
+                None if demotion_state.leaves_isrs => (
+                    "demoted by an operator, and only in the ISRs that need it".to_owned(),
+                    "once its disk and network work",
+                ),
                 None => ("demoted by an operator".to_owned(), "after the maintenance"),
             };
             let hint = format!("{when}, run `kq broker promote {node}`");
@@ -70,8 +92,11 @@ impl Observer {
                 hint,
             }
         });
-        // An operator's demotion leaves a broker in its ISRs, so writes may still wait for it.
-        let has_fault = |id: NodeId| cx.image().tables().demotions.get_or_default(&id).cause.is_some();
+        // A demoted broker may be in ISRs, so writes may still wait for it. While its fault lasts, that explains the waits.
+        let has_fault = |id: NodeId| {
+            let is_auto_demoted = cx.image().tables().demotions.get_or_default(&id).cause.is_some();
+            is_auto_demoted && self.histories.get(&id).is_none_or(|history| history.good_since.is_none())
+        };
         let others = cx.image().brokers().filter(|it| it.is_active() && !has_fault(it.id));
         let slow = others.filter_map(|broker| self.slowness_warning(cx, &waits, broker.id));
         let is_undecided = is_lasting(cx, self.unexplained_since) && links.culprit().is_none();
@@ -87,11 +112,13 @@ impl Observer {
         history: &mut FaultHistory,
         fault: Option<String>,
     ) -> Option<DemotionChange> {
-        let is_auto_demoted = cx.image().tables().demotions.get_or_default(&id).cause.is_some();
+        let stored = cx.image().tables().demotions.get_or_default(&id);
+        let is_auto_demoted = stored.cause.is_some();
         let period_ms = |doublings: u32| (2 * cx.tuning().memory_ms) << doublings;
-        let is_suspected = fault.is_some() || history.suspected_since.is_some() || history.slow_since.is_some();
-        // Nothing waits for a broker that is out of the ISRs, but its disk may be as slow as before.
-        let is_good = !is_suspected && cx.is_active_broker(id) && self.slow_probes(cx, id).is_none();
+        let is_suspected = fault.is_some() || history.suspected_since.is_some();
+        // A slow mark of release 0.8.0 stays while the disk is slow, so that an upgrade does not slow the cluster down.
+        let is_still_slow = stored.is_slow && self.slow_probes(cx, id).is_some();
+        let is_good = !is_suspected && !is_still_slow && cx.is_active_broker(id);
         history.good_since = is_good.then_some(history.good_since.unwrap_or(cx.now()));
         if let Some(cause) = fault {
             // A demotion is of no use without a healthy broker to take over.

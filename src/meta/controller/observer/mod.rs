@@ -4,9 +4,8 @@
 mod demotion;
 mod links;
 mod slowness;
-mod throughput;
 
-pub(super) use demotion::{manual_demotion_records, slow_flag_record};
+pub(super) use demotion::{manual_demotion_records, stale_flag_records};
 
 use crate::controller::ControllerContext;
 use crate::healing::HealthReport;
@@ -14,22 +13,19 @@ use demotion::DemotionChange;
 use kq_base::collections::SmallMap;
 use kq_base::types::{Millis, NodeId};
 use kq_config::{BrokerSettings, excerpt};
-use kq_flow::Tuning;
 use links::{Links, first_few};
-use slowness::LongWaits;
 
 /// How long a broker must stay unreachable to be demoted, in heartbeat intervals. If it was only paused, its followers
 /// withdraw their reports sooner than that.
 const UNREACHABLE_HEARTBEATS: Millis = 2;
 
 /// The active controller's failure detector for brokers that still send heartbeats. It keeps each broker's latest
-/// report and fault history in memory. A review checks each broker for a stalled disk, unreachability, broken links and
-/// a slow disk, and proposes to start or end its automatic demotion.
+/// report and fault history in memory. A review checks each broker for a stalled disk, unreachability and broken links,
+/// and proposes to start or end its automatic demotion. A slow broker only causes a warning.
 #[derive(Debug, Default)]
 pub(super) struct Observer {
     reports: SmallMap<NodeId, ReceivedReport>,
     histories: SmallMap<NodeId, FaultHistory>,
-    throughput: throughput::Throughput,
     /// A new controller acts once all brokers have had time to report, or leadership would move to the last of them.
     first_review_at: Millis,
     next_review_at: Millis,
@@ -40,7 +36,6 @@ pub(super) struct Observer {
 /// The cluster-wide view of all reports. It is built once per review, which keeps a review linear in their size.
 pub(super) struct Overview {
     links: Links,
-    waits: LongWaits,
 }
 
 #[derive(Debug)]
@@ -60,7 +55,6 @@ struct FaultHistory {
     is_unreachable: bool,
     /// Since when this broker has been an end of all the broken links in question.
     common_since: Option<Millis>,
-    slow_since: Option<Millis>,
     good_since: Option<Millis>,
     /// The number of recent automatic demotions.
     demotions: u32,
@@ -71,8 +65,6 @@ pub(super) struct Review {
     id: NodeId,
     history: FaultHistory,
     pub demotion_change: Option<DemotionChange>,
-    /// Its disk delays writes.
-    pub is_slow: bool,
 }
 
 impl Observer {
@@ -82,20 +74,8 @@ impl Observer {
 
     /// Stores a broker's report, and returns whether a review is due. A report without replica sizes keeps the previous
     /// ones.
-    pub(crate) fn receive(
-        &mut self,
-        now: Millis,
-        id: NodeId,
-        epoch: i64,
-        mut report: HealthReport,
-        tuning: &Tuning,
-    ) -> bool {
+    pub(crate) fn receive(&mut self, now: Millis, id: NodeId, epoch: i64, mut report: HealthReport) -> bool {
         let previous = self.reports.remove(&id).filter(|previous| previous.epoch == epoch);
-        if previous.is_none() {
-            self.throughput.retain(|other| other != id);
-        }
-        self.throughput.record(now, id, report.moved.disk, tuning.load_span_ms());
-
         let previous = previous.map(|previous| previous.report).unwrap_or_default();
         let is_urgent = previous.damaged != report.damaged
             || !previous.lagging_dirs().eq(report.lagging_dirs())
@@ -120,13 +100,12 @@ impl Observer {
         let is_registered = |id: NodeId| brokers.binary_search(&id).is_ok();
         self.reports.retain(|id, _| is_registered(*id));
         self.histories.retain(|id, _| is_registered(*id));
-        self.throughput.retain(is_registered);
         self.unexplained_since = overview.links.has_unexplained().then_some(self.unexplained_since.unwrap_or(now));
     }
 
     pub(crate) fn overview(&self, cx: &ControllerContext) -> Overview {
         let reports: Vec<_> = self.sound_reports(cx).collect();
-        Overview { links: Links::new(cx, &reports), waits: LongWaits::new(self, cx, &reports) }
+        Overview { links: Links::new(cx, &reports) }
     }
 
     /// Checks one broker for faults. Call [`Observer::conclude`] before the next broker's review, which depends on the
@@ -135,16 +114,11 @@ impl Observer {
         let mut history = self.histories.get(&id).copied().unwrap_or_default();
         let unreachable = self.judge_reachability(cx, &overview.links, id, &mut history);
         let broken_link = judge_links(cx, &overview.links, id, &mut history);
-        let slow = self.judge_speed(cx, &overview.waits, id, &mut history);
-        if self.is_still_waited_for(cx, &overview.waits, id) {
-            history.slow_since.get_or_insert(cx.now());
-        }
         let stalled = self.report(cx, id).and_then(|report| report.stalled_dirs().next());
         let stalled = stalled.map(|dir| format!("writes to log directory {} stalled", excerpt(&dir.path)));
-        let is_slow = slow.is_some();
-        let fault = stalled.or(unreachable).or(broken_link).or(slow);
+        let fault = stalled.or(unreachable).or(broken_link);
         let demotion_change = self.review_demotion(cx, id, &mut history, fault);
-        Review { id, history, demotion_change, is_slow }
+        Review { id, history, demotion_change }
     }
 
     pub(crate) fn conclude(&mut self, review: &Review) {

@@ -7,7 +7,6 @@
 
 use crate::commit_set::FinalEnds;
 use crate::controller::command::Refusal;
-use crate::controller::commit_sets::VoterSupport;
 use crate::controller::elect::{BuiltChange, Cleanness, Elections};
 use crate::controller::handover::{StopOffers, end_of_handover};
 use crate::controller::history::history_records;
@@ -16,6 +15,7 @@ use crate::controller::seeds::Seeds;
 use crate::controller::sessions::BrokerSessions;
 use crate::controller::topic_usage::usage_records;
 use crate::controller::uncommitted::UncommittedMetadata;
+use crate::controller::voter_support::QuorumSupport;
 use crate::healing::HealthReport;
 use crate::{BrokerImage, Image, MetadataRecord, directory};
 use kq_base::event::Level;
@@ -31,7 +31,7 @@ pub struct ControllerContext {
     pub(super) settings: Arc<BrokerSettings>,
     pub(super) tuning: Tuning,
     pub(super) now: Millis,
-    pub(super) voter_support: VoterSupport,
+    pub(super) voter_support: QuorumSupport,
 
     pub(super) metadata: UncommittedMetadata,
     pub(super) sessions: BrokerSessions,
@@ -50,7 +50,7 @@ impl ControllerContext {
             settings,
             tuning: Tuning::DEFAULT,
             now: 0,
-            voter_support: VoterSupport::default(),
+            voter_support: QuorumSupport::default(),
             metadata: UncommittedMetadata::default(),
             sessions: BrokerSessions::default(),
             elections: Elections::default(),
@@ -89,7 +89,7 @@ impl ControllerContext {
         self.now
     }
 
-    pub(in crate::controller) fn voter_support(&self) -> VoterSupport {
+    pub(in crate::controller) fn voter_support(&self) -> QuorumSupport {
         self.voter_support
     }
 

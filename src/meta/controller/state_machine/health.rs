@@ -3,25 +3,51 @@
 use super::context::ControllerContext;
 use crate::controller::command::Refusal;
 use crate::controller::elect::current_ranks;
-use crate::controller::observer::{manual_demotion_records, slow_flag_record};
+use crate::controller::observer::{manual_demotion_records, stale_flag_records};
+use crate::controller::voter_support::VoterSupport;
+use crate::healing::{LEAVE_ISRS_FEATURE, ManualDemotion};
 use kq_base::event::Level;
 use kq_base::monitoring::log_message::LogMessage;
 use kq_base::types::{ErrorCode, NodeId};
 
 /// Demotes a broker for an operator, or ends both its manual and its automatic demotion. The records join the next batch.
-pub fn set_demoted(cx: &mut ControllerContext, id: NodeId, is_demoted: bool) -> Result<(), Refusal> {
+pub fn set_demoted(cx: &mut ControllerContext, id: NodeId, wanted: ManualDemotion) -> Result<(), Refusal> {
     if cx.image().broker(id).is_none() {
         let message = format!("Broker ID {id} is not currently registered");
         return Err(Refusal::new(ErrorCode::BrokerIdNotRegistered, message));
     }
-    if !is_demoted {
-        cx.observer.forget(id);
+    match wanted {
+        ManualDemotion::None => cx.observer.forget(id),
+        ManualDemotion::KeepsIsrs => {}
+        ManualDemotion::LeavesIsrs => check_leave_isrs_support(cx)?,
     }
-    cx.apply(manual_demotion_records(cx.image(), id, is_demoted));
-    let message = LogMessage::new(if is_demoted { "broker demoted" } else { "broker promoted" });
-    cx.log(Level::Info, message.field("broker", id).field("reason", "requested by an operator").finish());
+
+    cx.apply(manual_demotion_records(cx.image(), id, wanted));
+    let (event, reason) = match wanted {
+        ManualDemotion::None => ("broker promoted", "requested by an operator"),
+        ManualDemotion::KeepsIsrs => ("broker demoted", "requested by an operator"),
+        ManualDemotion::LeavesIsrs => ("broker demoted", "requested by an operator, with --leave-isrs"),
+    };
+    cx.log(Level::Info, LogMessage::new(event).field("broker", id).field("reason", reason).finish());
     apply_leader_ranks(cx);
     Ok(())
+}
+
+/// A leader of release 0.8.0 would take the broker back into its ISRs, and a controller of that release could not end the
+/// demotion.
+fn check_leave_isrs_support(cx: &ControllerContext) -> Result<(), Refusal> {
+    let broker =
+        cx.image().brokers().find(|broker| !broker.features.iter().any(|(name, ..)| name == LEAVE_ISRS_FEATURE));
+    let voter = match cx.voter_support().leave_isrs {
+        VoterSupport::Complete => None,
+        VoterSupport::Unknown(id) | VoterSupport::Lacking(id) => Some(id),
+    };
+    let Some(node) = broker.map(|broker| broker.id).or(voter) else { return Ok(()) };
+    let message = format!(
+        "--leave-isrs needs release 0.9.0 or later on every node, which node {node} has not shown. Upgrade, start or remove \
+         that node first, or stop the slow broker instead."
+    );
+    Err(Refusal::new(ErrorCode::InvalidRequest, message))
 }
 
 /// Has the observer check every broker for faults, and records the demotions that begin or end.
@@ -36,7 +62,7 @@ pub(super) fn review_brokers(cx: &mut ControllerContext) {
             cx.log(change.level, change.message);
             cx.apply(vec![change.record]);
         }
-        cx.apply(slow_flag_record(cx.image(), id, review.is_slow).into_iter().collect());
+        cx.apply(stale_flag_records(cx.image(), id));
     }
     apply_leader_ranks(cx);
 }

@@ -12,12 +12,13 @@ pub use health::set_demoted;
 
 use super::bootstrap::Bootstrap;
 use super::command::{Command, CommittedBatch, Refusal, Reply};
-use super::commit_sets::{self, VoterSupport};
+use super::commit_sets;
 use super::elect::{self, Elections};
 use super::heal::{Healer, HealingStatus};
 use super::observer::Observer;
 use super::producer_ids::{self, LOST_PRODUCER_IDS};
 use super::token_expiry::TokenExpiry;
+use super::voter_support::QuorumSupport;
 use super::{alter, configs, dirs, features, handover, history, reassignment, security, topic_usage, topics};
 use crate::commit_set::default_rule_record;
 use crate::healing::HealthReport;
@@ -69,7 +70,7 @@ impl Controller {
         self.cx.tuning = tuning;
     }
 
-    pub fn set_voter_support(&mut self, support: VoterSupport) {
+    pub fn set_voter_support(&mut self, support: QuorumSupport) {
         self.cx.voter_support = support;
     }
 
@@ -207,7 +208,7 @@ impl Controller {
             return;
         }
         cx.now = now;
-        if cx.observer.receive(now, id, epoch, report, &cx.tuning) {
+        if cx.observer.receive(now, id, epoch, report) {
             health::review_brokers(cx);
         }
     }

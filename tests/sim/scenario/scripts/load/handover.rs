@@ -143,7 +143,7 @@ fn await_successor(cluster: &mut Cluster, former: usize, action: &str) {
 
 /// Repeats the request until the controller's health report shows its effect.
 pub(super) fn set_demoted(cluster: &mut Cluster, host: usize, is_demoted: bool) {
-    let request = frame(0, &AlterDemotionRequest { broker_id: host as NodeId + 1, is_demoted });
+    let request = frame(0, &AlterDemotionRequest { broker_id: host as NodeId + 1, is_demoted, leaves_isrs: false });
     cluster.expect("a demotion or promotion is not applied", |cluster| {
         let is_applied = has_demoted_broker(cluster) == is_demoted;
         if !is_applied {

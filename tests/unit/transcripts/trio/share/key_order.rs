@@ -23,7 +23,7 @@ fn a_response_has_only_the_acquired_records_and_a_busy_key_stops_no_other() {
 }
 
 fn demote(world: &mut World, leader: NodeId) -> NodeId {
-    let request = AlterDemotionRequest { broker_id: leader, is_demoted: true };
+    let request = AlterDemotionRequest { broker_id: leader, is_demoted: true, leaves_isrs: false };
     assert_eq!(call_at::<AlterDemotion>(world, leader, 0, &request).error_code, 0);
     world.retry(|world| Some(world.partition(leader, "a").0).filter(|next| *next != leader))
 }
