@@ -3,7 +3,7 @@
 use crate::broker::{Broker, INLINE, THREADED, eventually};
 use crate::client::{Client, batch, fetch, produce};
 use crate::setup::{combined_settings, ports, scratch};
-use kq::api::fetch::{Fetch, FetchRequest, FetchResponse};
+use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchResponse};
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use kq::api::metadata::{Metadata, MetadataRequest};
 use kq::api::produce::Produce;
@@ -92,6 +92,47 @@ fn waiting_fetches_are_answered_by_the_write_that_brings_their_minimum() {
     for (consumer, id) in consumers.iter_mut().zip(ids) {
         assert_eq!(consumer.read_response::<Fetch, _>(VERSION, id, summary), Some((ErrorCode::None, 0, bytes)));
     }
+}
+
+/// A fetch from the three partitions of `t` that waits for a full response.
+fn fetch_of_three(max_bytes: i32, partition_max_bytes: i32) -> FetchRequest<'static> {
+    let mut request = FetchRequest { min_bytes: max_bytes, ..fetch("t", 0, 0, max_bytes, FOREVER_MS) };
+    let partition = |partition| FetchPartition { partition, partition_max_bytes, ..Default::default() };
+    request.topics[0].partitions = (0..3).map(partition).collect();
+    request
+}
+
+fn bytes_by_partition(response: &FetchResponse<'_>) -> Vec<usize> {
+    let partitions = response.responses[0].partitions.iter();
+    partitions.map(|partition| partition.records.as_ref().map_or(0, |records| records.bytes().len())).collect()
+}
+
+#[test]
+fn a_fetch_does_not_wait_once_a_ready_batch_does_not_fit() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::start(dir.path(), &[]);
+    let mut writer = broker.client();
+    assert_eq!(writer.create("t", 3, &[]), 0);
+    let records = batch(&[&"v".repeat(1_000)]);
+    let size = records.len();
+    for partition in 0..2 {
+        assert_eq!(writer.produce("t", partition, -1, &records), (0, 0));
+    }
+
+    // The third batch arrives while the fetch waits.
+    let mut consumer = broker.client();
+    let request = fetch_of_three(size as i32 * 5 / 2, 1 << 20);
+    let id = consumer.send::<Fetch>(VERSION, &request).unwrap();
+    await_delayed_requests(&broker, 1);
+    assert_eq!(writer.produce("t", 2, -1, &records), (0, 0));
+    assert_eq!(consumer.read_response::<Fetch, _>(VERSION, id, bytes_by_partition), [size, size, 0]);
+
+    // It is there before the fetch.
+    assert_eq!(consumer.call::<Fetch, _>(VERSION, &request, bytes_by_partition), [size, size, 0]);
+
+    // Only the first batch of a response may exceed its partition's limit.
+    let request = fetch_of_three(size as i32 * 2, size as i32 - 1);
+    assert_eq!(consumer.call::<Fetch, _>(VERSION, &request, bytes_by_partition), [size, 0, 0]);
 }
 
 #[test]

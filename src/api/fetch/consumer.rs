@@ -186,12 +186,14 @@ fn respond_or_delay(
     let sizes = || plans.iter().map(|plan| bytes_of(&plan.data));
     let bytes: u64 = sizes().sum();
     let has_nothing_to_wait_for = set.len() == 0 || plans.iter().any(|plan| plan.has_error() || plan.is_full());
-    if bytes >= fetch.min_bytes || has_nothing_to_wait_for || broker.state.now >= fetch.deadline {
+    // Kafka also counts the ready records that do not fit. Only the next fetch can return them, so it must not be delayed.
+    let has_overflowed = bytes > 0 && plans.iter().any(PartitionPlan::is_left_out);
+    if bytes >= fetch.min_bytes || has_overflowed || has_nothing_to_wait_for || broker.state.now >= fetch.deadline {
         return response::send(broker, *fetch, plans, out);
     }
 
     set.end_attempt(plans.iter().filter_map(PartitionPlan::if_quiet));
-    let until_full = set.bytes_until_full(sizes().max().unwrap_or(0), fetch.max_bytes);
+    let until_full = set.bytes_until_full(sizes().max().unwrap_or(0), bytes, fetch.max_bytes);
     let missing_bytes = (fetch.min_bytes - bytes).min(until_full);
     // Records may have been committed during the storage query.
     if set.arrived_bytes() >= missing_bytes {

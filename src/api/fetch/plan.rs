@@ -3,7 +3,7 @@
 use super::consumer::DelayedFetch;
 use super::read_replica::{has_replica_in_rack, preferred_read_replica};
 use super::replica::{diverging, replica_for};
-use super::{EpochEndOffset, Fetch, PartitionData, aborted, remote};
+use super::{EpochEndOffset, Fetch, PartitionData, aborted, bytes_of, remote};
 use crate::api::Api;
 use crate::broker::clients::{NOTE_INTERVAL_MS, Role};
 use crate::broker::{Access, Baseline, Broker, Offsets, PartitionKey};
@@ -53,6 +53,11 @@ impl PartitionPlan {
     /// Whether new records cannot enlarge the partition's response.
     pub(crate) fn is_full(&self) -> bool {
         matches!(&self.data.records, Some(Records::Range(range)) if range.more || self.is_shortened())
+    }
+
+    /// Whether the partition has records to read, and the response has none of them.
+    pub(crate) fn is_left_out(&self) -> bool {
+        self.read.is_some() && bytes_of(&self.data) == 0
     }
 
     /// Whether the consumer has to do something other than fetch on.

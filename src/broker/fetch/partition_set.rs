@@ -333,9 +333,12 @@ impl PartitionSet {
         self.due.retain(|index| self.members[*index].as_ref().is_some_and(|member| member.due != Due::No));
     }
 
-    /// How many more bytes may exceed the limit of one partition or of the response, if the fullest has `largest_bytes`.
-    pub(crate) fn bytes_until_full(&self, largest_bytes: u64, response_max_bytes: u32) -> u64 {
-        self.smallest_max_bytes.min(response_max_bytes.into()).saturating_sub(largest_bytes) + 1
+    /// How many more bytes may exceed the limit of one partition or of the response. The fullest partition has
+    /// `largest_bytes`, and the response has `total_bytes`.
+    pub(crate) fn bytes_until_full(&self, largest_bytes: u64, total_bytes: u64, response_max_bytes: u32) -> u64 {
+        let left_in_partition = self.smallest_max_bytes.saturating_sub(largest_bytes);
+        let left_in_response = u64::from(response_max_bytes).saturating_sub(total_bytes);
+        left_in_partition.min(left_in_response) + 1
     }
 
     pub(crate) fn arrived_bytes(&self) -> u64 {
