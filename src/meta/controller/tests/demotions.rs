@@ -1,7 +1,8 @@
 //! What the controller does about the health reports of three brokers, with default settings.
 
-use crate::controller::set_demoted;
-use crate::healing::{DirReport, HealthReport};
+use crate::controller::{QuorumSupport, VoterSupport, set_demoted};
+use crate::healing::{Demotion, DemotionField, DirReport, HealthReport, LEAVE_ISRS_FEATURE, ManualDemotion};
+use crate::rows::TableRow;
 use crate::{Controller, Image, MetadataRecord, Registration};
 use kq_base::types::{Millis, NodeId, Uuid};
 use kq_config::BrokerSettings;
@@ -17,7 +18,8 @@ fn trio() -> Controller {
 fn trios(count: NodeId) -> Controller {
     let mut image = Image::default();
     for id in 1..=3 * count {
-        image.apply(&MetadataRecord::register(&Registration { id, ..Registration::default() }, 1));
+        let features = vec![(LEAVE_ISRS_FEATURE.to_owned(), 1, 1)];
+        image.apply(&MetadataRecord::register(&Registration { id, features, ..Registration::default() }, 1));
         image.apply(&MetadataRecord::unfence(id, 1));
     }
     image.apply(&MetadataRecord::topic("t", TOPIC));
@@ -51,6 +53,8 @@ fn run(
     (partition.leader, partition.leader_epoch, partition.isr.len())
 }
 
+fn healthy(_: &mut HealthReport) {}
+
 fn stalled(report: &mut HealthReport) {
     report.dirs[0].is_stalled = true;
 }
@@ -65,7 +69,8 @@ fn waits_for_own_disk(report: &mut HealthReport) {
     report.follower_waits_ms.insert(2, 0);
 }
 
-fn waits_for_third(report: &mut HealthReport) {
+fn waits_for_slow_third(report: &mut HealthReport) {
+    slow_probes(report);
     report.follower_waits_ms.extend([(2, 0), (3, 1_200)]);
 }
 
@@ -176,101 +181,128 @@ fn the_operator_decides_between_two_racks() {
     let commands = "`for id in 1 2; do kq broker demote $id; done` or `for id in 4 5; do kq broker demote $id; done`";
     assert!(hint(controller).unwrap().ends_with(commands));
 
-    set_demoted(&mut controller.cx, 4, true).unwrap();
-    set_demoted(&mut controller.cx, 5, true).unwrap();
+    set_demoted(&mut controller.cx, 4, ManualDemotion::KeepsIsrs).unwrap();
+    set_demoted(&mut controller.cx, 5, ManualDemotion::KeepsIsrs).unwrap();
     assert_eq!(cut(controller, 100, &failures), [4, 5]);
     assert_eq!(hint(controller), None);
 }
 
-#[test]
-fn a_slow_follower_leaves_the_isr_only_with_a_slow_disk() {
-    fn waits_for_slow_third(report: &mut HealthReport) {
-        waits_for_third(report);
-        slow_probes(report);
-    }
-    assert_eq!(run(&mut trio(), 60, &[1], waits_for_third).2, 3);
-    assert_eq!(run(&mut trio(), 3, &[1, 3], waits_for_slow_third).2, 3);
-    assert_eq!(run(&mut trio(), 5, &[1, 3], waits_for_slow_third).2, 2);
+fn is_demoted(controller: &Controller, id: NodeId) -> bool {
+    controller.state().tables().demotions.contains(&id)
+}
+
+fn slowness_hint(controller: &Controller, id: NodeId) -> Option<String> {
+    let warning = controller.problems().into_iter().find(|it| it.kind == "broker_slow" && it.node == id);
+    warning.map(|it| it.hint)
 }
 
 #[test]
-fn one_of_two_leaders_suffices_if_the_follower_has_a_slow_disk() {
-    for (probe_ms, expected) in [(0, vec![]), (1_200, vec![3])] {
-        let mut controller = trio();
-        for second in 1..=12 {
-            for id in 1..=3 {
-                let mut report = HealthReport { dirs: vec![DirReport::default()], ..HealthReport::default() };
-                match id {
-                    1 => waits_for_third(&mut report),
-                    2 => report.follower_waits_ms.extend([(1, 0), (3, 0)]),
-                    _ => report.dirs[0].probe_ms = probe_ms,
-                }
-                controller.on_health_report(second * 1_000, id, 1, report);
-            }
-        }
-        assert_eq!(controller.state().tables().demotions.iter().map(|(id, _)| *id).collect::<Vec<_>>(), expected);
+fn slowness_alone_demotes_nobody() {
+    let check = |from: &[NodeId], fault: fn(&mut HealthReport), slow: NodeId| {
+        let controller = &mut trio();
+        assert_eq!(run(controller, 600, from, fault), (1, 0, 3));
+        assert_eq!(controller.state().tables().demotions.count(), 0);
+        assert!(slowness_hint(controller, slow).unwrap().contains(&format!("`kq broker demote {slow} --leave-isrs`")));
+    };
+    check(&[1], waits_for_own_disk, 1);
+    check(&[1, 3], waits_for_slow_third, 3);
+    check(&[3], slow_probes, 3);
+}
+
+#[test]
+fn leave_isrs_takes_a_broker_out_of_the_isrs_that_can_spare_it() {
+    for (replicas, isr) in [(vec![1, 2, 3], [2, 3]), (vec![1, 2], [1, 2])] {
+        let controller = &mut trio();
+        controller.cx.apply(vec![MetadataRecord::partition(TOPIC, 0, replicas)]);
+        set_demoted(&mut controller.cx, 1, ManualDemotion::LeavesIsrs).unwrap();
+        assert_eq!(run(controller, 10, &[1], slow_probes).0, 2);
+        assert_eq!(controller.state().partition(TOPIC, 0).unwrap().isr, isr);
+        assert!(slowness_hint(controller, 1).unwrap().contains("stop it"));
+
+        // Only the operator ends this demotion.
+        run(controller, 600, &[], healthy);
+        assert!(controller.state().is_slow_broker(1));
     }
 }
 
 #[test]
-fn a_slow_disk_that_no_client_waits_for_gives_only_a_warning() {
+fn a_promotion_or_a_plain_demotion_clears_leave_isrs() {
+    for (next, stays_demoted) in [(ManualDemotion::None, false), (ManualDemotion::KeepsIsrs, true)] {
+        let controller = &mut trio();
+        set_demoted(&mut controller.cx, 3, ManualDemotion::LeavesIsrs).unwrap();
+        set_demoted(&mut controller.cx, 3, next).unwrap();
+        assert!(!controller.state().tables().demotions.get_or_default(&3).leaves_isrs);
+        assert_eq!(is_demoted(controller, 3), stays_demoted);
+    }
+}
+
+#[test]
+fn leave_isrs_needs_the_support_of_every_node() {
+    let check = |controller: &mut Controller, node: &str| {
+        let refusal = set_demoted(&mut controller.cx, 3, ManualDemotion::LeavesIsrs).unwrap_err();
+        assert!(refusal.message.contains(node), "{}", refusal.message);
+        assert!(!is_demoted(controller, 3));
+        set_demoted(&mut controller.cx, 3, ManualDemotion::KeepsIsrs).unwrap();
+    };
+    // These brokers register no features.
+    check(&mut super::handovers::cluster(&[1, 2, 3]), "node 1");
+    for leave_isrs in [VoterSupport::Lacking(9), VoterSupport::Unknown(9)] {
+        let controller = &mut trio();
+        controller.set_voter_support(QuorumSupport { leave_isrs, ..QuorumSupport::default() });
+        check(controller, "node 9");
+    }
+}
+
+#[test]
+fn the_flag_that_an_old_controller_leaves_at_a_promotion_is_cleared() {
     let controller = &mut trio();
-    assert_eq!(run(controller, 100, &[3], slow_probes), (1, 0, 3));
-    let problems = controller.problems();
-    let warning = problems.iter().find(|problem| problem.kind == "broker_slow").unwrap();
-    assert!(warning.is_warning && warning.hint.contains("`kq broker demote 3`"));
+    controller.cx.apply(vec![Demotion::record(3, DemotionField::LeavesIsrs(true))]);
+    assert_eq!(run(controller, 5, &[], healthy), (1, 0, 3));
+    assert!(!is_demoted(controller, 3));
 }
 
-#[test]
-fn brokers_that_share_no_partition_are_judged_apart() {
-    let mut controller = trios(6);
-    for second in 1..=12 {
-        for id in 1..=18 {
-            let mut report = HealthReport::default();
-            if id % 3 == 1 {
-                report.follower_waits_ms.extend([(id + 1, 0), (id + 2, if id < 10 { 1_200 } else { 0 })]);
-            } else if id % 3 == 0 {
-                report.sync_wait_ms = 1_200;
-            }
-            controller.on_health_report(second * 1_000, id, 1, report);
-        }
-    }
-    assert_eq!(controller.state().tables().demotions.iter().map(|(id, _)| *id).collect::<Vec<_>>(), [3, 6, 9]);
-}
-
-#[test]
-fn the_slowest_of_several_slow_disks_leaves_the_isr() {
+fn trio_with_slow_mark(id: NodeId) -> Controller {
     let mut controller = trio();
-    for second in 1..=12 {
-        for (id, probe_ms) in [(1, 600), (2, 600), (3, 6_000)] {
-            let dirs = vec![DirReport { probe_ms, ..DirReport::default() }];
-            let mut report = HealthReport { dirs, ..HealthReport::default() };
-            if id == 1 {
-                report.own_wait_ms = Some(600);
-                report.follower_waits_ms.extend([(2, 600), (3, 6_000)]);
-            }
-            controller.on_health_report(second * 1_000, id, 1, report);
-        }
-    }
-    assert_eq!(controller.state().partition(TOPIC, 0).unwrap().isr, [1, 2]);
+    let cause = DemotionField::Cause(Some("its synced writes took much longer than a peer's".to_owned()));
+    controller.cx.apply(vec![Demotion::record(id, cause), Demotion::record(id, DemotionField::Slow(true))]);
+    controller
 }
 
 #[test]
-fn slowness_leaves_two_replicas_in_the_isr() {
-    let controller = &mut trio();
-    controller.cx.apply(vec![MetadataRecord::partition(TOPIC, 0, vec![1, 2])]);
-    assert_eq!(run(controller, 20, &[1], waits_for_own_disk), (2, 1, 2));
+fn a_stored_slow_mark_is_cleared_once_the_disk_is_fast() {
+    let controller = &mut trio_with_slow_mark(3);
+    assert_eq!(run(controller, 600, &[3], slow_probes).2, 2);
+    run(controller, 115, &[], healthy);
+    assert!(controller.state().is_slow_broker(3));
+    run(controller, 10, &[], healthy);
+    assert!(!is_demoted(controller, 3));
 }
 
 #[test]
-fn leadership_returns_after_a_good_period_that_doubles() {
+fn a_promotion_clears_a_stored_slow_mark() {
+    let controller = &mut trio_with_slow_mark(3);
+    set_demoted(&mut controller.cx, 3, ManualDemotion::None).unwrap();
+    assert!(!is_demoted(controller, 3));
+}
+
+#[test]
+fn slowness_does_not_prolong_the_demotion_for_a_stall() {
     let controller = &mut trio();
-    controller.cx.apply(vec![MetadataRecord::partition(TOPIC, 0, vec![1, 2])]);
+    run(controller, 3, &[1], stalled);
+    run(controller, 10, &[1], slow_probes);
+    assert!(is_demoted(controller, 1) && slowness_hint(controller, 1).is_some());
+    run(controller, 120, &[1], slow_probes);
+    assert!(!is_demoted(controller, 1));
+}
+
+#[test]
+fn a_demotion_ends_after_a_good_period_that_doubles() {
+    let controller = &mut trio();
     for period in [120, 240] {
-        assert_eq!(run(controller, 2, &[1], waits_for_own_disk).0, 1);
-        assert_eq!(run(controller, 10, &[1], waits_for_own_disk).0, 2);
-        assert_eq!(run(controller, period - 5, &[], waits_for_own_disk).0, 2);
-        assert_eq!(run(controller, 10, &[], waits_for_own_disk).0, 1);
-        assert!(controller.state().tables().demotions.get(&1).is_none());
+        run(controller, 3, &[1], stalled);
+        run(controller, period - 5, &[], healthy);
+        assert!(is_demoted(controller, 1));
+        run(controller, 10, &[], healthy);
+        assert!(!is_demoted(controller, 1));
     }
 }

@@ -3,7 +3,7 @@
 use crate::controller::handover::on_offers;
 use crate::controller::set_demoted;
 use crate::handover::{Offer, OfferKind};
-use crate::healing::{DirReport, HealthReport};
+use crate::healing::{DirReport, HealthReport, ManualDemotion};
 use crate::image::PartitionImage;
 use crate::{
     Command, Controller, Election, FactorChange, Heartbeat, Image, IsrChange, MetadataRecord, Reassignment,
@@ -127,7 +127,7 @@ fn a_preferred_election_waits_for_an_offer_that_names_the_successor() {
 #[test]
 fn a_demotion_waits_for_an_offer() {
     let controller = &mut cluster(&[1, 2, 3]);
-    set_demoted(&mut controller.cx, 1, true).unwrap();
+    set_demoted(&mut controller.cx, 1, ManualDemotion::KeepsIsrs).unwrap();
     assert_eq!(leader_and_successor(controller), (1, Some(2)));
 
     send_offer(controller, OfferKind::Ready, &[2, 3]);
@@ -208,7 +208,7 @@ fn a_stale_offer_elects_nobody() {
 fn an_overdue_offer_prefers_a_complete_successor_or_records_the_unverified_epoch() {
     for (successors, leader, unverified) in [(vec![3], 3, None), (Vec::new(), 2, Some(1))] {
         let controller = &mut cluster(&[1, 2, 3]);
-        set_demoted(&mut controller.cx, 1, true).unwrap();
+        set_demoted(&mut controller.cx, 1, ManualDemotion::KeepsIsrs).unwrap();
         send_offer(controller, OfferKind::Overdue, &successors);
 
         assert_eq!(leader_and_successor(controller), (leader, None));
