@@ -31,8 +31,12 @@ pub(crate) fn follow<T>(
     };
 
     execute(&mut report).map_err(|failure| match failure.kind {
-        Kind::Interrupted if stop.load(Ordering::Relaxed) => failure.hint(hint),
-        Kind::Interrupted => Failure::timed_out(format!("{what} did not finish within --timeout")).hint(hint),
+        Kind::Interrupted if stop.load(Ordering::Relaxed) => failure.and_hint(hint),
+        Kind::Interrupted => {
+            let timeout = Failure::timed_out(format!("{what} did not finish within --timeout"));
+            // The hint of the interruption says whether the copy is making progress.
+            Failure { hint: failure.hint, ..timeout }.and_hint(hint)
+        }
         _ => failure,
     })
 }

@@ -267,7 +267,7 @@ fn abandon(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
     if commands.is_empty() {
         ui.note("no restore is unfinished");
     } else if !args.change.dry_run {
-        ui.note("the brokers go on copying the topics that were created; delete a topic to stop that");
+        ui.note("this does not cancel the copies into the topics that were created; delete a topic to cancel its copy");
         args.change.confirm(ui, "continue?")?;
         restore::track(kafka, &[], &commands)?;
     }

@@ -1,6 +1,7 @@
 //! Plans, waits and reports that are built on the admin requests, the producer and the consumers.
 
 pub mod activity;
+pub mod copy_progress;
 pub mod decommission;
 pub mod demotion;
 pub mod doctor;

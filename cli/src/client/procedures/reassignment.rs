@@ -1,7 +1,8 @@
 //! Shared by the commands that reassign partitions: their results, and waiting for completion.
 
+use super::copy_progress::{CopyProgress, UnfinishedReplica};
 use super::placement::{Assignments, CandidateBroker};
-use crate::admin::moves::list_moves;
+use crate::admin::moves::{Reassignments, list_moves};
 use crate::connection::{Kafka, TopicPartition};
 use crate::state_enum;
 use kq_base::collections::CollectMap;
@@ -61,7 +62,7 @@ pub fn assignments<'a>(kafka: &Kafka, topics: impl IntoIterator<Item = &'a Strin
     parts.collect_map()
 }
 
-/// Waits until these reassignments end or `deadline` passes. They continue on the cluster after a timeout.
+/// Waits until these reassignments end or `deadline` passes. A timeout does not cancel them.
 ///
 /// # Errors
 /// If the deadline passes or no broker is reachable.
@@ -73,25 +74,35 @@ pub(crate) fn wait(
 ) -> Result<BTreeMap<TopicPartition, MoveState>, Failure> {
     let progress = reporter.progress("moving partitions", wanted.len() as u64);
     let wait = Wait::every(POLL_INTERVAL).until(deadline);
+    let mut copy = CopyProgress::default();
     loop {
         let poll_timeout = kafka.settings().timeout;
         kafka.set_deadline(Instant::now() + poll_timeout);
-        let left = list_moves(kafka)?.keys().filter(|partition| wanted.contains_key(*partition)).count();
+        let mut moves = list_moves(kafka)?;
+        moves.retain(|partition, _| wanted.contains_key(partition));
+        let left = moves.len();
         progress((wanted.len() - left) as u64);
         if left == 0 {
             break;
         }
+        copy.measure(kafka, &added_replicas(&moves));
         if !wait.next_attempt() {
-            let mut failure =
-                Failure::timed_out(format!("{left} of {} partitions are still being reassigned", wanted.len()));
-            failure.hint = Some(
-                "the reassignments continue: `kq topic move --status` shows them, and --cancel cancels them".into(),
-            );
-            return Err(failure);
+            let message = format!("{left} of {} partitions are still being reassigned", wanted.len());
+            return Err(Failure::timed_out(message)
+                .hint(copy.hint(Instant::now()))
+                .and_hint("`kq topic move --status` shows the reassignments, and --cancel cancels them"));
         }
     }
     drop(progress);
     outcomes(kafka, wanted)
+}
+
+fn added_replicas(moves: &Reassignments) -> Vec<UnfinishedReplica> {
+    let mut replicas = Vec::new();
+    for (partition, moving) in moves {
+        replicas.extend(moving.adding.iter().map(|id| UnfinishedReplica { broker: *id, partition: partition.clone() }));
+    }
+    replicas
 }
 
 /// Returns the outcome of each finished reassignment, which another client may have cancelled.

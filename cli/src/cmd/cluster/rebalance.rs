@@ -15,7 +15,7 @@ use serde_json::json;
 use std::path::PathBuf;
 
 /// The hint after Ctrl-C or a timeout.
-const UNFINISHED_HINT: &str = "reassignments in progress continue and stay throttled (see `kq topic move --status`); \
+const UNFINISHED_HINT: &str = "unfinished reassignments stay throttled (see `kq topic move --status`); \
      run `kq cluster rebalance` again to move the rest, remove the throttle and elect the leaders";
 
 /// Even out replicas, leaders and bytes over all brokers

@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 /// The flags that cannot accompany a new replication factor, because that command must be safe to repeat.
 const OTHER_CHANGES: [&str; 6] = ["set", "unset", "append", "subtract", "partitions", "add_partitions"];
 /// The hint after Ctrl-C or a timeout.
-const UNFINISHED_HINT: &str = "reassignments in progress continue and stay throttled (see `kq topic move --status`); \
+const UNFINISHED_HINT: &str = "unfinished reassignments stay throttled (see `kq topic move --status`); \
      run the same command again to finish the change and remove the throttle";
 
 /// Change the settings, partition count or replication factor of topics

@@ -7,6 +7,7 @@ use kq_cli_base::failure::{Failure, Kind, TIMED_OUT};
 use kq_cli_base::wait::Wait;
 use kq_client::admin::quorum::{self, MemberRole};
 use kq_client::connection::Kafka;
+use kq_client::procedures::copy_progress::{CopyProgress, UnfinishedReplica};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 
@@ -51,6 +52,7 @@ impl AgentRequest for AwaitRejoin {
         let mut kafka = self.access.client(CHECK_TIMEOUT)?;
         let wait = Wait::every(POLL_INTERVAL).within(self.within);
         let mut in_sync_at = None::<Instant>;
+        let mut copy = CopyProgress::default();
         loop {
             kafka.reset_deadline();
             let checked = self.check(&mut kafka);
@@ -68,9 +70,12 @@ impl AgentRequest for AwaitRejoin {
                     let message = format!("the nodes have not caught up after {:?}", self.within);
                     return Err(Failure { kind: Kind::TimedOut, ..Failure::new(TIMED_OUT, message) }
                         .because(failure)
-                        .hint("they keep copying in the background; `kq cluster health` shows the progress"));
+                        .hint(copy.hint(Instant::now())));
                 }
-                Err(_) => {}
+                Err(_) => {
+                    let replicas = self.unfinished_replicas(&kafka);
+                    copy.measure(&mut kafka, &replicas);
+                }
             }
             wait.pause();
         }
@@ -78,6 +83,21 @@ impl AgentRequest for AwaitRejoin {
 }
 
 impl AwaitRejoin {
+    /// The brokers' replicas that have a leader and are out of sync, according to the cached metadata.
+    fn unfinished_replicas(&self, kafka: &Kafka) -> Vec<UnfinishedReplica> {
+        let mut replicas = Vec::new();
+        for topic in kafka.cluster.topics.values() {
+            for partition in topic.partitions.iter().filter(|partition| partition.leader.is_some()) {
+                for &broker in &self.brokers {
+                    if partition.replicas.contains(&broker) && !partition.isr.contains(&broker) {
+                        replicas.push(UnfinishedReplica { broker, partition: (topic.name.clone(), partition.index) });
+                    }
+                }
+            }
+        }
+        replicas
+    }
+
     /// Fails while a broker is down or out of sync.
     fn check(&self, kafka: &mut Kafka) -> Result<Remaining, Failure> {
         let members = if self.controllers.is_empty() { Vec::new() } else { quorum::describe(kafka)?.1 };

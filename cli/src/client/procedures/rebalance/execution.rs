@@ -5,6 +5,7 @@ use super::{Goal, PartitionChange, Progress, RebalancePlan};
 use crate::admin::demotion::list_demotions;
 use crate::admin::moves::{self, Reassignments, ReplicationFactorPolicy, Results, alter_reassignments, list_moves};
 use crate::connection::{Kafka, TopicPartition, UNREACHABLE, is_no_response};
+use crate::procedures::copy_progress::{CopyProgress, SIZES_TIMEOUT};
 use crate::procedures::handover::{HANDOVER_WAIT_MAX, Pending, accepted};
 use crate::procedures::placement::Assignments;
 use crate::procedures::reassignment::format_partitions;
@@ -30,8 +31,6 @@ const PREFERRED_ELECTION: i8 = 0;
 const POLL_BACKOFF: Backoff = Backoff::new(50, 500);
 /// Minimum interval between progress reports.
 const REPORT_INTERVAL_MIN: Duration = Duration::from_millis(400);
-/// Timeout for reading the sizes of new replicas, which only the progress reports use.
-const SIZES_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a broker or the controller may be unavailable, such as for a restart.
 const OUTAGE_MAX: Duration = Duration::from_secs(60);
 /// Time for a completed change to reach the brokers' metadata.
@@ -68,6 +67,7 @@ struct Execution<'a> {
     scope: Scope<'a>,
     report: &'a mut dyn FnMut(&Progress) -> bool,
     progress: Progress,
+    copy: CopyProgress,
     reported_at: Option<Instant>,
     /// When the current step started or last advanced.
     advanced_at: Instant,
@@ -108,6 +108,7 @@ pub(crate) fn run(
             bytes_done: 0,
             bytes: plan.bytes(),
         },
+        copy: CopyProgress::default(),
         reported_at: None,
         advanced_at: Instant::now(),
         pending: pending.into(),
@@ -189,7 +190,8 @@ impl<'a> Execution<'a> {
             Scope::Topics { .. } => "the change of the replication factor",
         };
         let message = format!("{what} was interrupted after {partitions_done} of {partitions} partitions");
-        Failure { kind: Kind::Interrupted, ..Failure::new(INTERRUPTED, message) }
+        let failure = Failure { kind: Kind::Interrupted, ..Failure::new(INTERRUPTED, message) };
+        if partitions_done < partitions { failure.hint(self.copy.hint(Instant::now())) } else { failure }
     }
 
     fn rate(&self) -> Option<u64> {
@@ -346,14 +348,21 @@ impl<'a> Execution<'a> {
             }
         }
         let mut left = unfinished.values().map(|change| change.bytes()).fold(0, u64::saturating_add);
+        let mut copied = Some(0_u64);
         for (id, partitions) in copying {
             let sizes = kafka.with_timeout(SIZES_TIMEOUT, |kafka| replica_sizes(kafka, id, Some(partitions)));
-            for (partition, size) in sizes.unwrap_or_default() {
+            let Ok(sizes) = sizes else {
+                copied = None;
+                continue;
+            };
+            for (partition, size) in sizes {
+                copied = copied.map(|bytes| bytes.saturating_add(size));
                 let planned = plan.partitions.get(&partition).map_or(0, |change| change.size_bytes);
                 left = left.saturating_sub(size.min(planned));
             }
         }
         kafka.reset_deadline();
+        self.copy.record(Instant::now(), unfinished.len(), copied);
         self.progress.partitions_done = self.progress.partitions - unfinished.len();
         self.progress.bytes_done = self.progress.bytes_done.max(self.progress.bytes.saturating_sub(left));
     }

@@ -8,6 +8,7 @@ pub mod resize;
 mod snapshot;
 
 pub use snapshot::broker_down;
+pub(crate) use snapshot::replica_sizes;
 
 use super::handover::Pending;
 use super::placement::Assignments;

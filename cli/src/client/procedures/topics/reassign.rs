@@ -167,7 +167,7 @@ pub fn execute(
     let refused = |partition: &TopicPartition| matches!(results.get(partition), Some(Err(_)));
     let mut awaited = wanted.clone();
     awaited.retain(|partition, target| !same(partition, target) && !refused(partition));
-    let mut late = None;
+    let mut late: Option<Failure> = None;
     let mut arrived = BTreeMap::new();
     if request.yes && request.wait && !awaited.is_empty() {
         let deadline = request.timeout.map(|timeout| Instant::now() + timeout);
@@ -178,18 +178,12 @@ pub fn execute(
     }
     pending.retain(|partition| !arrived.contains_key(partition));
     warn_of_pending(reporter, &pending);
-    match (rate, &mut late) {
-        (Some(_), None) => {
+    if rate.is_some() {
+        if late.is_none() {
             throttle::remove_unused(kafka, &topics, &[])?;
         }
-        (Some(_), Some(failure)) => {
-            failure.hint = Some(
-                "the reassignments continue and stay throttled: run the same command again to wait for them and to \
-                 remove the throttle"
-                    .into(),
-            );
-        }
-        (None, _) => {}
+        let advice = "run the same command again to wait for the reassignments and to remove their throttle";
+        late = late.map(|failure| failure.and_hint(advice));
     }
     let state = |partition: &TopicPartition, target: &Vec<i32>| match results.get(partition) {
         Some(Err(failure)) => MoveState::Other(failure.code.clone()),
