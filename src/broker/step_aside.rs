@@ -82,7 +82,7 @@ impl StepAside {
         let parts = replicas.parts_mut();
         parts.suspensions.update_isolation(cx, parts.table, contact, fetch, parts.handovers);
         // Every metadata change waits for the disk of the quorum's leader.
-        if cx.status.is_controller && metadata.quorum().is_some() && cx.image.is_slow_broker(cx.node) {
+        if cx.status.is_controller && cx.image.is_slow_broker(cx.node) && metadata.has_sound_voter(cx.image) {
             cx.emit(Event::TransferQuorumLeadership);
         }
         self.is_metadata_behind =

@@ -258,6 +258,14 @@ impl MetadataLog {
         }
     }
 
+    /// Whether another voter is fitter to lead the quorum than a slow broker. Otherwise slow voters would pass the
+    /// leadership around.
+    pub(crate) fn has_sound_voter(&self, image: &Image) -> bool {
+        let is_sound =
+            |id: NodeId| !image.is_slow_broker(id) && image.broker(id).is_none_or(|broker| broker.is_active());
+        self.quorum().is_some_and(|quorum| quorum.voters().iter().any(|voter| is_sound(voter.node())))
+    }
+
     /// Transfers quorum leadership to another node before shutdown.
     pub(crate) fn transfer_quorum_leadership(&mut self, cx: &mut Cx<'_, '_>) {
         if let Some(log) = &mut self.log {
