@@ -84,6 +84,11 @@ impl Broker {
                     parts.handovers.prepare_stop(cx, parts.table, parts.flow);
                 }
             }
+            Input::FetchesOverdue { conn } => {
+                for token in self.fetch.consumers.take_waiters(conn) {
+                    cx.complete_fetch(token, WakeReason::Late);
+                }
+            }
             Input::Disconnected { conn } => self.on_disconnect(conn, out),
             Input::PeerLost { node, channel, loss } => self.on_peer_lost(node, channel, loss, out),
             Input::FetchProgress { node } => self.fetch.fetcher.on_progress(cx.now, node),

@@ -188,6 +188,11 @@ impl<'e> Status<'e> {
         self.broker.fetch.followers.uses(conn)
     }
 
+    /// Whether a broker registers or sends its heartbeats on this connection.
+    pub fn is_broker_connection(&self, conn: ConnId) -> bool {
+        self.broker.connections.is_broker_connection(conn)
+    }
+
     /// Whether requests may be waiting for a disk or a handover before they are appended.
     pub fn delays_appends(&self) -> bool {
         self.broker.replicas.may_delay_appends()

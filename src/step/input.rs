@@ -46,6 +46,10 @@ pub enum Input<'a> {
         /// The result of `kq::api::produce::summarize` for these bytes. The checks that it covers are not repeated.
         summary: Option<ValidationSummary>,
     },
+    /// The client has closed its sending side a while ago, and may be gone. Its waiting fetches are answered now.
+    FetchesOverdue {
+        conn: ConnId,
+    },
     /// The connection has closed. Nothing more may be sent on it.
     Disconnected {
         conn: ConnId,

@@ -23,6 +23,7 @@ mod durability;
 mod foreign_data;
 mod group_configs;
 mod groups;
+mod half_close;
 mod health;
 mod hostile;
 mod incomplete_logs;

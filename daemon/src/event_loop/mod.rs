@@ -101,6 +101,8 @@ pub(crate) struct EventLoop {
     ready: Vec<(u64, EventFlags)>,
     network_events: Vec<Event>,
     disconnected: Vec<ConnId>,
+    /// Half-closed connections whose writes may still be queued behind their reads.
+    half_closed: Vec<ConnId>,
     stage: Vec<Staged>,
     staged_requests: usize,
     /// Requests of clients that did not fit into their turn, oldest first.
@@ -160,6 +162,7 @@ impl EventLoop {
             ready: Vec::new(),
             network_events: Vec::new(),
             disconnected: Vec::new(),
+            half_closed: Vec::new(),
             stage: Vec::new(),
             staged_requests: 0,
             backlog: Vec::new(),

@@ -52,12 +52,15 @@ impl EventLoop {
     }
 
     /// Runs the writes of closed connections without waiting for their turns, because their clients may write on new ones.
+    /// A half-closed connection counts as closed, because the two cannot be told apart.
     pub(super) fn finish_writes_of_closed(&mut self) {
-        for conn in self.disconnected.clone() {
+        let closed: Vec<ConnId> = self.disconnected.iter().chain(&self.half_closed).copied().collect();
+        for conn in closed {
             while let Some(requests) = self.readers.take_with_write(conn) {
                 self.run_turn(conn, requests);
             }
         }
+        self.forget_half_closed();
     }
 
     fn run_turn(&mut self, conn: ConnId, mut requests: Vec<Staged>) {

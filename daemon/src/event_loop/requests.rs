@@ -26,6 +26,10 @@ use std::time::Instant;
 /// the charge for the decoders. A full batch of the default `batch.size` is above it.
 const DECOMPRESSED_BYTES_MIN: usize = 12 * 1024;
 
+/// A client that closes its sending side after waiting this long for a response has probably timed out. One that still
+/// wants its responses does so right after its last request.
+const TIMED_OUT_MS_MIN: u64 = 500;
+
 static BAD_LENGTHS: LogLimit = LogLimit::new();
 static EXCEEDED_LIMITS: LogLimit = LogLimit::new();
 
@@ -91,6 +95,14 @@ impl EventLoop {
         self.disconnected.extract_if(.., |id| !waiting.contains(id) && !self.readers.contains(*id)).collect()
     }
 
+    /// Forgets the half-closed connections, except those with requests in the backlog.
+    pub(super) fn forget_half_closed(&mut self) {
+        if !self.half_closed.is_empty() {
+            let waiting: BTreeSet<ConnId> = self.backlog.iter().map(|staged| staged.frames.conn).collect();
+            self.half_closed.retain(|id| waiting.contains(id));
+        }
+    }
+
     fn handle_network_event(&mut self, event: Event) {
         let executor = &mut self.executor;
         match event {
@@ -106,6 +118,8 @@ impl EventLoop {
             Event::Handshaken(link) if is_peer(link.id) => executor.peers.on_handshaken(link, &mut executor.network),
             Event::Handshaken(link) => self.finish_handshake(link),
             Event::Cold { conn, file, position, length } => executor.warm(conn, file, position, length),
+            Event::HalfClosed { conn, waited_ms } => self.handle_half_close(conn, waited_ms),
+            Event::FetchesOverdue(conn) => self.step(Input::FetchesOverdue { conn }),
             Event::Closed(id, reason) if is_peer(id) => executor.peers.on_closed(executor.now, id, reason),
             Event::Closed(id, reason) => self.handle_close(id, reason),
         }
@@ -134,6 +148,20 @@ impl EventLoop {
         self.stage.push(staged);
         if self.staged_requests >= usize::try_from(self.executor.settings.queued_max_requests).unwrap_or(1) {
             self.run_stage();
+        }
+    }
+
+    /// The connection stays open for its responses, unless that could do harm.
+    fn handle_half_close(&mut self, id: ConnId, waited_ms: u64) {
+        let status = self.node.status();
+        // The client retries on a new connection, so late copies of its queued writes could reorder its records.
+        let has_abandoned_writes = waited_ms >= TIMED_OUT_MS_MIN && status.first_delayed_append(id).is_some();
+        // Brokers may share a listener with clients, and the controller must learn at once that one is gone.
+        let is_broker = status.is_broker_connection(id);
+        if has_abandoned_writes || is_broker {
+            self.handle_close(id, CloseReason::Ended);
+        } else {
+            self.half_closed.push(id);
         }
     }
 

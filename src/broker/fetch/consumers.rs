@@ -2,6 +2,7 @@
 //! sets that watch each log for changes.
 
 use super::partition_set::{Baseline, LogChange, PartitionSet, ReadOptions};
+use crate::broker::purgatory::Token;
 use crate::broker::reader_turns::{ReaderTask, ReaderTurns};
 use kq_base::collections::LookupMap;
 use kq_base::types::{ConnId, ErrorCode, LogId, Millis};
@@ -292,6 +293,12 @@ impl ConsumerFetches {
             self.session_count -= 1;
             self.session_bytes -= session.bytes;
         }
+    }
+
+    /// Takes the fetches of a connection that wait for records. The caller must complete them.
+    pub(crate) fn take_waiters(&mut self, conn: ConnId) -> Vec<Token> {
+        let slots = self.by_conn.range((conn, 0)..=(conn, usize::MAX));
+        slots.filter_map(|(_, slot)| self.entries[*slot].as_mut()?.set.take_waiter()).collect()
     }
 
     /// Ends the fetches of a closed connection. Its sessions may continue on another one, unless their slots are needed.

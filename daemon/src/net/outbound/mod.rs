@@ -215,6 +215,16 @@ impl Outbound {
         self.slots.front().map(|slot| slot.api_key)
     }
 
+    /// When that request was read, in microseconds since boot.
+    pub(crate) fn oldest_since_us(&self) -> Option<u64> {
+        self.slots.front().map(|slot| slot.since_us)
+    }
+
+    /// Whether a request of this API is among those whose responses are not queued yet.
+    pub(crate) fn has_request(&self, api_key: i16) -> bool {
+        self.slots.iter().any(|slot| slot.api_key == api_key)
+    }
+
     /// Number of requests whose responses are not queued yet.
     pub(crate) fn waiting(&self) -> usize {
         self.slots.len()

@@ -106,7 +106,11 @@ impl Harness {
                 Event::Handshaken(link) => peers.on_handshaken(link, network),
                 Event::Closed(conn, reason) => peers.on_closed(*now, conn, reason),
                 Event::Progress(id) => _ = peers.on_progress(*now, id),
-                Event::LargeLogin(_) | Event::Sent(_) | Event::Cold { .. } => {
+                Event::LargeLogin(_)
+                | Event::Sent(_)
+                | Event::HalfClosed { .. }
+                | Event::FetchesOverdue(_)
+                | Event::Cold { .. } => {
                     panic!("an event of an accepted connection")
                 }
             }

@@ -14,6 +14,7 @@ use crate::runtime::memory;
 use crate::tls::Session;
 use kq::api::Api;
 use kq::api::produce::Produce;
+use kq::api::share_fetch::ShareFetch;
 use kq_base::limits::Pool;
 use kq_base::types::{ConnId, Millis};
 use kq_config::BrokerSettings;
@@ -25,6 +26,12 @@ use std::sync::Arc;
 
 /// A client that has sent this much without a response may have sent records.
 const UNREAD_BYTES_MAX: usize = 4096;
+
+/// How long a fetch of a half-closed connection may still wait for records. It is ten times the default
+/// `fetch.max.wait.ms`, and short because the client may be gone.
+const HALF_CLOSED_FETCH_WAIT_MS: Millis = 5_000;
+/// A half-closed connection ends if nothing is sent for this long. It is the clients' default `request.timeout.ms`.
+const HALF_CLOSED_IDLE_MS_MAX: Millis = 30_000;
 
 /// Bytes of an incomplete frame that count as activity.
 const PROGRESS_BYTES: usize = 64 * 1024;
@@ -86,6 +93,9 @@ pub(crate) struct Connection {
     pub(super) uses_acks_zero: bool,
     /// The socket has failed. The requests that had arrived are read within the usual limits, and get no response.
     is_draining: bool,
+    /// `Some` once the client has closed its sending side, with the time of the next [`Timer::HalfClosed`]. A client that
+    /// has closed the whole socket looks the same until a response is written, so the wait for responses is limited.
+    half_closed_check_at: Option<Millis>,
     /// Report [`Event::Sent`] once the ready responses are sent.
     reports_sent: bool,
     /// End once the ready responses are sent.
@@ -156,6 +166,7 @@ impl Connection {
             awaits_writable: false,
             uses_acks_zero: false,
             is_draining: false,
+            half_closed_check_at: None,
             reports_sent: false,
             is_closing: false,
             has_ended: false,
@@ -202,6 +213,9 @@ impl Connection {
         }
         if self.muted_until > cx.now {
             cx.timers.add(self.muted_until, Timer::Unmute(self.id));
+        }
+        if let Some(at) = self.half_closed_check_at {
+            cx.timers.add(at, Timer::HalfClosed(self.id));
         }
         if self.is_client() {
             self.check_idle(cx);
@@ -306,8 +320,49 @@ impl Connection {
                 cx.memory_waiters.push_back(self.id);
                 cx.metrics().requests_crowded += 1;
             }
+            ReadEnd::Closed if self.owes_responses() => self.begin_half_close(cx),
             ReadEnd::Closed => self.end(CloseReason::Ended, cx),
         }
+    }
+
+    /// Whether the connection stays open for its responses after the client's last byte, as in Kafka.
+    fn owes_responses(&self) -> bool {
+        let has_tls_failed = self.out.transport.session().and_then(Session::failure).is_some();
+        let has_failed = self.has_ended || self.is_draining || has_tls_failed;
+        if has_failed || self.admission != Admission::Admitted || self.is_between_nodes() {
+            return false;
+        }
+        // It would acquire records for a client that may be gone.
+        if self.out.has_request(ShareFetch::KEY) {
+            return false;
+        }
+        self.has_backlog || self.out.waiting() > 0 || self.out.has_unsent()
+    }
+
+    /// Stops reading. If the socket was reset instead, epoll reports a hangup next, which ends the connection.
+    fn begin_half_close(&mut self, cx: &mut Context) {
+        self.mark_active(cx.now);
+        self.schedule_half_closed_check(cx);
+        let waited_us = self.out.oldest_since_us().map_or(0, |since_us| since_boot_us().saturating_sub(since_us));
+        cx.events.push(Event::HalfClosed { conn: self.id, waited_ms: waited_us / 1000 });
+    }
+
+    fn schedule_half_closed_check(&mut self, cx: &mut Context) {
+        let at = cx.now + HALF_CLOSED_FETCH_WAIT_MS;
+        self.half_closed_check_at = Some(at);
+        cx.timers.add(at, Timer::HalfClosed(self.id));
+    }
+
+    /// Limits the wait of a half-closed connection. The check repeats, because a pipelined fetch may begin after it.
+    pub(super) fn check_half_closed(&mut self, cx: &mut Context) {
+        if self.has_ended {
+            return;
+        }
+        if cx.now - self.last_active >= HALF_CLOSED_IDLE_MS_MAX {
+            return self.end(CloseReason::Ended, cx);
+        }
+        cx.events.push(Event::FetchesOverdue(self.id));
+        self.schedule_half_closed_check(cx);
     }
 
     fn report_progress(&mut self, cx: &mut Context) {
@@ -352,6 +407,9 @@ impl Connection {
         // One call takes at most `queued.max.requests` frames, and the rest must not wait for a response.
         while self.has_backlog && self.accepts_frames(cx.now) {
             self.take_frames(false, cx);
+        }
+        if self.half_closed_check_at.is_some() && !self.owes_responses() {
+            self.end(CloseReason::Ended, cx);
         }
         let mut wanted = self.desired_interest(cx.now);
         if self.is_draining && wanted.is_empty() {
@@ -519,7 +577,8 @@ impl Connection {
     /// Whether the socket may be read now, for frames or for the TLS handshake.
     fn may_read(&self, now: Millis) -> bool {
         let is_wanted = self.accepts_frames(now) || (self.admission == Admission::Handshake && !self.has_ended);
-        is_wanted && !self.has_backlog && self.waiter.is_none() && !self.is_pushed_back
+        let is_open = self.half_closed_check_at.is_none();
+        is_wanted && is_open && !self.has_backlog && self.waiter.is_none() && !self.is_pushed_back
     }
 
     fn desired_interest(&self, now: Millis) -> EventFlags {

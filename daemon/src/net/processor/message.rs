@@ -63,6 +63,14 @@ pub(crate) enum Event {
         position: u64,
         length: u64,
     },
+    /// The client has closed its sending side. [`Event::Closed`] follows once its requests are answered.
+    HalfClosed {
+        conn: ConnId,
+        /// The age of its oldest unanswered request.
+        waited_ms: u64,
+    },
+    /// The fetches of a half-closed connection must stop waiting for records.
+    FetchesOverdue(ConnId),
     /// The connection's last event. Its socket stays open until [`Action::Remove`], so that the requests before this
     /// event can still be answered.
     Closed(ConnId, CloseReason),

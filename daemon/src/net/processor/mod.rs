@@ -90,6 +90,8 @@ enum Timer {
     Idle(ConnId),
     /// Resume reading a throttled connection.
     Unmute(ConnId),
+    /// Limit the wait of a client that has closed its sending side.
+    HalfClosed(ConnId),
     /// Close stalled connections, and free the spare buffers of an idle processor.
     Memory,
 }
@@ -152,6 +154,9 @@ impl Processor {
             match timer {
                 Timer::Idle(id) => connections.get_mut(&id).into_iter().for_each(|link| link.check_idle(cx)),
                 Timer::Unmute(id) => connections.get_mut(&id).into_iter().for_each(|link| link.mark_dirty(cx)),
+                Timer::HalfClosed(id) => {
+                    connections.get_mut(&id).into_iter().for_each(|link| link.check_half_closed(cx))
+                }
                 Timer::Memory => {
                     let mut is_reserved = false;
                     for link in connections.values_mut().filter(|link| link.inbound.has_reservation()) {
@@ -272,7 +277,7 @@ impl Processor {
         let _ = epoll::delete(&self.cx.epoll, &link.out.socket);
         let connections = &self.connections;
         self.cx.timers.purge(connections.len(), |timer| match timer {
-            Timer::Idle(id) | Timer::Unmute(id) => connections.contains_key(id),
+            Timer::Idle(id) | Timer::Unmute(id) | Timer::HalfClosed(id) => connections.contains_key(id),
             Timer::Memory => true,
         });
         Some(link)
