@@ -11,7 +11,7 @@ import clients
 import messages
 import pytest
 import raw
-from backups import create, kq, offset, produce, until
+from backups import create, data, kq, offset, produce, until
 from cluster import Cluster
 from conftest import KIND
 
@@ -92,6 +92,9 @@ def test_a_slow_controller_leaves_every_role_that_another_node_can_take(tmp_path
             rows = trio.partitions("three", other).values()
             return all(row[2] == others for row in rows)
 
+        def demotions():
+            return {row["id"]: row["demoted"] for row in data(other, "broker list") if row["demoted"]}
+
         def controller(seat):
             topics = [{"TopicName": "__cluster_metadata", "Partitions": [{}]}]
             with raw.Conn(seat) as connection:
@@ -109,19 +112,24 @@ def test_a_slow_controller_leaves_every_role_that_another_node_can_take(tmp_path
         )
         strace = subprocess.Popen([*command.split(), "-p", str(slow.process.pid)])
         try:
-            # While no client waits for it, kq only gives advice.
-            advice = f"kq broker demote {slow.number}".encode()
+            command = f"broker demote {slow.number} --leave-isrs"
             trio.wait_for(
-                lambda: advice in clients.kq(other, "cluster", "health").stderr,
-                "health warns",
+                lambda: command.encode() in clients.kq(other, "cluster", "health").stderr,
+                "health gives the command",
             )
+            # Slowness alone changes nothing, even while clients wait.
+            produce(trio, "three", [f"{n}:v" for n in range(30)])
             trio.wait_isr("three", [1, 2, 3])
+            assert demotions() == {}
+
+            kq(other, command)
+            assert demotions() == {slow.number: "leave-isrs"}
             trio.wait_for(has_left_after_writes, "it leaves the ISRs")
             trio.wait_for(lambda: controller(other) in others, "the controller moves")
             produce(trio, "three", [f"{n}:v" for n in range(30)])
             leader, _, isr = trio.partitions("two", other)[0]
             assert (leader, len(isr)) == (other.number, 2)
-            assert "took much longer" in kq(trio, "cluster health", code=10)
+            assert f"broker promote {slow.number}".encode() in clients.kq(other, "cluster", "health").stderr
             assert all(
                 row[2] == others for row in trio.partitions("three", other).values()
             )

@@ -428,7 +428,7 @@ fn every_output_has_a_schema() {
             out_of_sync  integer: number of hosted replicas outside the ISR
             state        string: up, or fenced (registered but not heartbeating; leads no partitions)
             controller   boolean: reported as the controller (KRaft clusters may report any broker)
-            demoted      string or null: manual or automatic, if the broker is elected last
+            demoted      string or null: manual, leave-isrs or automatic, if the broker is elected last
             exit 0
         "#]],
     );

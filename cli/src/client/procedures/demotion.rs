@@ -7,6 +7,8 @@ use kq::client::Partition;
 use kq_cli_base::failure::{Failure, Kind, TIMED_OUT};
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use kq_meta::healing::ManualDemotion;
+
 /// The state of leadership after a demotion or a promotion.
 pub struct Leadership {
     /// Partitions that the broker leads and will not hand over.
@@ -19,12 +21,19 @@ pub struct Leadership {
 ///
 /// # Errors
 /// The cluster has no demotion, the controller refuses, or the change does not appear in time.
-pub fn set_demoted(kafka: &mut Kafka, id: i32, is_demoted: bool) -> Result<Leadership, Failure> {
+pub fn set_demoted(kafka: &mut Kafka, id: i32, wanted: ManualDemotion) -> Result<Leadership, Failure> {
+    let mark = match wanted {
+        ManualDemotion::None => None,
+        ManualDemotion::KeepsIsrs => Some(DemotionKind::Manual),
+        ManualDemotion::LeavesIsrs => Some(DemotionKind::LeaveIsrs),
+    };
+    let is_demoted = mark.is_some();
+
     // Promoting a broker that is not demoted starts no election.
     let moves_leaders = is_demoted || list_demotions(kafka)?.contains_key(&id);
-    alter_demotion(kafka, id, is_demoted)?;
+    alter_demotion(kafka, id, wanted)?;
     let mut retry = kafka.retry();
-    while list_demotions(kafka)?.get(&id).copied() != is_demoted.then_some(DemotionKind::Manual) {
+    while list_demotions(kafka)?.get(&id).copied() != mark {
         if !retry.pause(format_args!("the metadata does not show the change to broker {id} yet")) {
             let state = if is_demoted { "does not appear as demoted yet" } else { "still appears as demoted" };
             let failure = Failure::new(TIMED_OUT, format!("broker {id} {state}"));
@@ -68,7 +77,7 @@ fn expects_handover(partition: &Partition, id: i32, marks: &BTreeMap<i32, Demoti
     let rank = |broker: i32| match marks.get(&broker) {
         None => 0,
         Some(DemotionKind::Automatic) => 1,
-        Some(DemotionKind::Manual) => 2,
+        Some(DemotionKind::Manual | DemotionKind::LeaveIsrs) => 2,
     };
     let can_lead = |broker: i32| partition.isr.contains(&broker) && !partition.offline.contains(&broker);
 

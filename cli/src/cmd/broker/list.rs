@@ -31,7 +31,7 @@ pub(crate) const COLUMNS: &[Column<Row>] = &[
     Column::wide("controller", "boolean: reported as the controller (KRaft clusters may report any broker)", |r| {
         json!(r.controller)
     }),
-    Column::new("demoted", "string or null: manual or automatic, if the broker is elected last", |r| {
+    Column::new("demoted", "string or null: manual, leave-isrs or automatic, if the broker is elected last", |r| {
         json!(r.demoted.map(DemotionKind::name))
     }),
 ];

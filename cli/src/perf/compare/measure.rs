@@ -147,12 +147,10 @@ pub enum Measure {
     AcksAllLost,
     /// Megabytes read from the volumes of all brokers.
     VolumeRead,
-    /// The sum of the next six.
+    /// The sum of the next five.
     AutomaticActions,
     /// Automatic demotions of a broker.
     Demotions,
-    /// Demotions that also take the broker out of its ISRs.
-    SlowMarks,
     /// How often a log directory was declared stalled.
     StalledDirs,
     /// Replicas that self-healing started to move.
@@ -168,7 +166,7 @@ pub enum Measure {
 use Measure::*;
 
 /// All metrics, in output order.
-pub(crate) const MEASURES: [Measure; 80] = [
+pub(crate) const MEASURES: [Measure; 79] = [
     RequestsPerSec,
     RecordsPerSec,
     CommitsPerSec,
@@ -243,7 +241,6 @@ pub(crate) const MEASURES: [Measure; 80] = [
     VolumeRead,
     AutomaticActions,
     Demotions,
-    SlowMarks,
     StalledDirs,
     HealingMoves,
     IsrShrinks,
@@ -329,7 +326,6 @@ impl Measure {
             VolumeRead => "volume_read_mb",
             AutomaticActions => "automatic_actions",
             Demotions => "demotions",
-            SlowMarks => "slow_marks",
             StalledDirs => "stalled_dirs",
             HealingMoves => "healing_moves",
             IsrShrinks => "isr_shrinks",
@@ -415,7 +411,6 @@ impl Measure {
             VolumeRead => ("read from the volumes", "MB"),
             AutomaticActions => ("automatic actions", ""),
             Demotions => ("demotions", ""),
-            SlowMarks => ("slow marks", ""),
             StalledDirs => ("stalled directories", ""),
             HealingMoves => ("healing moves", ""),
             IsrShrinks => ("unplanned ISR shrinks", ""),

@@ -12,8 +12,6 @@ const LOGGED_ACTIONS: [(Measure, &str); 3] = [
     (Measure::StalledDirs, "is stalled: "),
     (Measure::HealingMoves, "self-healing is moving a replica"),
 ];
-/// A slow mark has no log message of its own. It comes with a demotion for one of these reasons.
-const SLOW_REASONS: [&str; 2] = ["synced writes took", "to acknowledge records"];
 /// Brokers learn of a change at slightly different times.
 const PROPAGATION_TIME: Duration = Duration::from_secs(1);
 
@@ -63,8 +61,6 @@ pub(super) fn count(messages: &[String], changes: &[Change], operations: &[Opera
     for (measure, text) in LOGGED_ACTIONS {
         sample.insert(measure, messages.iter().filter(|line| line.contains(text)).count() as f64);
     }
-    let slow_marks = messages.iter().filter(|line| SLOW_REASONS.iter().any(|reason| line.contains(*reason)));
-    sample.insert(Measure::SlowMarks, slow_marks.count() as f64);
 
     let mut shrinks = 0.0;
     let mut leader_changes = 0.0;
@@ -128,10 +124,10 @@ mod tests {
     }
 
     #[test]
-    fn a_demotion_for_slow_writes_is_also_a_slow_mark() {
-        let sample = count(&["broker demoted broker=1 reason=\"synced writes took 900 ms\"".into()], &[], &[]);
+    fn a_logged_demotion_is_counted() {
+        let sample =
+            count(&["broker demoted broker=1 reason=\"writes to log directory /data stalled\"".into()], &[], &[]);
         assert_eq!(sample[&Measure::Demotions], 1.0);
-        assert_eq!(sample[&Measure::SlowMarks], 1.0);
         assert!(!is_logged_action("leader changed reason=\"broker 1 is demoted\""));
     }
 }

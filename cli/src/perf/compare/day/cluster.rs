@@ -17,7 +17,7 @@ use kq_cli_base::wait::Wait;
 use kq_client::admin::demotion::list_demotions;
 use kq_client::admin::moves::elect_leaders;
 use kq_client::connection::{Kafka, TopicPartition};
-use kq_client::procedures::demotion::set_demoted;
+use kq_client::procedures::demotion::{ManualDemotion, set_demoted};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -225,7 +225,7 @@ impl<'a> DayCluster<'a> {
         // An automatic demotion would last for minutes.
         let demoted = list_demotions(self.admin())?;
         for id in demoted.into_keys() {
-            set_demoted(self.admin(), id, false)?;
+            set_demoted(self.admin(), id, ManualDemotion::None)?;
         }
 
         if !self.partitions_where(Partition::is_under_replicated)?.is_empty() {
