@@ -1,5 +1,5 @@
 //! Says which brokers the partitions without a leader wait for, so that an operator starts one of them instead of forcing
-//! an election.
+//! an election. It also has the advice for a lost single replica, which brokers and commands share.
 
 use super::image::PartitionImage;
 use super::{Image, NO_LEADER, directory};
@@ -42,10 +42,34 @@ impl Image {
         awaited
     }
 
+    /// The broker of a partition's only replica, if that broker runs without the replica's log directory.
+    fn broker_of_lost_replica(&self, partition: &PartitionImage) -> Option<NodeId> {
+        let &[id] = &partition.replicas[..] else { return None };
+        let broker = self.broker(id).filter(|broker| broker.is_active())?;
+        let is_online = directory::is_online(partition.directory(id), &broker.log_dirs);
+        if partition.leader == NO_LEADER && !is_online { Some(id) } else { None }
+    }
+
+    /// Describes the partitions whose only replica is lost. They wait for an operator, and not for an election.
+    pub(crate) fn lost_replicas(&self) -> Vec<ElectionWait> {
+        let mut lost = Vec::new();
+        for topic in self.topics() {
+            for (index, partition) in (0..).zip(&topic.partitions) {
+                if let Some(broker) = self.broker_of_lost_replica(partition) {
+                    lost.push((topic.name.as_str(), index, broker));
+                }
+            }
+        }
+        describe_lost_replicas(&lost)
+    }
+
+    /// Describes the partitions without a leader, except those of [`Image::lost_replicas`].
     pub(crate) fn election_waits(&self) -> Vec<ElectionWait> {
         let mut leaderless = Vec::new();
         for topic in self.topics() {
-            let indexes = (0..).zip(&topic.partitions).filter(|(_, partition)| self.lacks_leader(partition));
+            let indexes = (0..).zip(&topic.partitions).filter(|(_, partition)| {
+                self.lacks_leader(partition) && self.broker_of_lost_replica(partition).is_none()
+            });
             leaderless.extend(indexes.map(|(index, _)| (topic, index, self.awaited_brokers(topic.id, index))));
         }
         describe_waits(leaderless.iter().map(|(topic, index, brokers)| (topic.name.as_str(), *index, &brokers[..])))
@@ -61,9 +85,32 @@ pub fn describe_waits<'a>(partitions: impl Iterator<Item = (&'a str, Partition, 
     by_brokers.into_iter().map(|(brokers, partitions)| describe(brokers, &partitions)).collect()
 }
 
+/// Takes partitions whose only replica is lost, each with the broker that runs without it.
+pub fn describe_lost_replicas(partitions: &[(&str, Partition, NodeId)]) -> Vec<ElectionWait> {
+    let mut by_broker: BTreeMap<NodeId, Vec<(&str, Partition)>> = BTreeMap::new();
+    for &(topic, index, broker) in partitions {
+        by_broker.entry(broker).or_default().push((topic, index));
+    }
+    by_broker.into_iter().map(|(broker, partitions)| describe_lost(broker, &partitions)).collect()
+}
+
+/// The two ways out for a partition whose only replica is lost. An unclean election is none, because it needs a log.
+pub fn lost_replica_hint(broker: NodeId) -> String {
+    format!(
+        "restart broker {broker} with the disk that has the records, or give them up with `kq cluster start -N \
+         id={broker} --accept-lost-logs`; without cluster.toml, start kqd once with that flag"
+    )
+}
+
+fn describe_lost(broker: NodeId, partitions: &[(&str, Partition)]) -> ElectionWait {
+    let (topic, index) = example(partitions);
+    let mut cause = format!("{topic}-{index} has no leader, because broker {broker} has lost its only replica");
+    cause += &mention_others(partitions);
+    ElectionWait { cause, hint: lost_replica_hint(broker) }
+}
+
 fn describe(brokers: &[NodeId], partitions: &[(&str, Partition)]) -> ElectionWait {
-    // An operator knows the names of the users' topics best.
-    let (topic, index) = partitions.iter().find(|(topic, _)| !topic.starts_with('_')).unwrap_or(&partitions[0]);
+    let (topic, index) = example(partitions);
     let mut cause = format!("{topic}-{index} has no leader, and ");
     let hint = if brokers.is_empty() {
         cause += "none of its replicas is known to have all acknowledged records";
@@ -73,8 +120,18 @@ fn describe(brokers: &[NodeId], partitions: &[(&str, Partition)]) -> ElectionWai
         cause += &format!("waits for a complete replica on broker {brokers}");
         format!("run broker {brokers} on its former disks; an unclean election can lose acknowledged records")
     };
-    if partitions.len() > 1 {
-        cause += &format!("; the same holds for {} more partition(s)", partitions.len() - 1);
-    }
+    cause += &mention_others(partitions);
     ElectionWait { cause, hint }
+}
+
+/// The partition that a message names. An operator knows the names of the users' topics best.
+fn example<'a>(partitions: &[(&'a str, Partition)]) -> (&'a str, Partition) {
+    *partitions.iter().find(|(topic, _)| !topic.starts_with('_')).unwrap_or(&partitions[0])
+}
+
+fn mention_others(partitions: &[(&str, Partition)]) -> String {
+    match partitions.len() - 1 {
+        0 => String::new(),
+        others => format!("; the same holds for {others} more partition(s)"),
+    }
 }

@@ -17,6 +17,7 @@ use kq_base::simulation::Flaw;
 use kq_base::types::{ErrorCode, LogId, Millis};
 use kq_log::removal::{Cause, Removal};
 use kq_log::{DirEpoch, Truncation};
+use kq_meta::election_waits::lost_replica_hint;
 use kq_meta::{NO_LEADER, PartitionImage, directory};
 use kq_step::Effect;
 use std::collections::BTreeMap;
@@ -279,18 +280,27 @@ pub(crate) fn loss_problem(state: &NodeState, replicas: &Replicas) -> Option<Pro
         cause += &format!("; so do {others} more partition(s)");
     }
 
+    let hint = loss_hint(state, hosted);
+    Some(Problem { node: state.node, kind: "log_incomplete", is_warning: false, cause, hint })
+}
+
+fn loss_hint(state: &NodeState, hosted: &HostedReplica) -> String {
+    let election =
+        format!("`kq topic elect-leaders {} -p {} --type unclean`", hosted.name.topic, hosted.name.partition);
+    let has_incomplete_log = hosted.integrity.loss().is_some();
+    if is_sole(state, hosted) {
+        let mut hint = lost_replica_hint(state.node);
+        if has_incomplete_log {
+            hint += &format!("; {election} accepts the loss for this partition only, without a restart");
+        }
+        return hint;
+    }
+
     let mut hint = "start any broker that is down".to_owned();
-    if hosted.integrity.loss().is_some() {
+    if has_incomplete_log {
         hint += ", or stop this one and replace the directory with the right one";
     }
-    hint += &format!(
-        "; to continue with the longest log that remains, run `kq topic elect-leaders {} -p {} --type unclean`",
-        name.topic, name.partition
-    );
-    if is_sole(state, hosted) {
-        hint += ", or start kqd once with --accept-lost-logs";
-    }
-    Some(Problem { node: state.node, kind: "log_incomplete", is_warning: false, cause, hint })
+    format!("{hint}; to continue with the longest log that remains, run {election}")
 }
 
 fn is_sole(state: &NodeState, hosted: &HostedReplica) -> bool {

@@ -2,10 +2,12 @@
 
 use crate::admin::brokers::{Row, rows};
 use crate::admin::configs::{Documented, Entity, Setting, describe_configs};
+use crate::admin::eligible::Eligible;
 use crate::admin::moves::{Reassignments, is_under_min_isr, moves_if_supported, under_replicated};
 use crate::admin::problems::{NO_RESPONSE, Problem, list_problems};
 use crate::admin::{quorum, remote_logs};
 use crate::connection::Kafka;
+use kq::client::Partition;
 use kq_base::collections::CollectMap;
 use kq_cli_base::failure::{Failure, PROTOCOL_ERROR};
 use kq_config::setting::parse_bool;
@@ -120,6 +122,14 @@ impl Health {
         let is_missing = |id: &i32| !kafka.cluster.brokers.contains_key(id) && !self.fenced.contains(id);
         self.unregistered = expected.iter().copied().filter(is_missing).collect();
     }
+}
+
+/// The broker of a partition's only replica, if that broker is up without the replica's log directory. The
+/// offline replicas in the metadata do not show that, because they include a log whose disk has only stalled.
+pub fn broker_of_lost_replica(kafka: &Kafka, partition: &Partition, eligible: &Eligible) -> Option<i32> {
+    let &[id] = &partition.replicas[..] else { return None };
+    let is_awaited = partition.leader.is_none() && eligible.awaited.contains(&id);
+    if is_awaited && kafka.cluster.brokers.contains_key(&id) { Some(id) } else { None }
 }
 
 /// Names the brokers that are down, if there are any.

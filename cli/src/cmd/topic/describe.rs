@@ -17,8 +17,8 @@ use kq_client::admin::topics::describe::{
     Offsets, PartitionRow, Size, TopicDescription, describe, offsets, partition_rows, sizes,
 };
 use kq_client::connection::{Kafka, TopicPartition};
-use kq_client::procedures::health::down_reason;
-use kq_meta::election_waits::describe_waits;
+use kq_client::procedures::health::{broker_of_lost_replica, down_reason};
+use kq_meta::election_waits::{describe_lost_replicas, describe_waits};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -228,7 +228,7 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut lines = partition_rows(&described, &eligible, &moves);
     lines.retain(|line| matches_filters(args, line));
     warn_of_down_brokers(ui, kafka, &lines);
-    warn_of_awaited_brokers(ui, &lines);
+    warn_of_awaited_brokers(ui, kafka, &lines);
     if counts_internal {
         omit_internal(ui, &mut described, &mut lines);
     }
@@ -297,10 +297,16 @@ fn warn_of_down_brokers(ui: &Ui, kafka: &Kafka, lines: &[PartitionRow]) {
     }
 }
 
-fn warn_of_awaited_brokers(ui: &Ui, lines: &[PartitionRow]) {
-    let waiting = lines.iter().filter(|line| !line.eligible.awaited.is_empty());
-    let partitions = waiting.map(|line| (line.topic.as_str(), line.partition.index, &line.eligible.awaited[..]));
-    for wait in describe_waits(partitions) {
+fn warn_of_awaited_brokers(ui: &Ui, kafka: &Kafka, lines: &[PartitionRow]) {
+    let mut waiting = Vec::new();
+    let mut lost = Vec::new();
+    for line in lines.iter().filter(|line| !line.eligible.awaited.is_empty()) {
+        match broker_of_lost_replica(kafka, &line.partition, &line.eligible) {
+            Some(broker) => lost.push((line.topic.as_str(), line.partition.index, broker)),
+            None => waiting.push((line.topic.as_str(), line.partition.index, &line.eligible.awaited[..])),
+        }
+    }
+    for wait in describe_waits(waiting.into_iter()).into_iter().chain(describe_lost_replicas(&lost)) {
         ui.warn(format!("{} (hint: {})", wait.cause, wait.hint));
     }
 }

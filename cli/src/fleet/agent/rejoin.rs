@@ -5,9 +5,12 @@ use super::{AgentRequest, Link};
 use crate::topology::BrokerAccess;
 use kq_cli_base::failure::{Failure, Kind, TIMED_OUT};
 use kq_cli_base::wait::Wait;
+use kq_client::admin::eligible::fetch_eligible;
 use kq_client::admin::quorum::{self, MemberRole};
 use kq_client::connection::Kafka;
 use kq_client::procedures::copy_progress::{CopyProgress, UnfinishedReplica};
+use kq_client::procedures::health::broker_of_lost_replica;
+use kq_meta::election_waits::describe_lost_replicas;
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 
@@ -34,6 +37,8 @@ pub(crate) struct AwaitRejoin {
 pub(crate) struct Remaining {
     /// Number of partitions without a leader.
     pub leaderless: usize,
+    /// For each broker that has lost the only replica of some of them, the warning that health gives too.
+    pub lost_replicas: Vec<String>,
     /// Controllers without a vote.
     pub non_voters: Vec<i32>,
     /// Number of out-of-sync replicas on the other running brokers. They begin to catch up when their partition gets a leader.
@@ -123,6 +128,24 @@ impl AwaitRejoin {
             }
         }
         let leaderless = partitions().filter(|partition| partition.leader.is_none()).count();
-        Ok(Remaining { leaderless, non_voters, out_of_sync: kafka.cluster.brokers.keys().map(count_behind).sum() })
+        let out_of_sync = kafka.cluster.brokers.keys().map(count_behind).sum();
+        Ok(Remaining { leaderless, lost_replicas: lost_replica_warnings(kafka), non_voters, out_of_sync })
     }
+}
+
+fn lost_replica_warnings(kafka: &mut Kafka) -> Vec<String> {
+    let topics = kafka.cluster.topics.values();
+    let affected = topics.filter(|topic| topic.partitions.iter().any(|partition| partition.leader.is_none()));
+    let names: Vec<String> = affected.map(|topic| topic.name.clone()).collect();
+    // If this fails, the step still reports the number of partitions without a leader.
+    let eligible_by_partition = fetch_eligible(kafka, &names).unwrap_or_default();
+
+    let mut lost = Vec::new();
+    for (name, eligible) in &eligible_by_partition {
+        let Some(partition) = kafka.partition(name) else { continue };
+        if let Some(broker) = broker_of_lost_replica(kafka, partition, eligible) {
+            lost.push((name.0.as_str(), partition.index, broker));
+        }
+    }
+    describe_lost_replicas(&lost).iter().map(|wait| format!("{} (hint: {})", wait.cause, wait.hint)).collect()
 }

@@ -11,6 +11,7 @@ use crate::topology::{Edit, Node, Topology, check_writable, node_ids};
 use kq_cli_base::failure::{Failure, Kind};
 use kq_cli_base::report::Reporter;
 use kq_client::admin::quorum::ZOOKEEPER_HINT;
+use kq_meta::election_waits::lost_replica_hint;
 
 /// A node and its new host.
 pub struct Replacement<'a> {
@@ -128,7 +129,9 @@ fn warn(reporter: &dyn Reporter, old: &Node, new: &Node, report: &HealthReport) 
     let leaderless = report.health.leaderless;
     if leaderless > 0 {
         reporter.warn(&format!(
-            "partitions without a leader: {leaderless}; any whose only replica is on {host} stays offline"
+            "partitions without a leader: {leaderless}; any whose only replica is on {host} stays offline (hint: after \
+             the replacement, {})",
+            lost_replica_hint(old.id)
         ));
     }
     if new.address != old.address && new.advertised == old.advertised {

@@ -42,6 +42,7 @@ impl Step for Rejoined {
         for id in remaining.non_voters {
             details.push(format!("controller {id} does not vote yet (see `kq quorum status`)"));
         }
+        details.extend(remaining.lost_replicas);
         Ok(details.join("; "))
     }
 }

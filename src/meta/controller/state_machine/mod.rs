@@ -325,7 +325,8 @@ impl Controller {
         let mut problems = cx.observer.problems(cx);
         if self.is_active {
             // These are warnings, because the controller itself works. The partitions count as unavailable.
-            problems.extend(cx.image().election_waits().into_iter().map(|wait| Problem {
+            let waits = cx.image().election_waits().into_iter().chain(cx.image().lost_replicas());
+            problems.extend(waits.map(|wait| Problem {
                 node: cx.node,
                 kind: "election_waits",
                 is_warning: true,
