@@ -41,7 +41,8 @@ fn deploy_and_fill(stage: &Stage) -> String {
     cluster_id(&stage.machines[0])
 }
 
-fn produce(stage: &Stage, partition: &str, numbers: Range<u32>) {
+/// Writes these numbers to a partition of `orders`.
+pub fn produce(stage: &Stage, partition: &str, numbers: Range<u32>) {
     stage.write("numbers", &numbers.map(|number| number.to_string() + "\n").collect::<String>());
     stage.kq(&["console-producer", "-C", "prod", "-t", "orders", "-p", partition, "--file", "numbers"]).exits_with(0);
 }
@@ -77,7 +78,7 @@ fn wipe(stage: &mut Stage, index: usize, dirs: &[&str]) {
 }
 
 /// Cuts the power of a machine. ssh then fails at once, which saves the wait for a timeout.
-fn cut_off(stage: &mut Stage, index: usize) {
+pub fn cut_off(stage: &mut Stage, index: usize) {
     stage.machines[index].reboot();
     stage.close_ssh_connections();
     let config = fs::read_to_string(stage.home.join("ssh_config")).expect("the ssh configuration");

@@ -33,6 +33,7 @@ mod diagnostics;
 mod dist;
 mod faults;
 mod first_hour;
+mod history;
 mod identity;
 mod inherited;
 mod load;
@@ -77,6 +78,7 @@ type Story = (&'static str, u8, fn(&mut Stage));
 const STORIES: &[&[Story]] = &[
     // The longest first.
     zookeeper_cluster::STORIES,
+    history::STORIES,
     self_healing::STORIES,
     restore::STORIES,
     upgrade::STORIES,
@@ -168,6 +170,7 @@ const WITH_PROGRAMS: &[&str] = &[
     "cluster_two_operators",
     "defaults_insecure",
     "defaults_secured",
+    "history_of_a_cluster",
     "operators_data_dirs",
     "operators_same_name",
     "operators_share",

@@ -39,7 +39,7 @@ fn running(stage: &Stage) {
 }
 
 /// Returns the version that the running broker reports on each host.
-fn versions(stage: &Stage) -> Vec<String> {
+pub fn versions(stage: &Stage) -> Vec<String> {
     let said = stage.kq(&["ps", "-o", "tsv"]).exits_with(0);
     said.stdout.lines().map(|line| line.split('\t').nth(2).unwrap_or_default().to_owned()).collect()
 }
