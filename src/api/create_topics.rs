@@ -149,7 +149,7 @@ fn topic_result(
                 error_message: None,
                 num_partitions: created.partitions,
                 replication_factor: created.replication_factor,
-                configs: Some(configs.into_iter().map(describe).collect()),
+                configs: Some(configs.into_iter().map(Described::normalized).map(describe).collect()),
                 ..Default::default()
             }
         }

@@ -97,9 +97,13 @@ pub fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeConfigsRequ
         // An empty list of keys means all of them, as null does.
         let keys = resource.configuration_keys.unwrap_or_default();
         let rule = unset_commit_rule(broker, resource.resource_type, &resource.resource_name, &keys);
+        // Kafka returns the cluster-wide defaults as they were typed.
+        let is_cluster_wide =
+            resource.resource_type == ResourceType::Broker.code() && resource.resource_name.is_empty();
         let known = settings
             .into_iter()
             .chain(rule.filter(|_| code.is_none()))
+            .map(|setting| if is_cluster_wide { setting } else { setting.normalized() })
             .map(|setting| config_result(setting, synonyms, docs));
         let custom = custom_configs(broker, resource.resource_type, &resource.resource_name).filter(|_| code.is_none());
         let configs = known.chain(custom).filter(|config| keys.is_empty() || keys.contains(&config.name)).collect();
@@ -224,7 +228,7 @@ fn config_result(setting: Described, synonyms: bool, docs: bool) -> DescribeConf
         config_source: setting.source as i8,
         is_sensitive,
         synonyms: synonyms.collect(),
-        config_type: setting.kind,
+        config_type: setting.kind as i8,
         documentation: docs.then(|| setting.doc.into()),
     }
 }

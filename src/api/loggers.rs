@@ -39,7 +39,7 @@ pub(super) fn describe(broker: &Broker, name: &str) -> Result<Vec<Described>, Re
         read_only: false,
         sensitive: false,
         synonyms: Vec::new(),
-        kind: Kind::String as i8,
+        kind: Kind::String,
         doc: "The lowest level that is written to server.log.",
     }])
 }

@@ -1,7 +1,7 @@
 //! DescribeConfigs: every setting with its value, its source and its synonyms in Kafka's order (KIP-226).
 
 use super::broker::BrokerSettings;
-use super::setting::{Dynamic, Setting};
+use super::setting::{Dynamic, Kind, Setting};
 use super::{CommitRule, group_config, table, topic};
 use kq_base::collections::SharedSort;
 use std::collections::BTreeMap;
@@ -55,10 +55,24 @@ pub struct Described {
     pub sensitive: bool,
     /// The synonyms in order of precedence.
     pub synonyms: Vec<Synonym>,
-    /// Kafka's `ConfigType` code.
-    pub kind: i8,
+    /// The type of the value.
+    pub kind: Kind,
     /// One line of documentation.
     pub doc: &'static str,
+}
+
+impl Described {
+    /// Gives the value Kafka's spelling, for a response. As in Kafka, the synonyms from a broker's settings stay as typed.
+    pub fn normalized(mut self) -> Described {
+        let kind = self.kind;
+        self.value = self.value.map(|value| kind.normalize(&value));
+        for synonym in &mut self.synonyms {
+            if matches!(synonym.source, Source::DynamicTopic | Source::DynamicGroup | Source::DynamicClientMetrics) {
+                synonym.value = synonym.value.as_deref().map(|value| kind.normalize(value));
+            }
+        }
+        self
+    }
 }
 
 /// Describes every broker setting, sorted by name.
@@ -139,7 +153,7 @@ pub(super) fn described(
         read_only,
         sensitive: setting.sensitive || has_key,
         synonyms,
-        kind: setting.kind as i8,
+        kind: setting.kind,
         doc: setting.doc,
     }
 }

@@ -5,6 +5,7 @@
 
 use super::duration::by_duration_ms;
 use super::error::{ConfigError, excerpt};
+use kq_base::collections::CollectSet;
 
 /// The type of a value. The discriminants are the DescribeConfigs type codes (KIP-569).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +28,29 @@ pub enum Kind {
     Class = 8,
     /// Text that is never shown.
     Password = 9,
+}
+
+impl Kind {
+    /// The spelling in which Kafka returns a value of this type. Text that is no such value is only trimmed.
+    pub fn normalize(self, text: &str) -> String {
+        let text = text.trim();
+        let normalized = match self {
+            Kind::Boolean => parse_bool(text).map(|value| value.to_string()),
+            Kind::Short | Kind::Int | Kind::Long => text.parse::<i64>().ok().map(|value| value.to_string()),
+            Kind::Double => text.parse::<f64>().ok().filter(|value| value.is_finite()).map(java_double),
+            Kind::List => Some(list(text).collect::<Vec<_>>().join(",")),
+            Kind::String | Kind::Class | Kind::Password => None,
+        };
+        normalized.unwrap_or_else(|| text.to_owned())
+    }
+
+    /// Whether two texts are the same value of this type. The order of a list does not count.
+    pub fn is_same_value(self, a: &str, b: &str) -> bool {
+        match self {
+            Kind::List => list(a).collect_set() == list(b).collect_set(),
+            _ => self.normalize(a) == self.normalize(b),
+        }
+    }
 }
 
 /// A constraint on a value in addition to its type.
@@ -271,6 +295,15 @@ pub fn parse_limit(text: &str) -> Option<u64> {
     u64::try_from(number).ok()
 }
 
+/// Formats a finite number as Java's `Double.toString` does.
+fn java_double(value: f64) -> String {
+    if value == 0.0 || (1e-3..1e7).contains(&value.abs()) {
+        return format!("{value:?}");
+    }
+    let scientific = format!("{value:E}");
+    if scientific.contains('.') { scientific } else { scientific.replace('E', ".0E") }
+}
+
 fn offset_reset(value: &str) -> bool {
     matches!(value, "earliest" | "latest") || by_duration_ms(value).is_some()
 }
@@ -329,6 +362,28 @@ mod tests {
         let message = why(Kind::Password, Rule::OneOf(&["never"]), "hunter2");
         assert!(!message.contains("hunter2"), "{message}");
         assert!(message.contains("[hidden]"), "{message}");
+    }
+
+    #[test]
+    fn values_get_kafkas_spelling() {
+        for (kind, typed, expected) in [
+            (Kind::Boolean, " TRUE ", "true"),
+            (Kind::Long, "+007", "7"),
+            (Kind::Int, "many ", "many"),
+            (Kind::Double, "0", "0.0"),
+            (Kind::Double, ".50", "0.5"),
+            (Kind::Double, "1e-3", "0.001"),
+            (Kind::Double, "0.00010", "1.0E-4"),
+            (Kind::Double, "9999999", "9999999.0"),
+            (Kind::Double, "10000000", "1.0E7"),
+            (Kind::Double, "1.7976931348623157E308", "1.7976931348623157E308"),
+            (Kind::List, "delete, compact", "delete,compact"),
+            (Kind::List, " ", ""),
+            (Kind::String, " 007, TRUE ", "007, TRUE"),
+        ] {
+            assert_eq!(kind.normalize(typed), expected);
+            assert!(kind.is_same_value(typed, expected), "{typed}");
+        }
     }
 
     #[test]

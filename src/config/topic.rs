@@ -213,6 +213,11 @@ pub fn find(name: &str) -> Option<&'static Setting> {
     row(TOPIC, name)
 }
 
+/// Whether two texts are the same value of the topic config `name`.
+pub fn is_same_value(name: &str, a: &str, b: &str) -> bool {
+    a == b || find(name).is_some_and(|setting| setting.kind.is_same_value(a, b))
+}
+
 /// All topic config definitions, sorted by name.
 pub fn all() -> &'static [Setting] {
     TOPIC

@@ -91,3 +91,26 @@ fn cordoned_directories_take_no_new_partitions() {
     let broker = Broker::start(dir.path(), &[]);
     assert_eq!(broker.client().create("later", 1, &[]), 0);
 }
+
+#[test]
+fn values_are_described_in_kafkas_spelling() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::start(dir.path(), &["log.preallocate=FALSE"]);
+    let mut client = broker.client();
+    assert_eq!(client.create("t", 1, &[]), 0);
+    assert_eq!(get(&mut client, BROKER, "1", "log.preallocate").0.unwrap(), "false");
+    assert_eq!(get(&mut client, TOPIC, "t", "preallocate").0.unwrap(), "false");
+
+    for (kind, resource, name, typed, expected) in [
+        (TOPIC, "t", "preallocate", "TRUE", "true"),
+        (TOPIC, "t", "cleanup.policy", "delete, compact", "delete,compact"),
+        (TOPIC, "t", "retention.ms", "+0700000000", "700000000"),
+        (TOPIC, "t", "min.cleanable.dirty.ratio", "0.00010", "1.0E-4"),
+        (CLIENT_METRICS, "s", "metrics", "a., b.", "a.,b."),
+        // Kafka does not parse the cluster-wide defaults for its response.
+        (BROKER, "", "log.cleaner.min.cleanable.ratio", "0.50", "0.50"),
+    ] {
+        assert_eq!(set(&mut client, kind, resource, name, typed), ErrorCode::None, "{name}");
+        assert_eq!(get(&mut client, kind, resource, name).0.unwrap(), expected);
+    }
+}

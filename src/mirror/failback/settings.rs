@@ -8,9 +8,8 @@ use crate::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, Desc
 use crate::mirror::{CopiedSettings, copied_settings};
 use kq_config::declared;
 use kq_config::guard_rails::keeps_fewer;
-use kq_config::setting::list;
+use kq_config::topic::is_same_value;
 use kq_meta::ResourceType;
-use std::collections::BTreeSet;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplacedSetting {
@@ -41,7 +40,7 @@ pub(super) fn replaced(
         let takes_policy =
             passive.side == Side::Primary && name == declared!(Topic, "cleanup.policy") && old.contains("delete");
         let is_held = keeps_fewer(name, old, new) && !takes_policy;
-        if !is_held && list(old).collect::<BTreeSet<_>>() != list(new).collect() {
+        if !is_held && !is_same_value(name, old, new) {
             replaced.push(ReplacedSetting {
                 topic: topic.to_owned(),
                 name: name.clone(),

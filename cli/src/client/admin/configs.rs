@@ -16,8 +16,9 @@ use kq::client::Broker;
 use kq_base::collections::SharedSort;
 use kq_base::types::{ErrorCode, NodeId};
 use kq_cli_base::failure::Failure;
+use kq_cli_base::units::find_setting;
 use kq_config::setting::list;
-use kq_config::{Use, group_config, table, topic};
+use kq_config::{Kind, Use, group_config, table, topic};
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -473,13 +474,14 @@ pub(crate) fn alter_many_configs(
     Ok(outcomes)
 }
 
-/// Whether the settings show a change at `source`. Brokers normalize case and spaces, and hide sensitive values.
+/// Whether the settings show a change at `source`. Brokers normalize the spelling, and hide sensitive values.
 fn is_shown((change, name, wanted): &Alteration, settings: &[Setting], source: Source) -> bool {
     let setting = settings.iter().find(|setting| setting.name == *name);
     let is_own = setting.is_some_and(|setting| setting.source == source);
-    let normalized = |value: &str| value.replace(' ', "").to_lowercase();
-    let shown = setting.and_then(|setting| setting.value.as_deref()).map(normalized);
-    let wanted = normalized(wanted.as_deref().unwrap_or_default());
+    // A setting without a definition may be a list, and other text is the same as a list of one item.
+    let kind = find_setting(name).map_or(Kind::List, |setting| setting.kind);
+    let shown = setting.and_then(|setting| setting.value.as_deref()).map(|value| kind.normalize(value));
+    let wanted = kind.normalize(wanted.as_deref().unwrap_or_default());
     let is_listed = |item: &str| shown.as_deref().is_some_and(|shown| list(shown).any(|other| other == item));
     match change {
         Change::Set => is_own && shown.as_ref().is_none_or(|shown| *shown == wanted),

@@ -10,6 +10,8 @@ use crate::mirror::{Mirror, MirroredTopic, State};
 use crate::{ConfigChange, MetadataRecord};
 use kq_base::collections::CollectMap;
 use kq_config::guard_rails::{PROTECTION, check_retention, is_protected, keeps_fewer};
+use kq_config::setting::list_contains;
+use kq_config::topic::is_same_value;
 use kq_config::{declared, describe_topic};
 use std::collections::BTreeSet;
 
@@ -109,7 +111,7 @@ pub(super) fn followed_settings(cx: &ControllerContext, mirror: &str, source: &S
     let mut followed = source.settings.clone();
     for name in CLIENT_VISIBLE {
         let Some((here, there)) = defaults.get(name).zip(source.effective_settings.get(name)) else { continue };
-        if items(here) != items(there) {
+        if !is_same_value(name, here, there) {
             followed.insert(name.to_owned(), there.clone());
         }
     }
@@ -191,7 +193,7 @@ pub(super) fn follow_settings(
     followed.retain(|name, _| !row.own_settings.contains(name));
     let dropped =
         row.copied_settings.iter().filter(|name| !followed.contains_key(*name) && !row.own_settings.contains(name));
-    let changed = followed.iter().filter(|(name, value)| stored.get(*name) != Some(*value));
+    let changed = followed.iter().filter(|(name, value)| !has_value(stored, name, value));
     let mut values: Vec<_> = changed
         .map(|(name, value)| (name.clone(), Some(value.clone())))
         .chain(dropped.map(|name| (name.clone(), None)))
@@ -213,15 +215,13 @@ fn adopt_settings(cx: &ControllerContext, row: &mut MirroredTopic, stored: &Over
             continue;
         }
         // If a user has turned compaction on, the primary's old policy would delete the last values of keys.
-        let takes_policy = is_primary && name == declared!(Topic, "cleanup.policy") && items(old).contains("delete");
+        let takes_policy = is_primary && name == declared!(Topic, "cleanup.policy") && list_contains(old, "delete");
         if keeps_fewer(name, old, new) && !takes_policy {
             row.own_settings.push(name.to_owned());
             row.held_settings.insert(name.to_owned());
         }
         if is_primary && !stored.contains_key(name) {
-            // The source may spell a list differently.
-            let default = if items(old) == items(new) { new } else { old };
-            row.temporary_settings.insert(name.to_owned(), default.clone());
+            row.temporary_settings.insert(name.to_owned(), old.clone());
         }
     }
     row.own_settings.sort();
@@ -239,8 +239,9 @@ pub(super) fn end_reversal(
     let mut kept = cx.image().overrides(ResourceType::Topic, topic).clone();
     let mut records = Vec::new();
     for (name, value) in std::mem::take(&mut row.temporary_settings) {
+        let is_unchanged = has_value(&kept, &name, &value) && !row.own_settings.contains(&name);
         let mut without = kept.clone();
-        let is_unchanged = without.remove(&name) == Some(value) && !row.own_settings.contains(&name);
+        without.remove(&name);
         if is_unchanged && keeps_as_many(cx, topic, &without) {
             kept = without;
             records.push(MetadataRecord::config(ResourceType::Topic, topic, name, None));
@@ -280,7 +281,7 @@ fn shortens(name: &str, old: &Overrides, new: &Overrides) -> bool {
     old.get(name).zip(new.get(name)).is_some_and(|(old, new)| keeps_fewer(name, old, new))
 }
 
-/// Spaces and the order of a list have no meaning.
-fn items(value: &str) -> BTreeSet<&str> {
-    value.split(',').map(str::trim).collect()
+/// Whether `overrides` has this value in any spelling.
+fn has_value(overrides: &Overrides, name: &str, value: &str) -> bool {
+    overrides.get(name).is_some_and(|stored| is_same_value(name, stored, value))
 }

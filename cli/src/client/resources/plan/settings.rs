@@ -38,17 +38,9 @@ pub(crate) fn differences(wanted: &Config, actual: &Settings) -> Vec<Field> {
     names.into_iter().filter_map(field).collect()
 }
 
-/// Apache Kafka returns a value in its own spelling, and kqd as it was written.
+/// Brokers return a value in their own spelling.
 pub(crate) fn is_equal(name: &str, a: &str, b: &str) -> bool {
-    use kq_config::Kind::{Boolean, Double, Int, List, Long, Short};
-    a == b
-        || match find_setting(name).map(|setting| setting.kind) {
-            Some(Boolean) => a.eq_ignore_ascii_case(b),
-            Some(Short | Int | Long) => a.parse::<i64>().is_ok_and(|a| b.parse() == Ok(a)),
-            Some(Double) => a.parse::<f64>().is_ok_and(|a| b.parse() == Ok(a)),
-            Some(List) => list(a).collect_set() == list(b).collect_set(),
-            _ => false,
-        }
+    a == b || find_setting(name).is_some_and(|setting| setting.kind.is_same_value(a, b))
 }
 
 /// Checks the settings that change by kqd's rules. Other brokers have further names and other ranges, so for them a

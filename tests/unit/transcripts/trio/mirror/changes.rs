@@ -14,12 +14,21 @@ use kq_base::simulation::Flaw;
 const TOPIC: i8 = 2;
 
 pub(super) fn config(world: &mut World, topic: &str, name: &str) -> String {
+    value_and_source(world, topic, name).0
+}
+
+pub(super) fn config_source(world: &mut World, topic: &str, name: &str) -> i8 {
+    value_and_source(world, topic, name).1
+}
+
+fn value_and_source(world: &mut World, topic: &str, name: &str) -> (String, i8) {
     let configuration_keys = Some(vec![name.into()]);
     let resources =
         vec![DescribeConfigsResource { resource_type: TOPIC, resource_name: topic.into(), configuration_keys }];
     let conn = requests::connect(world);
     let response = call::<DescribeConfigs>(world, conn, 4, &DescribeConfigsRequest { resources, ..Default::default() });
-    response.results[0].configs[0].value.as_deref().unwrap_or_default().to_owned()
+    let config = &response.results[0].configs[0];
+    (config.value.as_deref().unwrap_or_default().to_owned(), config.config_source)
 }
 
 /// Sets an override, or removes it.

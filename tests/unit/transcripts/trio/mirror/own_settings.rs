@@ -1,8 +1,9 @@
 //! The settings that follow a source's broker defaults, and those that a standby keeps.
 
-use super::changes::{config, set_config};
+use super::changes::{config, config_source, set_config};
 use super::pair::{Pair, SYNC_MS, create_request, request};
 use kq::api::alter_mirror::{AlterMirrorRequest, MirrorAction, MirrorSkip};
+use kq_config::Source;
 
 /// The target is a primary whose empty topic `t` now follows the source.
 fn reversed(of_standby: &str, of_primary: &str, on_standby: Option<&str>) -> Pair {
@@ -60,6 +61,15 @@ fn broker_defaults_follow_whichever_side_has_changed_them() {
     pair.await_copy("t");
     assert_eq!(config(&mut pair.target, "t", "max.message.bytes"), "5000000");
     assert_eq!(config(&mut pair.target, "t", "compression.type"), "producer");
+}
+
+#[test]
+fn a_default_in_another_spelling_becomes_no_override() {
+    let mut pair = Pair::with_properties(&[1], "", "log.cleaner.min.cleanable.ratio=0.50\n");
+    pair.create(&[]);
+    pair.await_copy("t");
+    pair.run(SYNC_MS);
+    assert_eq!(config_source(&mut pair.target, "t", "min.cleanable.dirty.ratio"), Source::StaticBroker as i8);
 }
 
 #[test]
