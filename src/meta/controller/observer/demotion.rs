@@ -49,8 +49,8 @@ pub(in crate::controller) fn manual_demotion_records(
     fields.into_iter().map(|field| Demotion::record(id, field)).collect()
 }
 
-/// The records that clear the flags whose demotion has ended: a slow mark of release 0.8.0, and the `leaves_isrs` that a
-/// controller of that release leaves behind when it promotes a broker.
+/// The records that clear the flags whose demotion has ended: a slow mark of release 0.8.0, and the `leaves_isrs` that
+/// a controller of that release leaves behind when it promotes a broker.
 pub(in crate::controller) fn stale_flag_records(image: &Image, id: NodeId) -> Vec<MetadataRecord> {
     let stored = image.tables().demotions.get_or_default(&id);
     let mut records = Vec::new();
@@ -92,7 +92,7 @@ impl Observer {
                 hint,
             }
         });
-        // A demoted broker may be in ISRs, so writes may still wait for it. While its fault lasts, that explains the waits.
+        // A demoted broker may be in ISRs, so writes may still wait for it. A lasting fault explains the waits.
         let has_fault = |id: NodeId| {
             let is_auto_demoted = cx.image().tables().demotions.get_or_default(&id).cause.is_some();
             is_auto_demoted && self.histories.get(&id).is_none_or(|history| history.good_since.is_none())

@@ -51,8 +51,8 @@ impl LongWaits {
         self.0.get(&follower).is_some_and(|waits| waits.overdue > 0)
     }
 
-    /// Whether most leaders of a follower wait much longer for it than for another one. A single leader's wait may be the
-    /// fault of that leader's link.
+    /// Whether most leaders of a follower wait much longer for it than for another one. A single leader's wait may be
+    /// the fault of that leader's link.
     fn is_singled_out(&self, follower: NodeId) -> bool {
         self.0.get(&follower).is_some_and(|waits| waits.singled_out * 2 > waits.leaders)
     }

@@ -33,8 +33,8 @@ pub fn set_demoted(cx: &mut ControllerContext, id: NodeId, wanted: ManualDemotio
     Ok(())
 }
 
-/// A leader of release 0.8.0 would take the broker back into its ISRs, and a controller of that release could not end the
-/// demotion.
+/// A leader of release 0.8.0 would take the broker back into its ISRs, and a controller of that release could not end
+/// the demotion.
 fn check_leave_isrs_support(cx: &ControllerContext) -> Result<(), Refusal> {
     let broker =
         cx.image().brokers().find(|broker| !broker.features.iter().any(|(name, ..)| name == LEAVE_ISRS_FEATURE));
@@ -44,8 +44,8 @@ fn check_leave_isrs_support(cx: &ControllerContext) -> Result<(), Refusal> {
     };
     let Some(node) = broker.map(|broker| broker.id).or(voter) else { return Ok(()) };
     let message = format!(
-        "--leave-isrs needs release 0.9.0 or later on every node, which node {node} has not shown. Upgrade, start or remove \
-         that node first, or stop the slow broker instead."
+        "--leave-isrs needs release 0.9.0 or later on every node, which node {node} has not shown. Upgrade, start or \
+         remove that node first, or stop the slow broker instead."
     );
     Err(Refusal::new(ErrorCode::InvalidRequest, message))
 }
