@@ -222,10 +222,6 @@ impl Connections {
         self.by_id.values().any(|connection| connection.broker == Some(broker))
     }
 
-    pub(crate) fn is_broker_connection(&self, conn: ConnId) -> bool {
-        self.by_id.get(&conn).is_some_and(|connection| connection.broker.is_some())
-    }
-
     /// Marks a connection to a controller listener as a client's. Clients are recognized by ApiVersions, which nodes
     /// never send.
     pub(crate) fn mark_controller_client(&mut self, conn: ConnId) {

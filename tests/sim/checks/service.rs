@@ -12,6 +12,7 @@ use crate::world::host::Role;
 use crate::world::{Cluster, FOREVER_MS, SETTLE_MS_MAX};
 use kq_base::monitoring::health::Problem;
 use kq_base::types::{Millis, NodeId};
+use kq_meta::healing::ManualDemotion;
 
 /// Extra time for a producer with no records left in the log, in milliseconds. Each new leader may assume for 35 s that
 /// the producer's first batch is still in flight.
@@ -78,6 +79,7 @@ impl Cluster {
         let when = format!("into a lasting {fault:?} of n{}", h + 1);
         let started_at = self.now;
         let mut acks = Vec::new();
+        let mut is_demoted = false;
         while self.oracle.violation.is_none() {
             let (latency_ms, entries) = self.watch_writes(&mut acks);
             self.trace(|| format!("writes take {latency_ms:?} ms, and the metadata log has gained {entries} records"));
@@ -98,7 +100,10 @@ impl Cluster {
                 }
                 _ => break,
             };
-            if is_overdue {
+            if !is_demoted && self.advises_demotion(h) {
+                is_demoted = true;
+                self.set_demoted(h, ManualDemotion::LeavesIsrs);
+            } else if is_overdue {
                 self.oracle.violated(format!("{SETTLE_MS_MAX} ms {when}, {failure}; health: {:?}", self.problems()));
             }
         }
@@ -114,14 +119,11 @@ impl Cluster {
         if !self.scenario.has(Part::PermanentFault) || fault == Part::BucketOutage {
             self.end_faults();
             self.start(h);
+            if is_demoted {
+                self.set_demoted(h, ManualDemotion::None);
+            }
             self.await_service("after the lasting fault has ended");
         }
-    }
-
-    fn advises_demotion(&self, h: usize) -> bool {
-        let advice = format!("kq broker demote {}", h + 1);
-        let mut problems = self.processes().flat_map(|(_, process)| process.node.status().problems());
-        problems.any(|problem| problem.kind == "broker_slow" && problem.hint.contains(&advice))
     }
 
     fn is_disk_out(&self, h: usize) -> bool {

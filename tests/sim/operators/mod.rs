@@ -2,6 +2,7 @@
 
 pub mod admin;
 pub mod config_admin;
+mod demotion;
 mod lost_quorum;
 pub mod mirror;
 pub mod past;

@@ -12,7 +12,7 @@ use crate::coverage;
 use crate::node::{node_config, parse_settings};
 use crate::rng::Rng;
 use crate::scenario::{Part, Scenario};
-use kq::engine::{Engine, Machine, assemble, has_peers};
+use kq::engine::{Engine, Machine, assemble};
 use kq_base::types::{LogId, Millis, NodeId, Uuid};
 use kq_config::BrokerSettings;
 use kq_log::checkpoint::{META_PROPERTIES, MetaProperties};
@@ -278,7 +278,7 @@ impl Cluster {
             let new_meta = Some(meta).filter(|_| disk.open(META_PROPERTIES).is_err());
             disk.guard_syncs();
             let has_run = new_meta.is_none();
-            let accepts_damage = config.accepts_lost_logs || has_peers(&settings);
+            let accepts_damage = config.accepts_lost_logs || settings.has_peers();
             match LogDir::load_with(path.clone(), disk, new_meta, &volumes, accepts_damage) {
                 Err(error) if !dirs.is_empty() && has_run && error.kind != DiskErrorKind::Damaged => {
                     config.log_dirs.ids.retain(|id| *id != directory_id);

@@ -281,8 +281,8 @@ impl Flow {
     }
 }
 
-/// Whether waits for a replica are measured. A broker that was demoted as slow is measured outside the ISR too, to
-/// detect its recovery. Other replicas outside the ISR are not, because they may be throttled.
+/// Whether waits for a replica are measured. A broker that is out of the ISRs for its slowness is measured too, because a
+/// controller of release 0.8.0 detects its recovery in this way. Other replicas outside the ISR are not, because they may be throttled.
 fn is_timed(state: &NodeState, replica: Reached) -> bool {
     replica.is_awaited || state.image.is_slow_broker(replica.node)
 }
@@ -298,7 +298,7 @@ fn paced_replicas(state: &NodeState, hosted: &HostedReplica, leader: &Leader) ->
 }
 
 /// Whether a replica is kept behind on purpose, so that throttling producers would not help it: a replication quota
-/// applies, its broker was demoted as slow, or self-healing is adding it.
+/// applies, its broker is out of the ISRs for its slowness, or self-healing is adding it.
 fn is_held_back(state: &NodeState, hosted: &HostedReplica, replica: Reached) -> bool {
     let name = &hosted.name;
     let is_healing = || {

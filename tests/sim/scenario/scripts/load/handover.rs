@@ -3,11 +3,10 @@
 use super::{LIVE_TOPIC, Setup, play};
 use crate::operators::reassigner::Reassigner;
 use crate::scenario::Scenario;
-use crate::workloads::client::frame;
 use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
-use kq::api::alter_demotion::AlterDemotionRequest;
-use kq_base::types::{Millis, NodeId};
+use kq_base::types::Millis;
+use kq_meta::healing::ManualDemotion;
 use kq_step::Input;
 use std::ops::Range;
 
@@ -121,9 +120,9 @@ fn elect_follower(cluster: &mut Cluster, Replicas { leader, followers }: Replica
 }
 
 fn demote(cluster: &mut Cluster, Replicas { leader, .. }: Replicas) {
-    set_demoted(cluster, leader, true);
+    cluster.set_demoted(leader, ManualDemotion::KeepsIsrs);
     await_successor(cluster, leader, "a demotion");
-    set_demoted(cluster, leader, false);
+    cluster.set_demoted(leader, ManualDemotion::None);
 }
 
 fn remove_leader(cluster: &mut Cluster, Replicas { leader, followers }: Replicas) {
@@ -139,21 +138,4 @@ fn remove_leader(cluster: &mut Cluster, Replicas { leader, followers }: Replicas
 fn await_successor(cluster: &mut Cluster, former: usize, action: &str) {
     let failure = format!("the leader does not change after {action}");
     cluster.expect(&failure, |cluster| cluster.leader().is_some_and(|leader| leader != former));
-}
-
-/// Repeats the request until the controller's health report shows its effect.
-pub(super) fn set_demoted(cluster: &mut Cluster, host: usize, is_demoted: bool) {
-    let request = frame(0, &AlterDemotionRequest { broker_id: host as NodeId + 1, is_demoted, leaves_isrs: false });
-    cluster.expect("a demotion or promotion is not applied", |cluster| {
-        let is_applied = has_demoted_broker(cluster) == is_demoted;
-        if !is_applied {
-            cluster.request_once(host, &request);
-        }
-        is_applied
-    });
-}
-
-fn has_demoted_broker(cluster: &Cluster) -> bool {
-    let mut problems = cluster.processes().flat_map(|(_, process)| process.node.status().problems());
-    problems.any(|problem| problem.kind == "broker_demoted")
 }

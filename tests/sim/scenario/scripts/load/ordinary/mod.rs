@@ -11,7 +11,6 @@ mod hardware;
 mod loads;
 mod watch;
 
-use super::handover::set_demoted;
 use crate::operators::reassigner::Reassigner;
 use crate::rng::Rng;
 use crate::scenario::Scenario;
@@ -20,6 +19,7 @@ use crate::world::client_conn::AnyClient;
 use crate::world::{Cluster, FOREVER_MS};
 use hardware::Hardware;
 use kq_base::types::{Millis, NodeId};
+use kq_meta::healing::ManualDemotion;
 use loads::{Kind, Load};
 use watch::Watch;
 
@@ -37,6 +37,7 @@ const AFTER_EVENT_MS: Millis = ms(3_000);
 const DIP_MS: Millis = ms(4_000);
 /// Any rule that reacts to a dip has done so by then.
 const AFTER_DIPS_MS: Millis = ms(15_000);
+const HEALTH_CHECK_MS: Millis = ms(250);
 const SLOWED_MS: Millis = ms(60_000);
 
 const fn ms(real_ms: Millis) -> Millis {
@@ -69,7 +70,8 @@ pub fn without_faults(scenario: Scenario) -> Result<(), String> {
     })
 }
 
-/// One disk falls to a tenth of the slowest bandwidth, far below half of a steady load. Its broker may leave each ISR, but only once.
+/// One disk falls to a tenth of the slowest bandwidth, far below half of a steady load. The operator follows health's advice
+/// at once. The broker may leave each ISR, but only once.
 pub fn slowed_disk(scenario: Scenario) -> Result<(), String> {
     let mut rng = scenario.stream("slowed disk");
     let hardware = Hardware::draw(3, &mut rng).limited_by_disks();
@@ -81,13 +83,21 @@ pub fn slowed_disk(scenario: Scenario) -> Result<(), String> {
         watch.run_for(cluster, DOWN_MS);
         watch.leaving = Some(host);
         set_disk_bandwidth(cluster, host, slowest / 10);
-        watch.run_for(cluster, SLOWED_MS);
+        let end = cluster.now + SLOWED_MS;
+        while cluster.now < end && cluster.result().is_ok() && !cluster.advises_demotion(host) {
+            watch.run_for(cluster, HEALTH_CHECK_MS);
+        }
+        if cluster.now < end {
+            cluster.set_demoted(host, ManualDemotion::LeavesIsrs);
+        }
+        watch.run_for(cluster, end - cluster.now);
         set_disk_bandwidth(cluster, host, bytes_per_ms);
         watch.check_waits(cluster, Kind::Steady, STEADY_WAIT_MS);
 
         // A sync that has begun at the low bandwidth ends at it.
         cluster.busy = false;
         cluster.advance(cluster.now + 2 * SLOWED_MS);
+        cluster.set_demoted(host, ManualDemotion::None);
     })
 }
 
@@ -176,9 +186,9 @@ fn restart(cluster: &mut Cluster, watch: &mut Watch<'_>, rng: &mut Rng) {
 
 fn demote(cluster: &mut Cluster, watch: &mut Watch<'_>, rng: &mut Rng) {
     let host = rng.below(cluster.brokers);
-    set_demoted(cluster, host, true);
+    cluster.set_demoted(host, ManualDemotion::KeepsIsrs);
     watch.run_for(cluster, DOWN_MS);
-    set_demoted(cluster, host, false);
+    cluster.set_demoted(host, ManualDemotion::None);
 }
 
 /// Gives a light client's partition other replicas, and another leader.
