@@ -7,7 +7,8 @@
 //! - Credit-based flow control, once the broker lags by `slow_ms`. It may lag by a fixed credit, which appends spend
 //!   and its syncs return. Producers wait while the credit is exhausted.
 //! - A token bucket, if the credit stays exhausted or the broker is catching up to join an ISR. Producers get half of
-//!   their unthrottled rate (a third during a catch-up), or half of the broker's rate if that is more.
+//!   their unthrottled rate, or half of the broker's rate if that is more. During a catch-up they get half of the
+//!   broker's rate, if that rate is more than a third of theirs.
 //! - A token bucket at half of the broker's rate, if the broker is too slow to gain even then. It applies only to the
 //!   partitions whose overdue commits wait for this broker.
 //! - No throttling, if the broker keeps up or makes no progress at all.
@@ -95,10 +96,11 @@ impl Pace {
         let is_held_too_low =
             self.stored.bytes < self.offered.bytes / 3 && age_ms(self.credit_since) >= tuning.period_ms;
         let does_credit_suffice = overdrawn_ms < tuning.period_ms && !is_held_too_low;
-        // After the broker rejoins, it bounds the producers' rate anyway. If they are faster now, half of their rate
-        // would leave it too little headroom to catch up, so they get a third.
+        // After the broker rejoins, it bounds the producers' rate anyway. So a catch-up is worth more throttling.
         let lowest_rate = self.offered.bytes / if found.is_catching_up { 3 } else { 2 };
-        let may_gain = overdrawn_ms < tuning.lasting_ms || self.stored.bytes > lowest_rate;
+        let is_fast_enough = self.stored.bytes > lowest_rate;
+        let may_gain = overdrawn_ms < tuning.lasting_ms || is_fast_enough;
+        let half_of_stored = self.stored.bytes.max(tuning.floor_bytes) / 2;
         let is_waited_for = self.credit_since.is_some() && now <= self.progress_due_at;
 
         let former_limit = self.limit;
@@ -106,10 +108,12 @@ impl Pace {
             (Scope::None, 0)
         } else if does_credit_suffice && !found.is_catching_up {
             (Scope::All, 0)
+        } else if found.is_catching_up && is_fast_enough {
+            (Scope::All, half_of_stored)
         } else if may_gain {
-            (Scope::All, lowest_rate.max(self.stored.bytes.max(tuning.floor_bytes) / 2))
+            (Scope::All, lowest_rate.max(half_of_stored))
         } else {
-            (Scope::Overdue, self.stored.bytes.max(tuning.floor_bytes) / 2)
+            (Scope::Overdue, half_of_stored)
         };
         if self.limit == 0 || former_limit == 0 {
             self.tokens = credit.saturating_sub(found.counted_lag()) as i64 * tuning.period_ms;
