@@ -418,7 +418,9 @@ fn role_of(cx: &Cx<'_, '_>, hosted: &HostedReplica) -> (Assignment, NodeId, Shou
     // A sole replica cannot diverge from any other.
     let is_intact = !hosted.integrity.is_damaged() || !damage::has_other_eligible_replica(cx, known);
     let is_new_epoch = hosted.may_lead_in(known.leader_epoch) || Flaw::OldEpochResumed.is_planted();
-    let may_lead = hosted.integrity.loss().is_none() && (known.replicas.len() == 1 || (is_new_epoch && is_intact));
+    // A sole leader commits its whole log, and replayed metadata may predate the partition's other replicas.
+    let is_known = hosted.integrity.loss().is_none() && !hosted.integrity.is_provisional();
+    let may_lead = is_known && (known.replicas.len() == 1 || (is_new_epoch && is_intact));
     let leads = match (known.leader == node, may_lead) {
         (true, true) => ShouldLead::Yes,
         (true, false) => ShouldLead::AfterEpochBump,
