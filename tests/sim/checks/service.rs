@@ -100,7 +100,7 @@ impl Cluster {
                 }
                 _ => break,
             };
-            if !is_demoted && self.advises_demotion(h) {
+            if fault == Part::SlowDisk && !is_demoted && self.advises_demotion(h) {
                 is_demoted = true;
                 self.set_demoted(h, ManualDemotion::LeavesIsrs);
             } else if is_overdue {

@@ -26,7 +26,7 @@ impl Cluster {
     pub fn advises_demotion(&self, host: usize) -> bool {
         let advice = format!("kq broker demote {} --leave-isrs", host + 1);
         self.has_problem(|problem| {
-            ["broker_slow", "writes_stalled"].contains(&problem.kind) && problem.hint.contains(&advice)
+            ["broker_slow", "disk_lagging", "writes_stalled"].contains(&problem.kind) && problem.hint.contains(&advice)
         })
     }
 
