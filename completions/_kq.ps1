@@ -1958,6 +1958,7 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             [CompletionResult]::new('-o', '-o', [CompletionResultType]::ParameterName, 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)')
             [CompletionResult]::new('--output', '--output', [CompletionResultType]::ParameterName, 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)')
             [CompletionResult]::new('--color', '--color', [CompletionResultType]::ParameterName, 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never')
+            [CompletionResult]::new('--leave-isrs', '--leave-isrs', [CompletionResultType]::ParameterName, 'For a slow broker: also leave the ISRs that can spare it, and stop leading the metadata quorum')
             [CompletionResult]::new('-v', '-v', [CompletionResultType]::ParameterName, 'Print progress details; repeat (-vv) to print every request')
             [CompletionResult]::new('-q', '-q', [CompletionResultType]::ParameterName, 'Print only errors')
             [CompletionResult]::new('--quiet', '--quiet', [CompletionResultType]::ParameterName, 'Print only errors')

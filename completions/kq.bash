@@ -1922,7 +1922,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__broker__subcmd__demote)
-            opts="-b -C -X -o -v -q -h --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-b -C -X -o -v -q -h --leave-isrs --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

@@ -1768,6 +1768,7 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand broker; and __fish_seen_subcommand_from demote" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand broker; and __fish_seen_subcommand_from demote" -l leave-isrs -d 'For a slow broker: also leave the ISRs that can spare it, and stop leading the metadata quorum'
 complete -c kq -n "__fish_kq_using_subcommand broker; and __fish_seen_subcommand_from demote" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand broker; and __fish_seen_subcommand_from demote" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand broker; and __fish_seen_subcommand_from demote" -s h -l help -d 'Print help'
