@@ -35,7 +35,7 @@ impl ReplicaManager {
         };
         // At startup with all directories in place, storage's checkpoints tell whether a missing log has had records.
         let is_in_doubt = may_be_elsewhere || cx.status.logs_loaded();
-        if is_in_doubt && !self.startup.is_registered() {
+        if is_in_doubt && cx.settings.cluster.is_cluster() && !self.startup.is_registered() {
             Integrity::provisional(if_missing, is_suspect)
         } else {
             Integrity::new(if_missing)
