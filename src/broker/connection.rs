@@ -218,6 +218,10 @@ impl Connections {
         self.by_id.get(&conn).is_some_and(|connection| connection.broker.is_some())
     }
 
+    pub(crate) fn has_controller_request(&self, conn: ConnId) -> bool {
+        self.by_id.get(&conn).is_some_and(|connection| matches!(connection.queues, [_, Some(_)]))
+    }
+
     pub(crate) fn has_connection_from(&self, broker: NodeId) -> bool {
         self.by_id.values().any(|connection| connection.broker == Some(broker))
     }

@@ -188,6 +188,11 @@ impl<'e> Status<'e> {
         self.broker.fetch.followers.uses(conn)
     }
 
+    /// Whether a connection has a request for a controller that may be another node, now or later.
+    pub fn waits_for_controller(&self, conn: ConnId) -> bool {
+        self.broker.state.settings.has_peers() && self.broker.connections.has_controller_request(conn)
+    }
+
     /// Whether a broker registers or sends its heartbeats on this connection.
     pub fn is_broker_connection(&self, conn: ConnId) -> bool {
         self.broker.connections.is_broker_connection(conn)

@@ -60,7 +60,7 @@ impl EventLoop {
                 self.run_turn(conn, requests);
             }
         }
-        self.forget_half_closed();
+        self.review_half_closed();
     }
 
     fn run_turn(&mut self, conn: ConnId, mut requests: Vec<Staged>) {

@@ -95,11 +95,18 @@ impl EventLoop {
         self.disconnected.extract_if(.., |id| !waiting.contains(id) && !self.readers.contains(*id)).collect()
     }
 
-    /// Forgets the half-closed connections, except those with requests in the backlog.
-    pub(super) fn forget_half_closed(&mut self) {
-        if !self.half_closed.is_empty() {
-            let waiting: BTreeSet<ConnId> = self.backlog.iter().map(|staged| staged.frames.conn).collect();
-            self.half_closed.retain(|id| waiting.contains(id));
+    /// Reviews the half-closed connections whose requests have all been run. One that waits for the controller is closed,
+    /// because its client may have given up, and a deletion must not happen long after that.
+    pub(super) fn review_half_closed(&mut self) {
+        if self.half_closed.is_empty() {
+            return;
+        }
+        let waiting: BTreeSet<ConnId> = self.backlog.iter().map(|staged| staged.frames.conn).collect();
+        let finished: Vec<ConnId> = self.half_closed.extract_if(.., |id| !waiting.contains(id)).collect();
+        for id in finished {
+            if self.node.status().waits_for_controller(id) {
+                self.handle_close(id, CloseReason::Ended);
+            }
         }
     }
 
