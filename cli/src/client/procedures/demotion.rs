@@ -1,6 +1,7 @@
 //! Demotes or promotes a broker, and waits for the new leaders.
 
 use super::handover::{Pending, await_handovers};
+use super::topics::elect;
 use crate::admin::demotion::{DemotionKind, alter_demotion, list_demotions};
 use crate::connection::{Kafka, TopicPartition};
 use kq::client::Partition;
@@ -15,6 +16,8 @@ pub struct Leadership {
     pub kept: Vec<TopicPartition>,
     /// Handovers from or to the broker.
     pub pending: Pending,
+    /// Partitions that a promoted broker should lead, but whose ISR it has not rejoined yet.
+    pub behind: Vec<TopicPartition>,
 }
 
 /// Demotes or promotes a broker, and waits for the new leaders.
@@ -30,7 +33,8 @@ pub fn set_demoted(kafka: &mut Kafka, id: i32, wanted: ManualDemotion) -> Result
     let is_demoted = mark.is_some();
 
     // Promoting a broker that is not demoted starts no election.
-    let moves_leaders = is_demoted || list_demotions(kafka)?.contains_key(&id);
+    let former = list_demotions(kafka)?.get(&id).copied();
+    let moves_leaders = is_demoted || former.is_some();
     alter_demotion(kafka, id, wanted)?;
     let mut retry = kafka.retry();
     while list_demotions(kafka)?.get(&id).copied() != mark {
@@ -40,6 +44,9 @@ pub fn set_demoted(kafka: &mut Kafka, id: i32, wanted: ManualDemotion) -> Result
             return Err(Failure { kind: Kind::TimedOut, ..failure }.hint("see `kq cluster health`"));
         }
     }
+
+    let has_left_isrs = !is_demoted && former == Some(DemotionKind::LeaveIsrs);
+    let behind = if has_left_isrs { elect_after_rejoining(kafka, id)? } else { Vec::new() };
 
     let expected = expected_handovers(kafka, id)?;
     let expected = if moves_leaders { expected } else { Pending::new() };
@@ -51,7 +58,26 @@ pub fn set_demoted(kafka: &mut Kafka, id: i32, wanted: ManualDemotion) -> Result
 
     let led = partitions_where(kafka, |partition| partition.leader == Some(id));
     let kept = led.difference(&pending).cloned().collect();
-    Ok(Leadership { kept, pending })
+    Ok(Leadership { kept, pending, behind })
+}
+
+/// Gives a promoted broker its partitions once it is back in their ISRs, which is too late for the controller's own
+/// election. Returns those that it has not rejoined in time.
+fn elect_after_rejoining(kafka: &mut Kafka, id: i32) -> Result<Vec<TopicPartition>, Failure> {
+    let is_due = |partition: &Partition| partition.replicas.first() == Some(&id) && partition.leader != Some(id);
+    kafka.refresh_all()?;
+    let due = partitions_where(kafka, is_due);
+    let behind = await_handovers(kafka, due, |kafka, behind| {
+        kafka.refresh_all()?;
+        *behind = partitions_where(kafka, |partition| is_due(partition) && !partition.isr.contains(&id));
+        Ok(())
+    })?;
+
+    let rejoined: Vec<TopicPartition> = partitions_where(kafka, is_due).difference(&behind).cloned().collect();
+    if !rejoined.is_empty() {
+        elect::elect(kafka, elect::Kind::Preferred, &rejoined)?;
+    }
+    Ok(behind.into_iter().collect())
 }
 
 /// Refreshes all metadata, and returns the partitions whose leadership should move from or to a broker.

@@ -63,5 +63,11 @@ fn run(ui: &mut Ui, ctx: &Ctx, common: &CommonArgs, id: i32, wanted: ManualDemot
             format_partitions(&leadership.kept)
         ));
     }
+    if !leadership.behind.is_empty() {
+        ui.warn(format!(
+            "broker {id} has not rejoined the ISR of {} yet: once it has, `kq topic elect-leaders` moves leadership back",
+            format_partitions(&leadership.behind)
+        ));
+    }
     Ok(())
 }
