@@ -216,6 +216,8 @@ impl ReplicaManager {
         let (assignment, leader, leads) = role_of(cx, hosted);
         let epoch = assignment.leader_epoch;
         let backoff_until = hosted.backoff_until;
+        let log_epoch = opened.epochs.last().map_or(-1, |(epoch, _)| *epoch);
+        let leads = if is_replaying_before(cx, epoch, log_epoch) { ShouldLead::No } else { leads };
         let is_held = self.replicas.expect_mut(log).hold_for_remote_store(cx, leads == ShouldLead::Yes);
         let state = match if is_held { ShouldLead::AfterRemoteCheck } else { leads } {
             ShouldLead::Yes => {
@@ -283,7 +285,11 @@ impl ReplicaManager {
                 hosted.step_down(epoch, leader);
                 self.on_transition(cx, log, Transition::Interrupted(ErrorCode::NotLeaderOrFollower));
             }
-            State::Following(known) if leads == ShouldLead::Yes && epoch > known.epoch => {
+            State::Following(known)
+                if leads == ShouldLead::Yes
+                    && epoch > known.epoch
+                    && !is_replaying_before(cx, epoch, known.epochs().latest()) =>
+            {
                 hosted.become_leader(cx.now, &assignment, commit_set);
                 self.on_role_changed(cx, log);
                 cx.emit(Event::LeaderReady(log));
@@ -397,6 +403,12 @@ impl ReplicaManager {
     }
 }
 
+/// Whether replayed metadata has yet to reach the last leader epoch of a log. The partition may have had one replica in
+/// `epoch`, and a sole leader would commit the whole log.
+fn is_replaying_before(cx: &Cx<'_, '_>, epoch: Epoch, log_epoch: Epoch) -> bool {
+    epoch < log_epoch && !cx.state.is_registered() && cx.settings.has_peers()
+}
+
 /// The partition's assignment and leader according to the image, and whether this node should lead.
 fn role_of(cx: &Cx<'_, '_>, hosted: &HostedReplica) -> (Assignment, NodeId, ShouldLead) {
     let node = cx.node;
@@ -418,9 +430,7 @@ fn role_of(cx: &Cx<'_, '_>, hosted: &HostedReplica) -> (Assignment, NodeId, Shou
     // A sole replica cannot diverge from any other.
     let is_intact = !hosted.integrity.is_damaged() || !damage::has_other_eligible_replica(cx, known);
     let is_new_epoch = hosted.may_lead_in(known.leader_epoch) || Flaw::OldEpochResumed.is_planted();
-    // A sole leader commits its whole log, and replayed metadata may predate the partition's other replicas.
-    let is_known = hosted.integrity.loss().is_none() && !hosted.integrity.is_provisional();
-    let may_lead = is_known && (known.replicas.len() == 1 || (is_new_epoch && is_intact));
+    let may_lead = hosted.integrity.loss().is_none() && (known.replicas.len() == 1 || (is_new_epoch && is_intact));
     let leads = match (known.leader == node, may_lead) {
         (true, true) => ShouldLead::Yes,
         (true, false) => ShouldLead::AfterEpochBump,
