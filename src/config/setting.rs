@@ -6,6 +6,7 @@
 use super::duration::by_duration_ms;
 use super::error::{ConfigError, excerpt};
 use kq_base::collections::CollectSet;
+use std::collections::BTreeSet;
 
 /// The type of a value. The discriminants are the DescribeConfigs type codes (KIP-569).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +39,10 @@ impl Kind {
             Kind::Boolean => parse_bool(text).map(|value| value.to_string()),
             Kind::Short | Kind::Int | Kind::Long => text.parse::<i64>().ok().map(|value| value.to_string()),
             Kind::Double => text.parse::<f64>().ok().filter(|value| value.is_finite()).map(java_double),
-            Kind::List => Some(list(text).collect::<Vec<_>>().join(",")),
+            Kind::List => {
+                let mut seen = BTreeSet::new();
+                Some(list(text).filter(|item| seen.insert(*item)).collect::<Vec<_>>().join(","))
+            }
             Kind::String | Kind::Class | Kind::Password => None,
         };
         normalized.unwrap_or_else(|| text.to_owned())
@@ -378,6 +382,7 @@ mod tests {
             (Kind::Double, "10000000", "1.0E7"),
             (Kind::Double, "1.7976931348623157E308", "1.7976931348623157E308"),
             (Kind::List, "delete, compact", "delete,compact"),
+            (Kind::List, "compact,compact", "compact"),
             (Kind::List, " ", ""),
             (Kind::String, " 007, TRUE ", "007, TRUE"),
         ] {
