@@ -169,7 +169,9 @@ impl BatchChanges {
             "has an offline log directory"
         } else if r.replicas.as_ref().is_some_and(|replicas| !replicas.contains(&id)) {
             return Some("reassignment".to_owned());
-        } else if image.tables().demotions.get(&id).is_some_and(|it| id == old.leader || it.cause.is_some()) {
+        } else if image.is_slow_broker(id)
+            || image.tables().demotions.get(&id).is_some_and(|it| id == old.leader || it.cause.is_some())
+        {
             "is demoted"
         } else {
             return None;

@@ -118,7 +118,10 @@ fn describe(brokers: &[NodeId], partitions: &[(&str, Partition)]) -> ElectionWai
     } else {
         let brokers = brokers.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" or ");
         cause += &format!("waits for a complete replica on broker {brokers}");
-        format!("run broker {brokers} on its former disks; an unclean election can lose acknowledged records")
+        format!(
+            "run broker {brokers} on its former disks; only if they are gone for good, run `kq topic elect-leaders {topic} \
+             --type unclean`, which can lose acknowledged records"
+        )
     };
     cause += &mention_others(partitions);
     ElectionWait { cause, hint }

@@ -70,7 +70,7 @@ impl Health {
         reasons.extend(down_reason(&self.fenced));
         reasons.extend(self.unregistered.iter().map(|id| format!("broker {id} has not registered yet")));
         let voters = self.down_voters.iter().filter(|id| !self.fenced.contains(id) && !self.unregistered.contains(id));
-        reasons.extend(voters.map(|id| format!("quorum voter {id} is down")));
+        reasons.extend(voters.map(|id| format!("quorum voter {id} is down, or too slow to answer")));
         reasons.extend(faults.into_iter().map(Problem::to_string));
 
         for (count, what) in [

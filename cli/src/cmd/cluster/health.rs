@@ -268,7 +268,10 @@ mod tests {
             problems: vec![silent, disk],
             ..Health::default()
         };
-        assert_eq!(health.reasons(), ["quorum voter 3 is down", "node 2: a (hint: b)", "1 partition without a leader"]);
+        assert_eq!(
+            health.reasons(),
+            ["quorum voter 3 is down, or too slow to answer", "node 2: a (hint: b)", "1 partition without a leader"]
+        );
 
         let failure = advise_start(verdict(&health).unwrap_err(), &health, None);
         assert_eq!(failure.hint.as_deref(), Some("start the nodes that are down; b"));

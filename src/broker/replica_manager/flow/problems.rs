@@ -22,7 +22,10 @@ impl Flow {
             return None;
         }
         let cause = format!("log directory {path} is behind with its syncs");
-        let hint = format!("see what else uses the disk; meanwhile, run `kq broker demote {node} --leave-isrs`");
+        let mut hint = "see what else uses the disk".to_owned();
+        if !state.image.is_slow_broker(node) {
+            hint += &format!("; meanwhile, run `kq broker demote {node} --leave-isrs`");
+        }
         Some(Problem { node, kind: "disk_lagging", is_warning: true, cause, hint })
     }
 }

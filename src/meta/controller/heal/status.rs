@@ -78,7 +78,10 @@ impl Obstacle {
                 text("maintenance", detail, &format!("{start}, or kq broker promote {node}"))
             }
             Obstacle::Delay(until) => text("delay", &format!("copying starts in {} s", seconds(until)), STATUS_HINT),
-            Obstacle::NoLeader => text("no_leader", "there is no working leader to copy from", start),
+            Obstacle::NoLeader => {
+                let hint = if cause == Cause::BrokerDown { start } else { "kq topic describe -r '.*' --unavailable" };
+                text("no_leader", "there is no working leader to copy from", hint)
+            }
             Obstacle::NoBroker => {
                 text("no_broker", "every other broker has a replica of the partition, or cannot take one", add)
             }
