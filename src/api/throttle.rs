@@ -37,6 +37,9 @@ const HEADER_BYTES: usize = 10;
 
 /// Starts tracking a request that is about to be handled or forwarded, if a quota applies to it.
 pub(super) fn before_handler(broker: &mut Broker, cx: &Context<'_>, row: &Row, body: &[u8]) {
+    if broker.state.memory.is_under_pressure() {
+        delay_for_memory(broker, cx, row, body);
+    }
     if broker.state.image.quotas().is_empty() {
         return;
     }
@@ -69,9 +72,21 @@ pub(super) fn before_handler(broker: &mut Broker, cx: &Context<'_>, row: &Row, b
     broker.security.quotas.begin(&broker.state, request);
 }
 
+/// Delays the connection of a client that writes or reads records.
+#[cold]
+fn delay_for_memory(broker: &mut Broker, cx: &Context<'_>, row: &Row, body: &[u8]) {
+    let moves_records = [Produce::KEY, Fetch::KEY, ShareFetch::KEY].contains(&row.key);
+    if moves_records && !is_inter_node_request(broker, cx, row, body) {
+        let memory = &mut broker.state.memory;
+        let delay_ms = memory.pressure_delay_ms();
+        memory.pauses.add(cx.to.conn, cx.to.slot, delay_ms);
+    }
+}
+
 /// Throttles the replies in `out[earlier..]`.
 pub(crate) fn on_replies(broker: &mut Broker, earlier: usize, out: &mut [Effect<'_>]) {
     let now = broker.state.now;
+    broker.state.memory.pauses.apply(&mut out[earlier..]);
     let quotas = &mut broker.security.quotas;
     quotas.expire(now);
     if !quotas.has_requests() {

@@ -101,6 +101,7 @@ impl Broker {
             Input::MemoryMeasured { bytes, pools } => {
                 self.health.driver_pools = pools;
                 self.on_memory_measured(bytes, out);
+                self.relieve_memory(out);
             }
             Input::Reload(file) => self.reload_settings(&file, out),
             Input::LoginFailed(&FailedLogin { user, host, port, scheme, reason }) => {
@@ -168,6 +169,7 @@ impl Broker {
     fn on_disconnect(&mut self, conn: ConnId, out: &mut Vec<Effect<'_>>) {
         self.fetch.consumers.disconnected(conn, &mut self.readers);
         self.fetch.old_reads.disconnected(conn);
+        self.state.memory.pauses.disconnected(conn);
         self.fetch.followers.disconnected(conn);
         self.telemetry.disconnected(conn);
         self.clients.disconnected(conn);

@@ -98,7 +98,7 @@ impl EngineConfig {
         let mut broker = Broker::new(self.settings, self.cluster_id, self.endpoints, self.seed);
         let Broker { state, metadata, replicas, security, fetch, remote, .. } = &mut broker;
         state.memory.limit = self.memory_limit;
-        fetch.consumers.set_bytes_max(self.memory_limit.of(Pool::FetchSessions));
+        fetch.consumers.set_memory_limit(self.memory_limit);
         remote.limit_cache(self.memory_limit.of(Pool::RemoteCache));
         state.cluster_name = self.cluster_name;
         state.log_level = self.log_level;

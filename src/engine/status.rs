@@ -162,9 +162,10 @@ impl<'e> Status<'e> {
         self.broker.connections.bytes()
     }
 
-    /// The memory that the state of clients takes beyond its bound.
+    /// The memory that requests should do without: what the state takes beyond its bound, or all near the limit.
     pub fn excess_state_bytes(&self) -> usize {
-        self.broker.state.memory.excess_bytes()
+        let memory = &self.broker.state.memory;
+        if memory.is_under_pressure() { usize::MAX } else { memory.excess_bytes() }
     }
 
     /// The bytes decompressed to validate a connection's last Produce request, or 0 if a summary would not have helped.

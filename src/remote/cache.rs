@@ -48,6 +48,12 @@ impl Cache {
         Cache { bytes_max: bytes_max.min(self.bytes_max), ..self.clone() }
     }
 
+    /// Drops all entries and blocks.
+    pub fn clear(&self) {
+        *self.lock() = Entries::default();
+        *self.blocks().lock() = Entries::default();
+    }
+
     /// The cache of blocks. The size limit applies to it separately, so that blocks do not evict indexes.
     pub(super) fn blocks(&self) -> Cache {
         Cache { entries: Arc::clone(&self.blocks), blocks: Arc::clone(&self.blocks), bytes_max: self.bytes_max }

@@ -12,6 +12,9 @@ use kq_base::types::{ErrorCode, LogId, Millis};
 use kq_base::wire::Records;
 use kq_step::Effect;
 
+/// A fetch that lacks the memory to wait is answered, and the next one waits unread for at most this long instead.
+const PAUSE_MS_MAX: Millis = 1_000;
+
 /// The state of a consumer's fetch, kept while it is delayed.
 pub(super) struct DelayedFetch {
     pub to: ReplyTo,
@@ -61,6 +64,7 @@ pub(super) fn handle(
     };
     let (session, set) = session::start(broker, caller.as_ref(), options.clone(), request)?;
 
+    broker.fetch.consumers.count_fetch(set);
     broker.fetch.old_reads.end_turn(cx.to.conn);
     let bytes_max = broker.state.settings.fetch_max_bytes.min(broker.security.quotas.fetch_bytes_max(cx.to));
     let fetch = DelayedFetch {
@@ -182,6 +186,7 @@ fn respond_or_delay(
     plans: Vec<PartitionPlan>,
     out: &mut Vec<Effect<'_>>,
 ) {
+    let may_wait = broker.fetch.consumers.may_wait(fetch.set);
     let set = broker.fetch.consumers.set_mut(fetch.set);
     let sizes = || plans.iter().map(|plan| bytes_of(&plan.data));
     let bytes: u64 = sizes().sum();
@@ -189,6 +194,11 @@ fn respond_or_delay(
     // Kafka also counts the ready records that do not fit. Only the next fetch can return them, so it must not be delayed.
     let has_overflowed = bytes > 0 && plans.iter().any(PartitionPlan::is_left_out);
     if bytes >= fetch.min_bytes || has_overflowed || has_nothing_to_wait_for || broker.state.now >= fetch.deadline {
+        return response::send(broker, *fetch, plans, out);
+    }
+    if !may_wait {
+        let pause_ms = (fetch.deadline - broker.state.now).min(PAUSE_MS_MAX);
+        broker.state.memory.pauses.add(fetch.to.conn, fetch.to.slot, pause_ms);
         return response::send(broker, *fetch, plans, out);
     }
 

@@ -27,6 +27,8 @@ pub enum Pool {
     SpareBuffers,
     ForwardedRequests,
     FetchSessions,
+    /// Consumers' fetches in progress, beyond their sessions.
+    Fetches,
     /// Each of the remote store's caches in memory, for indexes and for blocks.
     RemoteCache,
     RemoteDownloads,
@@ -36,7 +38,7 @@ pub enum Pool {
 }
 
 /// Each pool with its name, the divisor of the limit that gives its bound, and its largest bound.
-const TABLE: [(Pool, &str, u64, u64); 16] = [
+const TABLE: [(Pool, &str, u64, u64); 17] = [
     (Pool::State, "state", 3, u64::MAX),
     (Pool::Requests, "requests", 8, 1024 * MIB),
     (Pool::CleanerKeys, "cleaner_keys", 16, 128 * MIB),
@@ -48,6 +50,7 @@ const TABLE: [(Pool, &str, u64, u64); 16] = [
     (Pool::SpareBuffers, "spare_buffers", 128, 32 * MIB),
     (Pool::ForwardedRequests, "forwarded_requests", 32, 256 * MIB),
     (Pool::FetchSessions, "fetch_sessions", 16, u64::MAX),
+    (Pool::Fetches, "fetches", 16, u64::MAX),
     (Pool::RemoteCache, "remote_cache", 64, 64 * MIB),
     (Pool::RemoteDownloads, "remote_downloads", 32, 128 * MIB),
     (Pool::TelemetryQueue, "telemetry_queue", 64, 32 * MIB),

@@ -5,6 +5,7 @@ use super::partition_set::{Baseline, LogChange, PartitionSet, ReadOptions};
 use crate::broker::purgatory::Token;
 use crate::broker::reader_turns::{ReaderTask, ReaderTurns};
 use kq_base::collections::LookupMap;
+use kq_base::limits::{MemoryLimit, Pool};
 use kq_base::types::{ConnId, ErrorCode, LogId, Millis};
 use kq_security::principal::Principal;
 use std::collections::BTreeSet;
@@ -13,6 +14,10 @@ use std::collections::BTreeSet;
 const EVICTION_AGE_MS: Millis = 120_000;
 /// The memory of one partition of a session, with its watcher.
 const PARTITION_BYTES: usize = 256;
+/// The memory of a fetch in progress, without its partitions.
+const FETCH_BYTES: usize = 1_024;
+/// Larger fetches may fill only three quarters of the pool, so that they keep no ordinary consumer from waiting.
+const SMALL_FETCH_BYTES_MAX: usize = 32 * 1_024;
 /// Shorter lists of watchers are not searched for obsolete entries.
 const PURGED_WATCHERS_MIN: usize = 16;
 /// A log with more watchers notifies them in a reader's turn, so that a write does not wait for that.
@@ -39,6 +44,8 @@ struct Entry {
     set: PartitionSet,
     /// The claim of the fetch in progress.
     claim: Option<u64>,
+    /// The memory of that fetch, beyond what its session has.
+    fetch_bytes: usize,
     session: Option<Session>,
 }
 
@@ -87,6 +94,9 @@ pub(crate) struct ConsumerFetches {
     sessions_max: usize,
     session_bytes: usize,
     session_bytes_max: usize,
+    /// The memory of the fetches in progress. Beyond its limit, a fetch does not wait for records.
+    fetch_bytes: usize,
+    fetch_bytes_max: usize,
     /// While the cache is full, no session is old enough for eviction before this time.
     next_eviction_at: Millis,
     random: u64,
@@ -127,6 +137,8 @@ impl ConsumerFetches {
             sessions_max,
             session_bytes: 0,
             session_bytes_max: usize::MAX,
+            fetch_bytes: 0,
+            fetch_bytes_max: usize::MAX,
             next_eviction_at: Millis::MIN,
             random: seed | 1,
         }
@@ -137,8 +149,48 @@ impl ConsumerFetches {
         self.sessions_max = sessions_max;
     }
 
-    pub(crate) fn set_bytes_max(&mut self, bytes: usize) {
-        self.session_bytes_max = bytes;
+    pub(crate) fn set_memory_limit(&mut self, limit: MemoryLimit) {
+        self.session_bytes_max = limit.of(Pool::FetchSessions);
+        self.fetch_bytes_max = limit.of(Pool::Fetches);
+    }
+
+    /// Ends the idle sessions. Until the limit is set again, the others end with their fetches, and no fetch waits.
+    /// Returns those that wait now, which the caller must complete.
+    pub(crate) fn release_memory(&mut self) -> Vec<Token> {
+        self.set_memory_limit(MemoryLimit(0));
+        for slot in 0..self.entries.len() {
+            if self.entries[slot].as_ref().is_some_and(|entry| entry.claim.is_none()) {
+                self.remove(slot);
+            }
+        }
+        self.watchers.iter_mut().for_each(|watchers| {
+            watchers.list.retain(|watcher| is_valid(&self.entries, watcher));
+            watchers.list.shrink_to_fit();
+        });
+        self.entries.iter_mut().flatten().filter_map(|entry| entry.set.take_waiter()).collect()
+    }
+
+    pub(crate) fn fetch_bytes(&self) -> usize {
+        self.fetch_bytes
+    }
+
+    /// Counts a fetch whose set has all of its partitions.
+    pub(crate) fn count_fetch(&mut self, held: SetRef) {
+        let entry = self.entry_mut(held.slot);
+        let session_bytes = entry.session.as_ref().map_or(0, |session| session.bytes);
+        let bytes = FETCH_BYTES + (entry.set.len() * PARTITION_BYTES).saturating_sub(session_bytes);
+        self.set_fetch_bytes(held.slot, bytes);
+    }
+
+    fn set_fetch_bytes(&mut self, slot: usize, bytes: usize) {
+        let former_bytes = std::mem::replace(&mut self.entry_mut(slot).fetch_bytes, bytes);
+        self.fetch_bytes = self.fetch_bytes - former_bytes + bytes;
+    }
+
+    /// Whether the pool has room for a fetch to wait for records.
+    pub(crate) fn may_wait(&self, held: SetRef) -> bool {
+        let is_small = self.entries[held.slot].as_ref().is_some_and(|it| it.fetch_bytes <= SMALL_FETCH_BYTES_MAX);
+        self.fetch_bytes <= if is_small { self.fetch_bytes_max } else { self.fetch_bytes_max / 4 * 3 }
     }
 
     pub(crate) fn session_bytes(&self) -> usize {
@@ -176,7 +228,7 @@ impl ConsumerFetches {
             self.entries.push(None);
         }
         self.by_conn.insert((set.options().conn, slot));
-        self.entries[slot] = Some(Entry { set, claim: None, session: None });
+        self.entries[slot] = Some(Entry { set, claim: None, fetch_bytes: 0, session: None });
         self.claim(slot)
     }
 
@@ -271,6 +323,7 @@ impl ConsumerFetches {
 
     /// Ends a fetch. Its set stays only if it is a session's, and has not outgrown the cache. The consumer then starts again.
     pub(crate) fn finish(&mut self, now: Millis, held: SetRef) {
+        self.set_fetch_bytes(held.slot, 0);
         let entry = self.entry_mut(held.slot);
         entry.claim = None;
         let Some(session) = &mut entry.session else { return self.remove(held.slot) };
@@ -287,6 +340,7 @@ impl ConsumerFetches {
     fn remove(&mut self, slot: usize) {
         let entry = self.entries[slot].take().expect("the slot is in use");
         self.free.push(slot);
+        self.fetch_bytes -= entry.fetch_bytes;
         self.by_conn.remove(&(entry.set.options().conn, slot));
         if let Some(session) = entry.session {
             self.by_session.remove(&session.id);
@@ -305,6 +359,7 @@ impl ConsumerFetches {
     pub(crate) fn disconnected(&mut self, conn: ConnId, turns: &mut ReaderTurns) {
         while let Some(&(_, slot)) = self.by_conn.range((conn, 0)..=(conn, usize::MAX)).next() {
             self.by_conn.remove(&(conn, slot));
+            self.set_fetch_bytes(slot, 0);
             let entry = self.entry_mut(slot);
             entry.revoke(turns);
             match &mut entry.session {
@@ -437,7 +492,7 @@ mod tests {
     #[test]
     fn the_memory_of_sessions_is_bounded_and_abandoned_ones_are_evicted() {
         let mut fetches = ConsumerFetches::new(100, 7);
-        fetches.set_bytes_max(2 * PARTITION_BYTES);
+        fetches.session_bytes_max = 2 * PARTITION_BYTES;
         assert_eq!([1, 2, 3].map(|conn| open(&mut fetches, 1, conn).is_some()), [true, true, false]);
         fetches.disconnected(ConnId(1), &mut ReaderTurns::default());
         assert!(open(&mut fetches, 2, 3).is_some());

@@ -5,9 +5,11 @@
 //! process covers what the estimate misses.
 
 mod creators;
+mod pressure;
 mod report;
 
 pub(crate) use creators::Creators;
+use pressure::Pauses;
 
 use kq_base::limits::{MemoryLimit, Pool};
 use kq_base::types::Millis;
@@ -33,6 +35,8 @@ pub(crate) struct MemoryAccount {
     pub limit: MemoryLimit,
     /// The memory of the process, without the page cache.
     measured_bytes: u64,
+    is_under_pressure: bool,
+    pub pauses: Pauses,
     /// By [`StateKind`].
     state_bytes: [usize; 3],
     /// A failover may bring the coordinators of another broker, which are about as large as this one's.

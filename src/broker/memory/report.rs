@@ -60,7 +60,30 @@ impl HealthView<'_> {
             let name = if is_full { "memory_full" } else { "memory_nearly_full" };
             problems.push(Problem { is_warning: true, ..self.problem(name, cause, &hint) });
         }
+        problems.extend(memory.is_under_pressure().then(|| self.memory_pressure()));
         problems
+    }
+
+    pub(super) fn memory_pressure(&self) -> Problem {
+        let memory = &self.state.memory;
+        let state_bytes: usize = memory.state_bytes.iter().sum();
+        let explained_bytes = state_bytes + self.buffer_pools().map(|(_, bytes)| bytes).sum::<usize>();
+        let cause = format!(
+            "{} MiB of the memory limit of {} MiB are in use, so clients' writes and reads are delayed; kqd's pools do not \
+             explain {} MiB of that",
+            memory.measured_bytes >> 20,
+            memory.limit.0 >> 20,
+            memory.measured_bytes.saturating_sub(explained_bytes as u64) >> 20,
+        );
+        let hint = "if this lasts, raise the memory limit and restart kqd, or use fewer partitions and connections";
+        Problem { is_warning: true, ..self.problem("memory_pressure", cause, hint) }
+    }
+
+    /// The use of each measured pool, except the state.
+    fn buffer_pools(&self) -> impl Iterator<Item = (Pool, usize)> {
+        let consumers = &self.fetch.consumers;
+        let own = [(Pool::FetchSessions, consumers.session_bytes()), (Pool::Fetches, consumers.fetch_bytes())];
+        own.into_iter().chain(self.evidence.driver_pools.iter().copied())
     }
 
     pub(in crate::broker) fn collect_memory_metrics(&self, sink: &mut dyn Sink) {
@@ -68,11 +91,7 @@ impl HealthView<'_> {
         for kind in StateKind::ALL {
             sink.sample(&metrics::MEMORY_STATE, &[("kind", kind.label())], memory.bytes(kind) as f64);
         }
-        let sessions = self.fetch.consumers.session_bytes();
-        for (pool, bytes) in [(Pool::State, memory.reserved_bytes()), (Pool::FetchSessions, sessions)] {
-            sink.sample(&metrics::MEMORY_POOL, &[("pool", pool.name())], bytes as f64);
-        }
-        for &(pool, bytes) in &self.evidence.driver_pools {
+        for (pool, bytes) in [(Pool::State, memory.reserved_bytes())].into_iter().chain(self.buffer_pools()) {
             sink.sample(&metrics::MEMORY_POOL, &[("pool", pool.name())], bytes as f64);
         }
 

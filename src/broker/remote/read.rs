@@ -126,6 +126,10 @@ impl RemoteLogManager {
         self.cache = self.cache.limited_to(bytes_max as u64);
     }
 
+    pub(crate) fn clear_cache(&self) {
+        self.cache.clear();
+    }
+
     pub(super) fn limited_cache(&self) -> Cache {
         self.cache.limited_to(self.settings().expect(HAS_STORE).index_cache_bytes)
     }
