@@ -183,8 +183,9 @@ pub(crate) fn settings(options: &Options) -> Result<LoadedConfig, Vec<String>> {
         entries.retain(|entry: &Entry| !replaces(key, &entry.key));
         entries.push(Entry { line: 0, key: key.clone(), value: value.clone() });
     }
-    memory_plan::add_defaults(options.memory_limit, &mut entries);
     let mut errors = provider::resolve(&mut entries, &input::Process, load::is_used);
+    let memory_limit = memory_plan::lowest_limit(options.memory_limit, &entries);
+    memory_plan::add_defaults(memory_limit, &mut entries);
     roles::advertise_hostname(&mut entries, &rustix::system::uname().nodename().to_string_lossy());
     let jaas_problem = jaas::load_file(&mut entries, &input::Process, &options.working_dir).err();
     // Kafka ignores unknown keys in properties files and variables. TOML and overrides are written for kqd, so unknown
@@ -210,7 +211,7 @@ pub(crate) fn settings(options: &Options) -> Result<LoadedConfig, Vec<String>> {
     let mut warnings = lines(&report.warnings);
     match report.settings.filter(|_| errors.is_empty()) {
         Some(settings) => {
-            warnings.extend(memory_plan::warning(options.memory_limit, &settings));
+            warnings.extend(memory_plan::warning(memory_limit, &settings));
             let notes = report.notes.into_iter().map(locate).collect();
             let variables = &options.variables;
             let topics = variables.topics().map_err(|why| vec![why])?;

@@ -90,6 +90,7 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
             return ExitCode::from(2);
         }
     };
+    runtime::memory::configure(loaded.settings.memory_limit_bytes);
     if options.check_config {
         if let Err(problem) = startup::load_stores(&loaded.settings).and(remote::check_settings(&loaded.settings)) {
             eprintln!("kqd: {problem}");

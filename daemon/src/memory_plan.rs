@@ -1,13 +1,24 @@
 //! Fits the settings to the memory limit, and describes the result for the log.
 
+use crate::runtime::memory::{self, Source};
 use kq_base::limits::{MemoryLimit, Pool};
 use kq_config::{BrokerSettings, Entry};
+
+const LIMIT_SETTING: &str = kq_config::declared!(Broker, "memory.limit.bytes");
 
 /// The pools that a setting bounds.
 const SETTINGS: [(Pool, &str); 2] = [
     (Pool::Requests, kq_config::declared!(Broker, "queued.max.request.bytes")),
     (Pool::CleanerKeys, kq_config::declared!(Broker, "log.cleaner.dedupe.buffer.size")),
 ];
+
+/// Lowers a limit to the one in the settings. An invalid value is left to the check of the settings, which comes later
+/// because other defaults depend on this one.
+pub(crate) fn lowest_limit(limit: MemoryLimit, entries: &[Entry]) -> MemoryLimit {
+    let entry = entries.iter().rfind(|entry| entry.key == LIMIT_SETTING);
+    let configured = entry.and_then(|entry| entry.value.trim().parse::<u64>().ok());
+    configured.map_or(limit, |bytes| MemoryLimit(bytes.min(limit.0)))
+}
 
 /// Adds the settings that the operator has not made, and whose usual defaults are too large for the limit.
 pub(crate) fn add_defaults(limit: MemoryLimit, entries: &mut Vec<Entry>) {
@@ -21,7 +32,7 @@ pub(crate) fn add_defaults(limit: MemoryLimit, entries: &mut Vec<Entry>) {
 
 /// Warns if the operator's settings leave too little for the state and the other pools.
 pub(crate) fn warning(limit: MemoryLimit, settings: &BrokerSettings) -> Option<String> {
-    if crate::runtime::memory::used_bytes() == 0 {
+    if memory::used_bytes() == 0 {
         return Some("cannot read /proc/self/statm, so kqd does not notice when it nears its memory limit".to_owned());
     }
     let total =
@@ -39,10 +50,17 @@ pub(crate) fn warning(limit: MemoryLimit, settings: &BrokerSettings) -> Option<S
     ))
 }
 
-pub(crate) fn describe(limit: MemoryLimit, settings: &BrokerSettings) -> String {
+pub(crate) fn describe(limit: MemoryLimit, source: Source, settings: &BrokerSettings) -> String {
+    let source = match source {
+        Source::Machine => "the machine's memory",
+        Source::Max => "the cgroup's memory.max",
+        Source::High => "the cgroup's memory.high",
+        Source::Version1 => "the cgroup's memory.limit_in_bytes",
+        Source::Setting => LIMIT_SETTING,
+    };
     let pool = |pool: Pool| format!("{}={}", pool.name(), settings.pool_bytes(limit, pool).div_ceil(1 << 20));
     let pools: Vec<String> = Pool::all().map(pool).collect();
-    format!("the memory limit is {} MiB; the pools' bounds in MiB are {}", limit.0 >> 20, pools.join(" "))
+    format!("the memory limit is {} MiB ({source}); the pools' bounds in MiB are {}", limit.0 >> 20, pools.join(" "))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Ends a start that is about to exceed the memory limit. The kernel would kill it without a word, and again at every start.
+//! Ends a start that is about to exceed the hard memory limit. The kernel would kill it without a word, and again at every start.
 //!
 //! To the logs, this is like a kill: they need no cleanup, and the next start continues their recovery.
 
@@ -18,8 +18,8 @@ pub(crate) struct StartWatch {
 impl StartWatch {
     pub(crate) fn begin() -> Result<StartWatch, String> {
         let (sender, ended) = channel();
-        let limit = memory::limit().0;
-        let bytes_max = limit - memory::limit().margin();
+        let limit = memory::hard_limit().0;
+        let bytes_max = limit - memory::hard_limit().margin();
         let watch = move || {
             while ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 let used = memory::used_bytes();

@@ -143,6 +143,7 @@ pub(crate) fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce
         initial_features: formatted_features,
         startup_topics: topics,
         memory_limit: memory::limit(),
+        hard_memory_limit: memory::hard_limit(),
         tuning: kq_flow::Tuning::DEFAULT,
     };
     let start_watch = StartWatch::begin()?;
@@ -446,7 +447,7 @@ fn log_startup(settings: &BrokerSettings, config_notes: &[String], dirs: &LogDir
     if let Some(warning) = crate::process::unoptimized_warning() {
         tracing::warn!("{warning}");
     }
-    tracing::info!("{}", crate::memory_plan::describe(memory::limit(), settings));
+    tracing::info!("{}", crate::memory_plan::describe(memory::limit(), memory::source(), settings));
     for line in config_notes {
         tracing::info!("{line}");
     }

@@ -70,6 +70,8 @@ pub struct BrokerSettings {
     pub num_io_threads: i32,
     /// `num.recovery.threads.per.data.dir`.
     pub num_recovery_threads_per_data_dir: i32,
+    /// `memory.limit.bytes`; -1 for none.
+    pub memory_limit_bytes: i64,
     /// `socket.send.buffer.bytes`; -1 for the OS default.
     pub socket_send_buffer_bytes: i32,
     /// `socket.receive.buffer.bytes`; -1 for the OS default.
@@ -386,6 +388,7 @@ impl BrokerSettings {
             num_network_threads: read!(raw, Broker, "num.network.threads")?,
             num_io_threads: read!(raw, Broker, "num.io.threads")?,
             num_recovery_threads_per_data_dir: read!(raw, Broker, "num.recovery.threads.per.data.dir")?,
+            memory_limit_bytes: read!(raw, Broker, "memory.limit.bytes")?,
             socket_send_buffer_bytes: read!(raw, Broker, "socket.send.buffer.bytes")?,
             socket_receive_buffer_bytes: read!(raw, Broker, "socket.receive.buffer.bytes")?,
             socket_request_max_bytes: read!(raw, Broker, "socket.request.max.bytes")?,

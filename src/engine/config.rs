@@ -43,7 +43,10 @@ pub struct EngineConfig {
     pub initial_features: InitialFeatures,
     /// Topics to create once the node is ready.
     pub startup_topics: Vec<NewTopic>,
+    /// The limit that the pools follow.
     pub memory_limit: MemoryLimit,
+    /// The limit at which the kernel kills the process. It may be higher.
+    pub hard_memory_limit: MemoryLimit,
     /// Only a simulation changes it.
     pub tuning: Tuning,
 }
@@ -90,6 +93,7 @@ impl EngineConfig {
             initial_features: InitialFeatures::default(),
             startup_topics: Vec::new(),
             memory_limit: MemoryLimit::NONE,
+            hard_memory_limit: MemoryLimit::NONE,
             tuning: Tuning::DEFAULT,
         }
     }
@@ -99,6 +103,7 @@ impl EngineConfig {
         let Broker { state, metadata, replicas, security, fetch, remote, .. } = &mut broker;
         state.memory.limit = self.memory_limit;
         fetch.consumers.set_memory_limit(self.memory_limit);
+        state.memory.hard_limit = self.hard_memory_limit;
         remote.limit_cache(self.memory_limit.of(Pool::RemoteCache));
         state.cluster_name = self.cluster_name;
         state.log_level = self.log_level;

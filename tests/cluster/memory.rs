@@ -153,3 +153,12 @@ fn producers_are_refused_in_order_and_a_start_that_cannot_fit_ends() {
     let codes = [1, 0, 1].map(|sequence| send(&mut client, late, sequence));
     assert_eq!(codes, [ErrorCode::NotEnoughReplicas, ErrorCode::None, ErrorCode::None]);
 }
+
+#[test]
+fn the_pools_follow_the_setting() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::start(dir.path(), &["memory.limit.bytes=134217728"]);
+    broker.wait_for_log("the memory limit is 128 MiB (memory.limit.bytes)");
+    assert_eq!(broker.metric("kqd_memory_limit_bytes"), Some((128 * MIB) as f64));
+    assert_eq!(broker.metric(r#"kqd_memory_pool_limit_bytes{pool="requests"}"#), Some((16 * MIB) as f64));
+}

@@ -5,20 +5,63 @@ use std::fs::{File, read_to_string};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 const CGROUP_ROOT: &str = "/sys/fs/cgroup";
+/// The files of a cgroup that state a limit, each with the text before its number.
+const LIMIT_FILES: [(Source, &str, &str); 4] = [
+    (Source::Max, "memory.max", ""),
+    (Source::High, "memory.high", ""),
+    (Source::Version1, "memory.limit_in_bytes", ""),
+    (Source::Version1, "memory.stat", "hierarchical_memory_limit "),
+];
 
 static CGROUPS: LazyLock<Cgroups> =
     LazyLock::new(|| Cgroups::of(Path::new(CGROUP_ROOT), &read_to_string("/proc/self/cgroup").unwrap_or_default()));
-static LIMIT: LazyLock<MemoryLimit> = LazyLock::new(|| {
-    let limits = [CGROUPS.memory_bytes(), machine_bytes("MemTotal:")];
-    limits.into_iter().flatten().min().map_or(MemoryLimit::NONE, MemoryLimit)
-});
+static SYSTEM: LazyLock<SystemLimits> = LazyLock::new(|| CGROUPS.limits(machine_bytes("MemTotal:")));
+static CONFIGURED_BYTES: AtomicU64 = AtomicU64::new(u64::MAX);
 static STATM: LazyLock<Option<File>> = LazyLock::new(|| File::open("/proc/self/statm").ok());
 
-/// The lowest limit of the process's cgroup and its parents, or else the machine's memory. It is read once.
+/// Where a limit comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    Machine,
+    /// `memory.max` of cgroup v2.
+    Max,
+    /// `memory.high` of cgroup v2, above which the kernel slows the process down.
+    High,
+    /// The limit of cgroup v1.
+    Version1,
+    /// `memory.limit.bytes`.
+    Setting,
+}
+
+/// The limits of the cgroups and the machine, which are read once.
+struct SystemLimits {
+    lowest: MemoryLimit,
+    source: Source,
+    hard: MemoryLimit,
+}
+
+/// The lowest limit of the process's cgroups, the machine and, once it is known, the setting. The pools follow it.
 pub(crate) fn limit() -> MemoryLimit {
-    *LIMIT
+    MemoryLimit(SYSTEM.lowest.0.min(CONFIGURED_BYTES.load(Relaxed)))
+}
+
+/// Where [`limit`] comes from.
+pub(crate) fn source() -> Source {
+    if limit() == SYSTEM.lowest { SYSTEM.source } else { Source::Setting }
+}
+
+/// The limit at which the kernel kills the process.
+pub(crate) fn hard_limit() -> MemoryLimit {
+    SYSTEM.hard
+}
+
+/// Applies `memory.limit.bytes`, which has to happen before any pool is sized.
+pub(crate) fn configure(limit_bytes: i64) {
+    CONFIGURED_BYTES.store(u64::try_from(limit_bytes).unwrap_or(u64::MAX), Relaxed);
 }
 
 /// Whether the kernel may swap the process out at its limit, instead of killing it.
@@ -40,7 +83,12 @@ pub(crate) fn used_bytes() -> u64 {
 }
 
 fn machine_bytes(field: &str) -> Option<u64> {
-    Some(number_after(&read_to_string("/proc/meminfo").ok()?, field)? * 1024)
+    Some(number_in(Path::new("/proc/meminfo"), field)? * 1024)
+}
+
+/// The number after `field` in a file. Version 2 of cgroups writes `max` for no limit.
+fn number_in(file: &Path, field: &str) -> Option<u64> {
+    number_after(&read_to_string(file).ok()?, field)
 }
 
 fn number_after(text: &str, field: &str) -> Option<u64> {
@@ -63,19 +111,33 @@ impl Cgroups {
         Cgroups(dirs_of("").chain(dirs_of("memory")).collect())
     }
 
-    /// The lowest number after `field` in the files of this name. Version 2 writes `max` for no limit.
-    fn lowest(&self, file: &str, field: &str) -> Option<u64> {
-        self.0.iter().filter_map(|dir| number_after(&read_to_string(dir.join(file)).ok()?, field)).min()
+    /// The lowest number in the files of this name.
+    fn lowest(&self, file: &str) -> Option<u64> {
+        self.0.iter().filter_map(|dir| number_in(&dir.join(file), "")).min()
     }
 
-    fn memory_bytes(&self) -> Option<u64> {
-        let files = [("memory.max", ""), ("memory.limit_in_bytes", ""), ("memory.stat", "hierarchical_memory_limit ")];
-        files.into_iter().filter_map(|(file, field)| self.lowest(file, field)).min()
+    fn limits(&self, machine_bytes: Option<u64>) -> SystemLimits {
+        let machine = machine_bytes.map_or(MemoryLimit::NONE, MemoryLimit);
+        let mut limits = SystemLimits { lowest: machine, source: Source::Machine, hard: machine };
+        // Of two equal limits, the parent's is reached first.
+        for dir in self.0.iter().rev() {
+            for (source, file, field) in LIMIT_FILES {
+                let Some(bytes) = number_in(&dir.join(file), field) else { continue };
+                if source != Source::High {
+                    limits.hard.0 = limits.hard.0.min(bytes);
+                }
+                if bytes < limits.lowest.0 {
+                    limits.lowest = MemoryLimit(bytes);
+                    limits.source = source;
+                }
+            }
+        }
+        limits
     }
 
     fn allows_swap(&self) -> bool {
-        let with_swap = self.lowest("memory.memsw.limit_in_bytes", "");
-        self.lowest("memory.swap.max", "") != Some(0) && with_swap.is_none_or(|bytes| bytes > limit().0)
+        let with_swap = self.lowest("memory.memsw.limit_in_bytes");
+        self.lowest("memory.swap.max") != Some(0) && with_swap.is_none_or(|bytes| bytes > hard_limit().0)
     }
 }
 
@@ -83,27 +145,44 @@ impl Cgroups {
 mod tests {
     use super::*;
 
-    fn check(membership: &str, files: &[(&str, &str)], expected: Option<u64>) {
+    const MACHINE_BYTES: u64 = 1_000;
+
+    fn limits(membership: &str, files: &[(&str, &str)]) -> SystemLimits {
         let root = tempfile::tempdir().unwrap();
         for (name, text) in files {
             let path = root.path().join(name);
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, text).unwrap();
         }
-        assert_eq!(Cgroups::of(root.path(), membership).memory_bytes(), expected, "{membership}");
+        Cgroups::of(root.path(), membership).limits(Some(MACHINE_BYTES))
+    }
+
+    /// `expected` has the lowest limit, its source and the hard limit.
+    #[track_caller]
+    fn check(membership: &str, files: &[(&str, &str)], expected: (u64, Source, u64)) {
+        let limits = limits(membership, files);
+        assert_eq!((limits.lowest.0, limits.source, limits.hard.0), expected);
     }
 
     #[test]
     fn the_lowest_limit_of_a_cgroup_and_its_parents_counts() {
         let version_2 = [("a/b/memory.max", "max\n"), ("a/memory.max", "500\n"), ("other/memory.max", "1\n")];
-        check("0::/a/b\n", &version_2, Some(500));
-        check("0::/\n", &version_2, None);
+        check("0::/a/b\n", &version_2, (500, Source::Max, 500));
+        check("0::/\n", &version_2, (MACHINE_BYTES, Source::Machine, MACHINE_BYTES));
 
         let version_1 = [("memory/a/memory.limit_in_bytes", "700\n"), ("memory/memory.limit_in_bytes", "900\n")];
-        check("5:cpu:/x\n4:blkio,memory:/a\n0::/\n", &version_1, Some(700));
+        check("5:cpu:/x\n4:blkio,memory:/a\n0::/\n", &version_1, (700, Source::Version1, 700));
         // In a container, the root is its own cgroup, and the parents are hidden.
-        check("4:memory:/docker/1f\n", &version_1, Some(900));
-        check("4:memory:/\n", &[("memory/memory.stat", "rss 1\nhierarchical_memory_limit 300\n")], Some(300));
+        check("4:memory:/docker/1f\n", &version_1, (900, Source::Version1, 900));
+        let hidden = [("memory/memory.stat", "rss 1\nhierarchical_memory_limit 300\n")];
+        check("4:memory:/\n", &hidden, (300, Source::Version1, 300));
+    }
+
+    #[test]
+    fn memory_high_is_no_hard_limit() {
+        let files = [("a/memory.max", "500\n"), ("a/memory.high", "400\n"), ("b/memory.high", "300\n")];
+        check("0::/a\n", &files, (400, Source::High, 500));
+        check("0::/b\n", &files, (300, Source::High, MACHINE_BYTES));
     }
 
     #[test]

@@ -74,7 +74,7 @@ metrics! {
         "Replicated partitions whose min.insync.replicas requires every replica.";
     CERTIFICATE_EXPIRY: Gauge "kqd_certificate_expiry_timestamp_seconds",
         "When a certificate of this node or of its CAs expires, by subject.";
-    MEMORY_LIMIT: Gauge "kqd_memory_limit_bytes", "The memory limit of kqd's cgroup, or else the machine's memory.";
+    MEMORY_LIMIT: Gauge "kqd_memory_limit_bytes", "The lowest limit of the cgroup, the machine and the settings.";
     MEMORY_POOL: Gauge "kqd_memory_pool_bytes", "Memory in use, by pool. The state includes the room for a failover.";
     MEMORY_POOL_LIMIT: Gauge "kqd_memory_pool_limit_bytes", "The bound of each pool.";
     MEMORY_STATE: Gauge "kqd_memory_state_bytes", "Estimated memory of the state that a start loads again, by kind.";

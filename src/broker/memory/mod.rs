@@ -33,6 +33,8 @@ impl StateKind {
 #[derive(Debug, Default)]
 pub(crate) struct MemoryAccount {
     pub limit: MemoryLimit,
+    /// The limit at which the kernel kills the process.
+    pub hard_limit: MemoryLimit,
     /// The memory of the process, without the page cache.
     measured_bytes: u64,
     is_under_pressure: bool,
@@ -135,9 +137,12 @@ impl MemoryAccount {
         self.measured_bytes >= self.limit.0 / 2
     }
 
-    /// Whether the load of a coordinator's partition may go on. Small ones always fit into the margin.
+    /// Whether the load of a coordinator's partition may go on. Only a hard limit ends it, and small ones always fit into
+    /// the margin.
     pub(crate) fn may_continue_load(&self, loaded_bytes: usize) -> bool {
-        !self.is_exhausted_with(loaded_bytes.saturating_mul(16))
+        let limit = self.hard_limit;
+        let is_small = (loaded_bytes as u64).saturating_mul(16) < limit.0 / 256;
+        is_small || self.measured_bytes < limit.0 - 2 * limit.margin()
     }
 
     pub(crate) fn note_created(&self, kind: StateKind) {
@@ -187,6 +192,8 @@ mod tests {
     fn the_measurement_covers_what_the_estimate_misses() {
         let it = MemoryAccount { measured_bytes: 2_000_000, ..account([0, 20_000, 0], false) };
         assert_eq!(StateKind::ALL.map(|kind| it.refuses(kind)), [false, true, false]);
+        assert!(it.may_continue_load(1_000), "the limit is not a hard one");
+        let it = MemoryAccount { hard_limit: it.limit, ..it };
         assert_eq!([100, 1_000].map(|bytes| it.may_continue_load(bytes)), [true, false]);
     }
 }

@@ -197,6 +197,7 @@ const EFFECTS: &[(&str, &str)] = &[
     ("max.incremental.fetch.session.cache.slots", "5"),
     ("max.partitions.per.log.dir", "5"),
     ("max.request.partition.size.limit", "5"),
+    ("memory.limit.bytes", "268435456"),
     ("message.max.bytes", "5"),
     ("metadata.log.dir", "d"),
     ("metadata.log.max.record.bytes.between.snapshots", "5"),

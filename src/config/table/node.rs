@@ -32,6 +32,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("max.incremental.fetch.session.cache.slots", Kind::Int, Some("1000"), Rule::AtLeast(0), "Maximum number of cached fetch sessions (KIP-227). Clients without a session send full fetch requests."),
     Setting::new("max.partitions.per.log.dir", Kind::Int, Some("100000"), Rule::AtLeast(1), "Maximum number of replicas that a broker may host per log directory. Requests that would exceed it are rejected (kq only)."),
     Setting::new("max.request.partition.size.limit", Kind::Int, Some("2000"), Rule::AtLeast(1), "Maximum number of partitions in one DescribeTopicPartitions response."),
+    Setting::new("memory.limit.bytes", Kind::Long, Some("-1"), Rule::BetweenOr(32 << 20, i64::MAX, -1), "Memory by which kqd sizes its pools, for a container that hides its limit. A lower limit of the cgroup or the machine wins; -1 for none (kq only)."),
     Setting::new("metric.reporters", Kind::List, Some("org.apache.kafka.common.metrics.JmxReporter"), Rule::Any, "Metrics reporter classes.").cluster_wide().ignored(METRICS),
     Setting::new("metrics.num.samples", Kind::Int, Some("2"), Rule::AtLeast(1), "Number of samples from which a metric is computed.").ignored(METRICS),
     Setting::new("metrics.recording.level", Kind::String, Some("INFO"), Rule::Any, "Level of detail at which metrics are recorded.").ignored(METRICS),

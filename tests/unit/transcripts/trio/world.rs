@@ -164,6 +164,7 @@ impl World {
         let mut config = node_config(&settings, self.cluster_id, [id as u64, node_slot.incarnation]);
         config.log_dirs.ids = vec![Uuid([id as u8; 16])];
         config.memory_limit = self.memory_limit;
+        config.hard_memory_limit = self.memory_limit;
         config.token_validator = Some(std::sync::Arc::new(crate::security::Validator));
         node_slot.source_requests.clear();
         let mut node = Engine::new(config);
