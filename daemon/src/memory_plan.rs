@@ -32,7 +32,7 @@ pub(crate) fn add_defaults(limit: MemoryLimit, entries: &mut Vec<Entry>) {
 
 /// Warns if the operator's settings leave too little for the state and the other pools.
 pub(crate) fn warning(limit: MemoryLimit, settings: &BrokerSettings) -> Option<String> {
-    if memory::used_bytes() == 0 {
+    if memory::usage().bytes == 0 {
         return Some("cannot read /proc/self/statm, so kqd does not notice when it nears its memory limit".to_owned());
     }
     let total =

@@ -22,7 +22,7 @@ impl StartWatch {
         let bytes_max = limit - memory::hard_limit().margin();
         let watch = move || {
             while ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                let used = memory::used_bytes();
+                let used = memory::usage().bytes;
                 if used >= bytes_max {
                     exit(limit, used);
                 }

@@ -189,7 +189,7 @@ pub enum Input<'a> {
     RegistryError(Option<String>),
     /// The certificates that the driver uses now, one for each subject.
     Certificates(Vec<CertificateExpiry>),
-    /// The memory of the process without the page cache, and the bytes in the driver's pools.
+    /// The memory that counts against the limit and cannot be reclaimed, and the parts of it in the driver's pools.
     MemoryMeasured {
         bytes: u64,
         pools: Vec<(kq_base::limits::Pool, usize)>,

@@ -19,7 +19,7 @@ impl EventLoop {
             return;
         }
 
-        let bytes = memory::used_bytes();
+        let bytes = memory::usage().bytes;
         let left_ms = (memory::limit().0.saturating_sub(bytes) / GROWTH_BYTES_PER_MS) as Millis;
         self.measure_memory_at = now + left_ms.clamp(INTERVAL_MS_MIN, INTERVAL_MS_MAX);
         let budget = &self.executor.network.budget;

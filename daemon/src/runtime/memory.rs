@@ -16,6 +16,11 @@ const LIMIT_FILES: [(Source, &str, &str); 4] = [
     (Source::Version1, "memory.limit_in_bytes", ""),
     (Source::Version1, "memory.stat", "hierarchical_memory_limit "),
 ];
+/// The fields of `memory.stat` for anonymous and unreclaimable kernel memory. Version 1 has only the first.
+const PRIVATE_FIELDS: [&str; 7] =
+    ["total_rss ", "anon ", "kernel_stack ", "pagetables ", "percpu ", "vmalloc ", "slab_unreclaimable "];
+/// The fields for files in memory. A tmpfs is shared memory, a ramfs is unevictable, and a tmpfs with `noswap` is both.
+const FILE_FIELDS: [&str; 4] = ["total_shmem ", "total_unevictable ", "shmem ", "unevictable "];
 
 static CGROUPS: LazyLock<Cgroups> =
     LazyLock::new(|| Cgroups::of(Path::new(CGROUP_ROOT), &read_to_string("/proc/self/cgroup").unwrap_or_default()));
@@ -42,6 +47,33 @@ struct SystemLimits {
     lowest: MemoryLimit,
     source: Source,
     hard: MemoryLimit,
+    /// `memory.stat` of the cgroup with the lowest limit.
+    stat: Option<File>,
+}
+
+/// The memory that counts against the limit, and that the kernel cannot reclaim.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Usage {
+    pub bytes: u64,
+    /// The part in socket buffers. Only cgroup v2 counts them.
+    pub socket_bytes: u64,
+    /// The part in the files of a tmpfs or ramfs.
+    pub file_bytes: u64,
+}
+
+impl Usage {
+    /// Reads `memory.stat` of either version.
+    fn of_cgroup(stat: &File) -> Option<Usage> {
+        let mut buffer = [0; 8192];
+        let length = stat.read_at(&mut buffer, 0).ok()?;
+        let text = str::from_utf8(&buffer[..length]).ok()?;
+        let value = |field: &str| number_after(text, field).unwrap_or(0);
+
+        let private_bytes: u64 = PRIVATE_FIELDS.into_iter().map(value).sum();
+        let socket_bytes = value("sock ");
+        let file_bytes = FILE_FIELDS.into_iter().map(value).max()?;
+        Some(Usage { bytes: private_bytes + socket_bytes + file_bytes, socket_bytes, file_bytes })
+    }
 }
 
 /// The lowest limit of the process's cgroups, the machine and, once it is known, the setting. The pools follow it.
@@ -69,8 +101,16 @@ pub(crate) fn may_swap() -> bool {
     machine_bytes("SwapTotal:").is_some_and(|bytes| bytes > 0) && CGROUPS.allows_swap()
 }
 
+/// The use of the cgroup that [`limit`] comes from, if any, and at least that of the process. It is 0 if that is unknown.
+pub(crate) fn usage() -> Usage {
+    // A cgroup with a higher limit than the setting may hold other processes, which the setting does not cover.
+    let stat = SYSTEM.stat.as_ref().filter(|_| source() != Source::Setting);
+    let cgroup = stat.and_then(Usage::of_cgroup).unwrap_or_default();
+    Usage { bytes: cgroup.bytes.max(process_bytes()), ..cgroup }
+}
+
 /// The resident memory without the page cache, or 0 if that is unknown.
-pub(crate) fn used_bytes() -> u64 {
+fn process_bytes() -> u64 {
     let read = || {
         let mut buffer = [0; 128];
         let length = STATM.as_ref()?.read_at(&mut buffer, 0).ok()?;
@@ -118,7 +158,7 @@ impl Cgroups {
 
     fn limits(&self, machine_bytes: Option<u64>) -> SystemLimits {
         let machine = machine_bytes.map_or(MemoryLimit::NONE, MemoryLimit);
-        let mut limits = SystemLimits { lowest: machine, source: Source::Machine, hard: machine };
+        let mut limits = SystemLimits { lowest: machine, source: Source::Machine, hard: machine, stat: None };
         // Of two equal limits, the parent's is reached first.
         for dir in self.0.iter().rev() {
             for (source, file, field) in LIMIT_FILES {
@@ -129,6 +169,7 @@ impl Cgroups {
                 if bytes < limits.lowest.0 {
                     limits.lowest = MemoryLimit(bytes);
                     limits.source = source;
+                    limits.stat = File::open(dir.join("memory.stat")).ok();
                 }
             }
         }
@@ -186,7 +227,22 @@ mod tests {
     }
 
     #[test]
+    fn the_unreclaimable_memory_of_the_limiting_cgroup_is_measured() {
+        let measure = |membership: &str, files: &[(&str, &str)]| Usage::of_cgroup(&limits(membership, files).stat?);
+
+        let stat = "anon 100\nfile 900\nkernel 73\nkernel_stack 1\npagetables 2\nsock 40\nshmem 20\nanon_thp 7\n\
+                    unevictable 20\nslab_reclaimable 66\nslab_unreclaimable 4\n";
+        let version_2 = [("a/memory.max", "500\n"), ("a/memory.stat", stat), ("a/b/memory.stat", "anon 1\n")];
+        assert_eq!(measure("0::/a/b\n", &version_2), Some(Usage { bytes: 167, socket_bytes: 40, file_bytes: 20 }));
+        assert_eq!(measure("0::/\n", &version_2), None);
+
+        let stat = "rss 5\nshmem 3\nhierarchical_memory_limit 300\ntotal_cache 900\ntotal_rss 100\ntotal_shmem 20\n";
+        let version_1 = [("memory/memory.stat", stat)];
+        assert_eq!(measure("4:memory:/\n", &version_1), Some(Usage { bytes: 120, socket_bytes: 0, file_bytes: 20 }));
+    }
+
+    #[test]
     fn this_process_uses_some_of_its_limit() {
-        assert!((1..limit().0).contains(&used_bytes()));
+        assert!((1..limit().0).contains(&usage().bytes));
     }
 }
