@@ -8,7 +8,7 @@ use crate::event_loop::{Completion, EffectExecutor, EventLoop, ListenSocket, Loo
 use crate::http::calls::LoopHandle;
 use crate::kerberos::{self, Acceptor};
 use crate::logging::Logger;
-use crate::net::listener::{SocketSizes, bind_all};
+use crate::net::listener::{SocketSizes, bind_all, explicit_buffer_size};
 use crate::net::network::{self, Network, THREAD_CORES_MIN};
 use crate::net::own_name;
 use crate::ports::Ports;
@@ -400,13 +400,6 @@ fn bind(settings: &BrokerSettings, warnings: &mut Vec<String>) -> Result<Binding
     addresses.http = ports.admin_address();
     addresses.registry = ports.registry_url(settings, &endpoints);
     Ok((sockets, ports, endpoints, addresses))
-}
-
-/// Returns a socket buffer size only if the user chose it: kq's default is -1. Kernel autotuning is better than Kafka's
-/// default, which its sample files repeat.
-fn explicit_buffer_size(bytes: i32) -> Option<usize> {
-    const KAFKA_DEFAULT_BYTES: usize = 102_400;
-    usize::try_from(bytes).ok().filter(|bytes| *bytes != KAFKA_DEFAULT_BYTES)
 }
 
 /// The host to advertise. A wildcard becomes this machine's hostname, or `localhost` if that does not resolve. A

@@ -19,7 +19,8 @@ impl EventLoop {
             return;
         }
 
-        let bytes = memory::usage().bytes;
+        let usage = memory::usage();
+        let bytes = usage.bytes;
         let left_ms = (memory::limit().0.saturating_sub(bytes) / GROWTH_BYTES_PER_MS) as Millis;
         self.measure_memory_at = now + left_ms.clamp(INTERVAL_MS_MIN, INTERVAL_MS_MAX);
         let budget = &self.executor.network.budget;
@@ -28,6 +29,7 @@ impl EventLoop {
             (Pool::Requests, budget.total().saturating_sub(yielded)),
             (Pool::CopiedBatches, self.executor.storage.unshared_bytes()),
             (Pool::UnsentResponses, UnsentBytes::total()),
+            (Pool::SocketBuffers, usage.socket_bytes as usize),
         ];
         self.step(Input::MemoryMeasured { bytes, pools });
     }

@@ -31,6 +31,13 @@ pub(crate) struct Bound {
     pub port: u16,
 }
 
+/// Returns a socket buffer size only if the user chose it: kq's default is -1. Kernel autotuning is better than Kafka's
+/// default, which its sample files repeat.
+pub(crate) fn explicit_buffer_size(bytes: i32) -> Option<usize> {
+    const KAFKA_DEFAULT_BYTES: usize = 102_400;
+    usize::try_from(bytes).ok().filter(|bytes| *bytes != KAFKA_DEFAULT_BYTES)
+}
+
 /// Binds every address of `host`, or all interfaces if `host` is empty.
 ///
 /// # Errors

@@ -14,6 +14,8 @@ pub(crate) mod own_name;
 pub(crate) mod peers;
 pub(crate) mod processor;
 pub(crate) mod read_budget;
+mod socket_buffers;
+mod socket_options;
 #[cfg(test)]
 mod tls_tests;
 pub(crate) mod transport;

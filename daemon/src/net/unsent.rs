@@ -1,15 +1,16 @@
 //! Limits unsent responses: the memory of all connections, and what the kernel holds for one.
 
+use super::socket_options;
 use crate::runtime::memory;
 use kq_base::limits::Pool;
-use rustix::fd::{AsRawFd, OwnedFd};
+use rustix::fd::OwnedFd;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// Fewer bytes of a connection are not counted, so that small responses touch no shared memory.
 const COUNTED_BYTES_MIN: usize = 16 * 1024;
 /// What the kernel may hold unsent, once that is limited. A link of 1 Gbit/s takes a millisecond for it.
-const KERNEL_QUEUE_BYTES: libc::c_int = 128 << 10;
+pub(super) const KERNEL_QUEUE_BYTES: libc::c_int = 128 << 10;
 
 static TOTAL_BYTES: AtomicUsize = AtomicUsize::new(0);
 
@@ -42,10 +43,7 @@ impl Drop for UnsentBytes {
 }
 
 /// Keeps the kernel from taking megabytes that the link cannot carry yet, so that an empty send queue means that they have left.
-#[allow(unsafe_code, reason = "rustix has no TCP_NOTSENT_LOWAT")]
 pub(crate) fn limit_kernel_queue(socket: &OwnedFd) {
-    let value = std::ptr::from_ref(&KERNEL_QUEUE_BYTES).cast();
-    let length = size_of::<libc::c_int>() as libc::socklen_t;
-    // SAFETY: the socket is open, and the call reads `length` bytes of a constant. A failure only leaves the queue long.
-    unsafe { libc::setsockopt(socket.as_raw_fd(), libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT, value, length) };
+    // A failure only leaves the queue long.
+    socket_options::set(socket, libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT, KERNEL_QUEUE_BYTES);
 }

@@ -35,6 +35,8 @@ pub enum Pool {
     TelemetryQueue,
     RegistryRequests,
     RegistryResponses,
+    /// The kernel's buffers of connections. The bound applies to their growth beyond the initial size.
+    SocketBuffers,
 }
 
 /// Each pool with its name, the divisor of the limit that gives its bound, and its largest bound.
@@ -56,6 +58,7 @@ const TABLE: [(Pool, &str, u64, u64); 17] = [
     (Pool::TelemetryQueue, "telemetry_queue", 64, 32 * MIB),
     (Pool::RegistryRequests, "registry_requests", 32, 64 * MIB),
     (Pool::RegistryResponses, "registry_responses", 32, 96 * MIB),
+    (Pool::SocketBuffers, "socket_buffers", 8, u64::MAX),
 ];
 
 /// The memory that a process may use, in bytes.

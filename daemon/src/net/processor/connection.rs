@@ -7,6 +7,7 @@ use crate::net::inbound::{Inbound, READ_BYTES_MAX, ReadEnd};
 use crate::net::network::THREAD_CORES_MIN;
 use crate::net::outbound::{Outbound, WriteEnd};
 use crate::net::peers::QUEUE_BYTES_MAX;
+use crate::net::socket_buffers::{Explicit, SocketBuffers};
 use crate::net::transport::Transport;
 use crate::net::unsent::limit_kernel_queue;
 use crate::runtime::clock::since_boot_us;
@@ -66,6 +67,8 @@ pub(crate) struct Connection {
     pub stays_inline: bool,
     pub(super) role: Role,
     pub(super) inbound: Inbound,
+    /// `None` where the kernel's buffers do not count against the memory limit.
+    socket_buffers: Option<SocketBuffers>,
     /// The connection is not for the metadata quorum or the controller, whose messages must not queue behind records.
     carries_records: bool,
     /// The events registered with epoll.
@@ -130,6 +133,7 @@ impl Connection {
         let budget = (!settings.is_for_nodes(listener)).then(|| Arc::clone(budget));
         let account = Account::new(budget, CLIENT_HELD_BYTES_MAX);
         let mut link = Connection::new(id, Outbound::new(socket), Role::Server { listener }, account);
+        link.socket_buffers = SocketBuffers::new(&link.out.socket, Explicit::of(settings));
         link.carries_records = !settings.is_controller_listener(listener);
         link
     }
@@ -138,6 +142,7 @@ impl Connection {
     pub(crate) fn to_peer(id: ConnId, out: Outbound, channel: Channel, logs_in: bool) -> Box<Connection> {
         let account = Account::new(None, memory::limit().of(Pool::FetchedBatches));
         let mut link = Connection::new(id, out, Role::Peer { channel, logs_in }, account);
+        link.socket_buffers = SocketBuffers::new(&link.out.socket, Explicit::default());
         link.carries_records = matches!(channel, Channel::Fetch | Channel::DeadLetters | Channel::Repair);
         link.admission = if link.out.transport.is_handshaking() { Admission::Handshake } else { Admission::Admitted };
         link
@@ -151,6 +156,7 @@ impl Connection {
             stays_inline: false,
             role,
             inbound: Inbound::new(account),
+            socket_buffers: None,
             carries_records: false,
             interest: EventFlags::empty(),
             last_active: 0,
@@ -292,6 +298,10 @@ impl Connection {
             self.is_pushed_back = true;
             return cx.pushed_back.push(self.id);
         }
+        let is_between_nodes = self.is_between_nodes();
+        if let Some(buffers) = &mut self.socket_buffers {
+            buffers.before_read(&self.out.socket, is_between_nodes);
+        }
         // Before the login, the length prefix is checked before the buffer may grow.
         let bytes_max = if self.admission == Admission::Admitted { READ_BYTES_MAX } else { 1 };
         let (bytes, end) = match &mut self.out.transport {
@@ -300,6 +310,9 @@ impl Connection {
             Transport::Tls(session) if cx.place != Place::Thread => self.inbound.read_tls(session, &cx.buffers, 1),
             Transport::Tls(session) => self.inbound.read_tls(session, &cx.buffers, bytes_max),
         };
+        if let Some(buffers) = &mut self.socket_buffers {
+            buffers.transferred(&self.out.socket, bytes);
+        }
         cx.watch_memory(true);
         if self.is_client() {
             cx.metrics().bytes_in += bytes as u64;
@@ -550,7 +563,14 @@ impl Connection {
     }
 
     fn write(&mut self, cx: &mut Context) {
+        let is_between_nodes = self.is_between_nodes();
+        if let Some(buffers) = &mut self.socket_buffers {
+            buffers.before_write(&self.out.socket, is_between_nodes);
+        }
         let (sent, end) = self.out.write();
+        if let Some(buffers) = &mut self.socket_buffers {
+            buffers.transferred(&self.out.socket, sent as usize);
+        }
         if sent > 0 && self.is_client() {
             self.mark_active(cx.now);
             cx.metrics().bytes_out += sent;
