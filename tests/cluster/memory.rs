@@ -162,3 +162,20 @@ fn the_pools_follow_the_setting() {
     assert_eq!(broker.metric("kqd_memory_limit_bytes"), Some((128 * MIB) as f64));
     assert_eq!(broker.metric(r#"kqd_memory_pool_limit_bytes{pool="requests"}"#), Some((16 * MIB) as f64));
 }
+
+#[test]
+fn a_tmpfs_is_full_at_a_quarter_of_the_limit() {
+    let mut limited = Limited::new("tmpfs");
+    limited.dir = tempfile::tempdir_in("/dev/shm").unwrap();
+    let broker = limited.start(128);
+    let mut client = broker.client();
+    assert_eq!(client.create("t", 1, &[]), 0);
+
+    let value = "x".repeat(MIB / 4);
+    let batches = (0..512).take_while(|_| client.produce_values("t", &[&value]).0 == 0).count();
+    assert!((16..48).contains(&(batches / 4)), "{batches} batches were accepted");
+    broker.wait_for_log("is full: ");
+    eventually("the files are counted", || {
+        broker.metric(r#"kqd_memory_pool_bytes{pool="tmpfs"}"#).is_some_and(|bytes| bytes > (16 * MIB) as f64)
+    });
+}

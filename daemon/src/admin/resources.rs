@@ -1,10 +1,12 @@
 //! Metrics that the operating system supplies: the process's CPU time, memory and descriptors, and free disk space.
 //! Reading them may block, so it must not happen on the event loop.
 
+use crate::disk::space_of;
 use crate::metrics::page::Page;
 use crate::runtime::thread_pool::ThreadPool;
 use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
@@ -58,9 +60,8 @@ impl DiskSpace {
             let is_reading = Arc::clone(&self.is_reading);
             self.thread.run(move || {
                 for dir in dirs {
-                    if let Ok(stat) = rustix::fs::statvfs(dir.as_str()) {
-                        let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize) as f64;
-                        let _ = sender.send((dir, bytes(stat.f_bavail), bytes(stat.f_blocks)));
+                    if let Ok(Some(space)) = space_of(Path::new(&dir)) {
+                        let _ = sender.send((dir, space.usable_bytes as f64, space.total_bytes as f64));
                     }
                 }
                 is_reading.store(false, Ordering::SeqCst);

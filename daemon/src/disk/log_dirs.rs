@@ -4,7 +4,7 @@
 use super::lock::{OpenError, lock, refuse_foreign};
 use super::metadata_dir::{self, Location};
 use super::real::METADATA_DIR_MODE;
-use super::{RealDisk, node_id};
+use super::{RealDisk, node_id, tmpfs};
 use kq_base::types::{NodeId, Uuid};
 use kq_config::BrokerSettings;
 use kq_connect::mounts::Mount;
@@ -279,6 +279,7 @@ fn open_one(path: &Path) -> Result<LockedDir, OpenError> {
     std::fs::create_dir_all(path).map_err(|e| unusable("create", e))?;
     let path = path.canonicalize().map_err(|e| unusable("use", e))?;
     let lock = lock(&path)?;
+    tmpfs::register(&path);
     // A directory that cannot be read is unusable by itself; it does not stop the node.
     let disk = RealDisk::open_root(&path).and_then(|disk| {
         disk.list("")?;

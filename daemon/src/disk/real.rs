@@ -4,6 +4,7 @@ use super::file_cache::FileCache;
 use super::handle::{Directory, Handle};
 use super::page_cache;
 use super::progress::Progress;
+use super::tmpfs;
 use crate::runtime::uninitialized;
 use kq_base::types::{DiskSpace, Millis};
 use kq_log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
@@ -52,6 +53,27 @@ pub(super) fn disk_error(errno: Errno, operation: &str, path: &Path) -> DiskErro
         _ => DiskErrorKind::Io,
     };
     DiskError { kind, what: format!("cannot {operation} {}: {errno}", path.display()) }
+}
+
+/// The size and the free space of a log directory, or `None` if it has no size.
+///
+/// # Errors
+/// The file system cannot be queried.
+pub(crate) fn space_of(dir: &Path) -> DiskResult<Option<DiskSpace>> {
+    let stat = rustix::fs::statvfs(dir).map_err(|e| disk_error(e, "stat", dir))?;
+    let share = tmpfs::share_of(dir);
+    // Some file systems report no size, such as a tmpfs without a limit.
+    if stat.f_blocks == 0 {
+        return Ok(share);
+    }
+
+    let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
+    let mut space = DiskSpace { total_bytes: bytes(stat.f_blocks), usable_bytes: bytes(stat.f_bavail) };
+    if let Some(share) = share {
+        space.total_bytes = space.total_bytes.min(share.total_bytes);
+        space.usable_bytes = space.usable_bytes.min(share.usable_bytes);
+    }
+    Ok(Some(space))
 }
 
 /// A failed read costs only its range. A disk that has failed altogether also fails the next write.
@@ -204,11 +226,7 @@ impl Disk for RealDisk {
     }
 
     fn space(&self) -> DiskResult<Option<DiskSpace>> {
-        let stat = rustix::fs::statvfs(&self.dir.path).map_err(|e| disk_error(e, "stat", &self.dir.path))?;
-        let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
-        // Some file systems report no size, such as a tmpfs without a limit.
-        let space = DiskSpace { total_bytes: bytes(stat.f_blocks), usable_bytes: bytes(stat.f_bavail) };
-        Ok((stat.f_blocks > 0).then_some(space))
+        space_of(&self.dir.path)
     }
 
     fn file_system(&self) -> Option<u64> {
@@ -355,6 +373,10 @@ impl DiskFile for RealFile {
     }
 
     fn reserve(&self, bytes: u64) {
+        // The kernel does not know the share, and would allocate up to the kill.
+        if tmpfs::share_of(self.path()).is_some_and(|share| share.usable_bytes < bytes) {
+            return;
+        }
         let Ok(file) = self.descriptor() else { return };
         // If preallocation fails, a full disk affects this file like any other.
         let _ = rustix::fs::fallocate(&*file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes);

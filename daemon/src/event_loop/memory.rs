@@ -1,6 +1,7 @@
 //! Measures the process's memory for the core, more often as the limit comes closer. It wakes no idle loop.
 
 use super::EventLoop;
+use crate::disk::tmpfs;
 use crate::net::unsent::UnsentBytes;
 use crate::runtime::memory;
 use kq_base::limits::Pool;
@@ -30,6 +31,8 @@ impl EventLoop {
             (Pool::CopiedBatches, self.executor.storage.unshared_bytes()),
             (Pool::UnsentResponses, UnsentBytes::total()),
             (Pool::SocketBuffers, usage.socket_bytes as usize),
+            // Files that an earlier process wrote may be charged to another cgroup.
+            (Pool::Tmpfs, tmpfs::held_bytes().min(usage.file_bytes) as usize),
         ];
         self.step(Input::MemoryMeasured { bytes, pools });
     }

@@ -37,10 +37,12 @@ pub enum Pool {
     RegistryResponses,
     /// The kernel's buffers of connections. The bound applies to their growth beyond the initial size.
     SocketBuffers,
+    /// The files of all log directories on a tmpfs or ramfs.
+    Tmpfs,
 }
 
 /// Each pool with its name, the divisor of the limit that gives its bound, and its largest bound.
-const TABLE: [(Pool, &str, u64, u64); 17] = [
+const TABLE: [(Pool, &str, u64, u64); 18] = [
     (Pool::State, "state", 3, u64::MAX),
     (Pool::Requests, "requests", 8, 1024 * MIB),
     (Pool::CleanerKeys, "cleaner_keys", 16, 128 * MIB),
@@ -59,6 +61,7 @@ const TABLE: [(Pool, &str, u64, u64); 17] = [
     (Pool::RegistryRequests, "registry_requests", 32, 64 * MIB),
     (Pool::RegistryResponses, "registry_responses", 32, 96 * MIB),
     (Pool::SocketBuffers, "socket_buffers", 8, u64::MAX),
+    (Pool::Tmpfs, "tmpfs", 4, u64::MAX),
 ];
 
 /// The memory that a process may use, in bytes.
