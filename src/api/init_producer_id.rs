@@ -6,7 +6,6 @@
 
 use super::old_errors::error_for;
 use super::{Api, Context, refusal_of, required_fields, submit_txn};
-use crate::broker::memory::StateKind;
 use crate::broker::{Broker, Delayed, ReplyTo, respond};
 use kq_base::message;
 use kq_base::types::ErrorCode;
@@ -80,9 +79,6 @@ pub fn handle(broker: &mut Broker, cx: Context<'_>, request: InitProducerIdReque
         let command = kq_txn::Command::Init { timeout_ms: request.transaction_timeout_ms, current };
         let send = respond(move |_, reply, out| send_txn_response(to, reply, out));
         return submit_txn(broker, transactional_id, command, send, out);
-    }
-    if current.is_none() && broker.state.memory.refuses(StateKind::Producers) {
-        return refuse(to, ErrorCode::CoordinatorLoadInProgress, out);
     }
     if let Some(producer_id) = broker.cluster.producer_ids.next() {
         return to.reply(&InitProducerIdResponse { producer_id, producer_epoch: 0, ..Default::default() }, out);

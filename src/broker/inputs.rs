@@ -1,7 +1,7 @@
 //! Routes the node's inputs, other than requests and responses.
 
 use super::cluster::NodeView;
-use super::memory::StateKind;
+use super::memory::{NewProducers, StateKind};
 use super::purgatory::{Token, Waiting, WakeReason};
 use super::replica_manager::{checkpoints, cleanup, damage, log_dirs, log_start};
 use super::{Broker, META_LOG, cx};
@@ -150,6 +150,9 @@ impl Broker {
             replicas,
             has_peers,
         );
+        let own_block = self.cluster.producer_ids.clone();
+        let next_block = state.image.next_producer_id();
+        state.memory.track_new_producers(NewProducers { own_block, next_block });
         if state.memory.expires_producers_early() {
             let cx = cx!(self, out);
             self.replicas.parts_mut().cleanups.expire_producers_soon(cx);

@@ -4,6 +4,7 @@ use super::Cx;
 use super::partition::Copy;
 use super::task::Plan;
 use crate::api::fetch::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic};
+use crate::broker::memory::StateKind;
 use crate::broker::{Replicas, next_epoch};
 use kq_base::types::{Epoch, LogId, Millis, NodeId, Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -109,7 +110,7 @@ impl Fetcher {
         let replicas = cx.replicas.table();
         let mut added = Vec::new();
         let mut removed = Vec::new();
-        let lacks_memory = cx.base.state.memory.refuses_first_batches();
+        let lacks_memory = cx.base.state.memory.refuses_growth(StateKind::Producers);
         if lacks_memory || cx.base.state.dir_health.values().any(|health| health.is_full) {
             // An idle partition would otherwise stay in the session, and receive one more response.
             let must_wait = |log: &&LogId| lacks_memory || replicas.is_at_reserve(cx.base.state, **log);
@@ -204,7 +205,7 @@ fn is_blocked(cx: &Cx<'_, '_>, log: LogId, copy: Option<&Copy>) -> bool {
         leader.high_watermark() < copy.window
             || leader.is_under_min_isr()
             || cx.replicas.table().is_at_reserve(cx.base.state, log)
-            || cx.base.state.memory.refuses_first_batches()
+            || cx.base.state.memory.refuses_growth(StateKind::Producers)
     })
 }
 

@@ -113,10 +113,10 @@ fn groups_are_refused_by_the_formula_and_a_lower_limit_loses_none() {
 #[test]
 fn producers_are_refused_in_order_and_a_start_that_cannot_fit_ends() {
     let limited = Limited::new("producers");
-    let broker = limited.start(72);
+    let broker = limited.start(90);
     let mut client = broker.client();
     assert_eq!(client.create("t", 1, &[("retention.ms", "-1")]), 0);
-    let [early, late] = [(); 2].map(|()| init_producer(&mut client).1);
+    let [early, idle] = [(); 2].map(|()| init_producer(&mut client).1);
     assert_eq!(send(&mut client, early, 0), ErrorCode::None);
 
     // A broker takes IDs that it has not issued.
@@ -130,17 +130,21 @@ fn producers_are_refused_in_order_and_a_start_that_cannot_fit_ends() {
         (0..500).for_each(|_| drop(client.receive().unwrap()));
         id += 1;
     }
-    check_formula(&broker, (id - first_id) as usize * 310, 72 * MIB / 3 * 5 / 4);
-    assert_eq!(init_producer(&mut client).0, ErrorCode::CoordinatorLoadInProgress);
+    check_formula(&broker, (id - first_id) as usize * 310, 90 * MIB / 3);
+    let (code, new) = init_producer(&mut client);
+    assert_eq!(code, ErrorCode::None);
+    assert_eq!([new, idle].map(|id| send(&mut client, id, 0)), [ErrorCode::NotEnoughReplicas, ErrorCode::None]);
     assert_eq!(send(&mut client, early, 1), ErrorCode::None);
     broker.kill();
 
     let (code, errors) = run_to_exit(limited.command(20));
     assert!(code == Some(2) && errors.contains("raise the limit to at least 60 MiB"), "{code:?}: {errors}");
 
-    let broker = limited.start(72);
+    let broker = limited.start(90);
     let mut client = broker.client();
-    eventually("the producers are counted", || init_producer(&mut client).0 != ErrorCode::None);
+    let is_full = || broker.metric(r#"kqd_health_warnings{kind="memory_full"}"#) == Some(1.0);
+    eventually("the producers are counted", is_full);
+    let late = init_producer(&mut client).1;
     assert_eq!(send(&mut client, late, 0), ErrorCode::NotEnoughReplicas);
     let end = client.offset("t", 0, -1);
     assert_eq!((send(&mut client, early, 1), client.offset("t", 0, -1)), (ErrorCode::None, end), "a retry");
@@ -149,7 +153,7 @@ fn producers_are_refused_in_order_and_a_start_that_cannot_fit_ends() {
         client.alter_configs(BROKER_RESOURCE, "", &[("producer.id.expiration.ms", Some("1"))]).0,
         ErrorCode::None
     );
-    eventually("the producers have expired", || init_producer(&mut client).0 == ErrorCode::None);
+    eventually("the producers have expired", || !is_full());
     let codes = [1, 0, 1].map(|sequence| send(&mut client, late, sequence));
     assert_eq!(codes, [ErrorCode::NotEnoughReplicas, ErrorCode::None, ErrorCode::None]);
 }

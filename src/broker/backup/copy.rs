@@ -6,6 +6,7 @@
 use super::verify::{has_dropped_segments, record_gap};
 use super::{BackupResult, Parts, Task, is_due, refusal_of, warn};
 use crate::broker::continuation::to_backups;
+use crate::broker::memory::StateKind;
 use crate::broker::replica_manager::{delay_until_all, log_start};
 use crate::broker::{Callback, Cx, HostedReplica, PartitionStatus, ReplicaManager, Replicas, WaitFor};
 use kq_base::event::Level;
@@ -216,7 +217,7 @@ impl PartitionCopy {
             let message = "less than twice log.dir.reserve.bytes is free; the restore continues once it has space";
             return back_off(cx, &source.name, &Refusal::new(ErrorCode::KafkaStorageError, message));
         }
-        if cx.state.memory.refuses_first_batches() {
+        if cx.state.memory.refuses_growth(StateKind::Producers) {
             let message =
                 "the broker has no memory for more producers; the restore continues once idle ones have expired";
             return back_off(cx, &source.name, &Refusal::new(ErrorCode::NotEnoughReplicas, message));

@@ -1,17 +1,20 @@
 //! [`MemoryAccount`]: how much memory the state of clients takes, and whether more fits.
 //!
 //! State cannot be evicted, and a start loads all of it again. So it gets a third of the limit, by an estimate from its counts.
-//! As it grows, health warns, then idle producers expire early, and then new state is refused. The measured memory of the
-//! process covers what the estimate misses.
+//! As it grows, there are three steps: health warns and idle producers expire early, then new state is refused, and then
+//! existing state may not grow. The measured memory of the process covers what the estimate misses.
 
 mod creators;
+mod new_producers;
 mod pressure;
 mod report;
 
 pub(crate) use creators::Creators;
+pub(crate) use new_producers::NewProducers;
 use pressure::Pauses;
 
 use kq_base::limits::{MemoryLimit, Pool};
+use kq_base::record::BatchHeader;
 use kq_base::types::Millis;
 use std::cell::Cell;
 
@@ -44,6 +47,8 @@ pub(crate) struct MemoryAccount {
     /// A failover may bring the coordinators of another broker, which are about as large as this one's.
     has_peers: bool,
     next_count_at: Millis,
+    /// Set while new producers are refused.
+    new_producers: Option<NewProducers>,
     /// What the current request has added to the state.
     created: Cell<Option<StateKind>>,
 }
@@ -96,19 +101,12 @@ impl MemoryAccount {
         (is_large && self.reserved_bytes() >= self.bound() / 100 * percent) || self.is_exhausted_with(self.bytes(kind))
     }
 
-    /// Like `has_reached`, without the reserve for a failover, which may be in use by now.
-    #[inline]
-    fn exceeds_by(&self, kind: StateKind, excess_bytes: usize) -> bool {
-        let bytes = self.bytes(kind);
-        (bytes >= self.bound() / 8 && self.excess_bytes() >= excess_bytes) || self.is_exhausted_with(bytes)
-    }
-
     fn warns_of(&self, kind: StateKind) -> bool {
-        self.has_reached(kind, 60)
+        self.has_reached(kind, 80)
     }
 
     pub(crate) fn expires_producers_early(&self) -> bool {
-        self.has_reached(StateKind::Producers, 80)
+        self.warns_of(StateKind::Producers)
     }
 
     /// Whether a new producer, group or transactional ID has to wait.
@@ -116,15 +114,28 @@ impl MemoryAccount {
         self.has_reached(kind, 100)
     }
 
-    /// Whether a producer's first batch in a partition has to wait. Until then, those that have their IDs can use more partitions.
+    /// Whether even existing producers and groups may not add partitions or offsets. The next step would be a kill. The reserve
+    /// for a failover does not count, because it may be in use by now.
     #[inline]
-    pub(crate) fn refuses_first_batches(&self) -> bool {
-        self.exceeds_by(StateKind::Producers, self.bound() / 4)
+    pub(crate) fn refuses_growth(&self, kind: StateKind) -> bool {
+        let bytes = self.bytes(kind);
+        (bytes >= self.bound() / 8 && self.excess_bytes() >= self.bound() / 2) || self.is_exhausted_with(bytes)
     }
 
-    /// Whether even existing groups and transactional IDs may not add offsets or partitions. The next step would be a kill.
-    pub(crate) fn refuses_growth(&self, kind: StateKind) -> bool {
-        self.exceeds_by(kind, self.bound() / 2)
+    /// Begins or ends the refusal of new producers, after a count. `unissued` are the IDs that no producer has yet.
+    pub(crate) fn track_new_producers(&mut self, unissued: NewProducers) {
+        if self.refuses(StateKind::Producers) {
+            self.new_producers.get_or_insert(unissued);
+        } else {
+            self.new_producers = None;
+        }
+    }
+
+    /// Whether a batch has to wait if its partition does not know its producer. A transactional producer is never new,
+    /// because its coordinator has admitted it.
+    pub(crate) fn refuses_first_batch(&self, batch: &BatchHeader) -> bool {
+        let is_new = self.new_producers.as_ref().is_some_and(|new| new.contains(batch.producer_id));
+        (is_new && !batch.is_transactional()) || self.refuses_growth(StateKind::Producers)
     }
 
     /// What the process can still take, for work that may be cut short.
@@ -158,6 +169,7 @@ impl MemoryAccount {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use kq_base::record::{Builder, Codec};
 
     /// The bound is 1,000,000 bytes.
     fn account(state_bytes: [usize; 3], has_peers: bool) -> MemoryAccount {
@@ -166,19 +178,32 @@ mod tests {
 
     #[test]
     fn the_steps_come_in_order() {
-        let steps = [590_000, 600_000, 800_000, 1_000_000, 1_250_000, 1_500_000].map(|bytes| {
+        let steps = [790_000, 800_000, 990_000, 1_000_000, 1_490_000, 1_500_000].map(|bytes| {
             let it = account([bytes, 0, 0], true);
             let kind = StateKind::Producers;
-            let taken = [
-                it.warns_of(kind),
-                it.expires_producers_early(),
-                it.refuses(kind),
-                it.refuses_first_batches(),
-                it.refuses_growth(kind),
-            ];
+            let taken = [it.warns_of(kind), it.refuses(kind), it.refuses_growth(kind)];
             taken.into_iter().take_while(|is_taken| *is_taken).count()
         });
-        assert_eq!(steps, [0, 1, 2, 3, 4, 5]);
+        assert_eq!(steps, [0, 1, 1, 2, 2, 3]);
+    }
+
+    #[test]
+    fn a_producer_is_new_if_its_id_was_unissued_when_the_pool_became_full() {
+        let mut it = account([0; 3], true);
+        let mut refused_after_count = |bytes, own_block, next_block| {
+            it.state_bytes[0] = bytes;
+            it.track_new_producers(NewProducers { own_block, next_block });
+            [4, 5, 1_500, 2_000].map(|id| {
+                let mut builder = Builder::new(Codec::None, None);
+                builder.set_producer(id, 0, 0);
+                builder.push(0, None, None, &[]);
+                it.refuses_first_batch(&BatchHeader::peek(&builder.finish()).unwrap())
+            })
+        };
+        assert_eq!(refused_after_count(1_000_000, 5..1_000, 2_000), [false, true, false, true]);
+        assert_eq!(refused_after_count(1_400_000, 9..1_000, 3_000), [false, true, false, true]);
+        assert_eq!(refused_after_count(1_500_000, 9..1_000, 3_000), [true; 4]);
+        assert_eq!(refused_after_count(990_000, 9..1_000, 3_000), [false; 4]);
     }
 
     #[test]

@@ -163,11 +163,7 @@ pub(super) fn append_produced<'a>(
         return Err(BatchRejection::new(ErrorCode::NotEnoughReplicas, message));
     }
     let is_new_producer = header.has_producer() && hosted.leader_mut()?.producers().get(header.producer_id).is_none();
-    let memory = &cx.state.memory;
-    if is_new_producer
-        && memory.refuses_first_batches()
-        && (!header.is_transactional() || memory.refuses_growth(StateKind::Producers))
-    {
+    if is_new_producer && cx.state.memory.refuses_first_batch(&header) {
         hosted.record_retriable_rejection(cx.state, &bytes);
         let message = "the broker has no memory for another producer (hint: kq cluster health)";
         return Err(BatchRejection::new(ErrorCode::NotEnoughReplicas, message));

@@ -111,8 +111,9 @@ impl ProducerGaps {
     }
 
     /// A batch was rejected while there was no memory to remember its producer.
-    pub(crate) fn rejected_without_memory(&mut self, now: Millis) {
-        self.delayed.refused_at = Some(now);
+    pub(crate) fn rejected_without_memory(&mut self, now: Millis, producer: ProducerId) {
+        let lowest = self.delayed.lowest_refused(now).map_or(producer, |lowest| lowest.min(producer));
+        self.delayed.refused = Some((now, lowest));
     }
 
     /// Replaces the producers whose first batches the next leader must wait for.
@@ -135,11 +136,18 @@ impl ProducerGaps {
 #[derive(Debug, Default)]
 struct DelayedProducers {
     held: BTreeMap<ProducerId, (i32, Millis)>,
-    /// When a batch was last rejected while there was no memory to remember its producer.
-    refused_at: Option<Millis>,
+    /// When a batch was last rejected while there was no memory to remember its producer, and the lowest ID of such producers.
+    /// The refusal of new producers, whose IDs are the highest, then delays no older one.
+    refused: Option<(Millis, ProducerId)>,
 }
 
 impl DelayedProducers {
+    /// The lowest ID of a producer that may still have batches in flight behind one that was rejected without memory.
+    fn lowest_refused(&self, now: Millis) -> Option<ProducerId> {
+        let (at, lowest) = self.refused?;
+        if now - at < IN_FLIGHT_WINDOW_MS { Some(lowest) } else { None }
+    }
+
     /// The error for a batch that may have overtaken its producer's first batch, which is probably still in flight to
     /// the previous leader. The producer then retries in order. The leader knows all producers from `complete_from` up.
     /// `is_answered` is [`have_former_leaders_answered`].
@@ -161,7 +169,7 @@ impl DelayedProducers {
         // The producer's state may instead have expired here. Such a producer would treat a sequence error as data
         // loss, so it is only delayed briefly. After the delay, the lowest rejected sequence is accepted first.
         // The delay counts from the first rejection, because the producer may learn of this leader long after its election.
-        let has_refused = self.refused_at.is_some_and(|at| now - at < IN_FLIGHT_WINDOW_MS);
+        let has_refused = self.lowest_refused(now).is_some_and(|lowest| batch.producer_id >= lowest);
         let is_recent = has_refused || leader.took_over_within(now, IN_FLIGHT_WINDOW_MS);
         let is_remembered = |until: Millis| now < until.saturating_add(IN_FLIGHT_WINDOW_MS);
         let held = self.held.get(&batch.producer_id).copied().filter(|(_, until)| is_remembered(*until));

@@ -8,6 +8,7 @@ use super::log_start::LogStarts;
 use super::tiered::RemoteState;
 use crate::broker::context::NodeState;
 use kq_base::event::{LogName, StorageError};
+use kq_base::record::BatchHeader;
 use kq_base::types::{Epoch, ErrorCode, Millis, NodeId, Offset};
 use kq_config::TopicSettings;
 use kq_log::{LogCheckpoint, LogConfig};
@@ -122,8 +123,10 @@ impl HostedReplica {
 
     /// Keeps a producer's later batches from overtaking one that the leader has rejected. Remembering the producer takes memory.
     pub(super) fn record_retriable_rejection(&mut self, state: &NodeState, batch: &[u8]) {
-        if state.memory.refuses_first_batches() {
-            self.producer_gaps.rejected_without_memory(state.now);
+        // Bytes that are no batch name no producer.
+        let Ok(header) = BatchHeader::peek(batch) else { return };
+        if header.has_producer() && state.memory.refuses_first_batch(&header) {
+            self.producer_gaps.rejected_without_memory(state.now, header.producer_id);
         } else if let Ok(leader) = self.leader_mut() {
             leader.record_retriable_rejection(state.now, batch);
         }

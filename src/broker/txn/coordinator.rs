@@ -247,7 +247,9 @@ impl TxnCoordinator {
                 memory.note_created(StateKind::TransactionalIds);
                 memory.refuses(StateKind::TransactionalIds) || memory.refuses(StateKind::Producers)
             }
-            Command::Add(request) => !request.verify_only && memory.refuses_first_batches() && shard.is_unused(id),
+            Command::Add(request) => {
+                !request.verify_only && memory.refuses_growth(StateKind::Producers) && shard.is_unused(id)
+            }
             _ => false,
         }
     }

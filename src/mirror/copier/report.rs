@@ -2,6 +2,7 @@
 
 use super::Copier;
 use crate::api::report_mirrors::{NeededLimit, PartitionReport, TopicReport};
+use crate::broker::memory::StateKind;
 use crate::broker::{NodeState, Replicas};
 use crate::mirror::partition::{Copy, SILENCE_MS_MAX};
 use crate::mirror::size_limit::needed_bytes;
@@ -65,7 +66,7 @@ impl Copier {
                     None
                 } else if replicas.is_at_reserve(state, leader.log) {
                     Some("the log directory is full, apart from its reserve".to_owned())
-                } else if state.memory.refuses_first_batches() {
+                } else if state.memory.refuses_growth(StateKind::Producers) {
                     Some("the broker has no memory for more producers".to_owned())
                 } else {
                     None

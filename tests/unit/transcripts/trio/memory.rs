@@ -38,23 +38,41 @@ fn init(world: &mut World, transactional_id: Option<&str>) -> (ErrorCode, Produc
     (ErrorCode::from_code(response.error_code), response.producer_id)
 }
 
+/// Starts an idempotent producer, which always gets an ID. Returns the error of its first batch.
+fn add_producer(world: &mut World) -> Option<ErrorCode> {
+    let (code, id) = init(world, None);
+    assert_eq!(code, ErrorCode::None);
+    world.produce_as((id, 0), 1, "t", "a").err()
+}
+
+fn fill_with_producers(world: &mut World) {
+    assert_eq!((0..100).find_map(|_| add_producer(world)), Some(ErrorCode::NotEnoughReplicas));
+}
+
 #[test]
 fn idle_producers_make_room_after_ten_minutes() {
     let mut world = small_node();
-    let mut count = 0;
-    while let (ErrorCode::None, id) = init(&mut world, None) {
-        assert_eq!(world.produce_as((id, 0), 1, "t", "a"), Ok(count));
-        count += 1;
-        assert!(count < 100);
-    }
+    fill_with_producers(&mut world);
 
     let codes = [9, 1].map(|minutes| {
         world.run(minutes * MINUTE_MS, |_| false);
-        init(&mut world, None);
+        measure(&mut world);
         world.run(11_000, |_| false);
-        init(&mut world, None).0
+        add_producer(&mut world)
     });
-    assert_eq!(codes, [ErrorCode::CoordinatorLoadInProgress, ErrorCode::None]);
+    assert_eq!(codes, [Some(ErrorCode::NotEnoughReplicas), None]);
+}
+
+#[test]
+fn an_existing_producer_adds_partitions_while_new_ones_are_refused() {
+    let mut world = small_node();
+    assert_eq!(world.create(1, "u", 1, 1), ErrorCode::None);
+    let early = init(&mut world, None).1;
+    fill_with_producers(&mut world);
+
+    let late = init(&mut world, None).1;
+    let results = [late, early].map(|id| world.produce_as((id, 0), 1, "u", "a"));
+    assert_eq!(results, [Err(ErrorCode::NotEnoughReplicas), Ok(0)]);
 }
 
 #[test]
