@@ -19,13 +19,15 @@ use kq_config::{BrokerSettings, declared, group_config};
 use kq_group::command::{Commit, CommitTopic, UnstablePartitions};
 use kq_group::{
     CoordinatorResult, GroupCommand, GroupOutcome, GroupOverrides, GroupRecord, GroupReply, Loaded, OFFSETS_TOPIC,
-    TypedCommand, partition_of,
+    Refusal, TypedCommand, partition_of,
 };
 use kq_meta::{Image, NewTopic, ResourceType};
 use kq_txn::Protocol;
 
 /// A timer that fires this late means that the process was paused.
 const PAUSE_THRESHOLD_MS: Millis = 1_000;
+/// How long the refusal of a join is delayed. Java's clients repeat a refused heartbeat without a back-off.
+const JOIN_REFUSAL_DELAY_MS: Millis = 500;
 
 /// The sender of a command, where that affects how it runs.
 #[derive(Clone, Copy)]
@@ -257,7 +259,10 @@ impl GroupCoordinator {
         let producer = if let Sender::Producer(producer) = sender { Some(producer) } else { None };
         let is_transactional = matches!(command, GroupCommand::CommitTransactional(..));
         assert_eq!(is_transactional, producer.is_some(), "exactly the transactional commits have a producer");
-        if let Err(code) = self.check_capacity(cx, replicas, (partition, group), &command) {
+        if self.lacks_memory(cx, (partition, group), &command) {
+            return refuse_for_memory(cx, &command, operation);
+        }
+        if let Err(code) = self.check_space(cx, replicas, partition, &command) {
             return cx.complete(operation, Err(code));
         }
 
@@ -273,28 +278,29 @@ impl GroupCoordinator {
         });
     }
 
-    /// Refuses a group or offsets that do not fit in memory, and a commit that would take the space for a compaction.
-    fn check_capacity(
+    /// Whether a command would add a group or offsets that do not fit in memory.
+    fn lacks_memory(&self, cx: &Cx<'_, '_>, (partition, group): (Partition, &str), command: &GroupCommand) -> bool {
+        let memory = &cx.state.memory;
+        let Some(shard) = self.runtime.shard(partition) else { return false };
+        if command.may_create_group() && !shard.has_group(group) {
+            if memory.refuses(StateKind::Groups) {
+                return true;
+            }
+            memory.note_created(StateKind::Groups);
+        }
+        memory.refuses_growth(StateKind::Groups) && shard.would_grow(group, command.offsets())
+    }
+
+    /// Refuses a commit that would take the space for a compaction.
+    fn check_space(
         &self,
         cx: &Cx<'_, '_>,
         replicas: &mut ReplicaManager,
-        (partition, group): (Partition, &str),
+        partition: Partition,
         command: &GroupCommand,
     ) -> Result<(), ErrorCode> {
-        let Some(shard) = self.runtime.shard(partition) else { return Ok(()) };
-        if command.may_create_group() && !shard.has_group(group) {
-            if cx.state.memory.refuses(StateKind::Groups) {
-                return Err(ErrorCode::CoordinatorLoadInProgress);
-            }
-            cx.state.memory.note_created(StateKind::Groups);
-        }
-        let offsets = command.offsets();
-        if cx.state.memory.refuses_growth(StateKind::Groups) && shard.would_grow(group, offsets) {
-            return Err(ErrorCode::CoordinatorLoadInProgress);
-        }
-
         let live_bytes = || self.runtime.shards().map(|(_, shard)| shard.memory_bytes()).max().unwrap_or(0);
-        if offsets.is_empty() { Ok(()) } else { replicas.check_space_for_commit(cx, partition, live_bytes) }
+        if command.offsets().is_empty() { Ok(()) } else { replicas.check_space_for_commit(cx, partition, live_bytes) }
     }
 
     /// Commits a mirror's offsets. Without any, `operation` still waits until all earlier records are committed.
@@ -539,4 +545,21 @@ fn log_rebalance(state: &NodeState, rebalance: &kq_group::Rebalance) {
             None => line,
         }
     });
+}
+
+/// Answers a command whose group or offsets do not fit in memory. A commit is refused at once, because clients back off before
+/// they repeat it, and a member's heartbeats would wait behind it.
+fn refuse_for_memory(cx: &mut Cx<'_, '_>, command: &GroupCommand, operation: Callback<CoordinatorResult>) {
+    let code = ErrorCode::CoordinatorLoadInProgress;
+    if matches!(
+        command,
+        GroupCommand::Commit(_) | GroupCommand::CommitTransactional(..) | GroupCommand::CommitMirrored(_)
+    ) {
+        return cx.complete(operation, Err(code));
+    }
+
+    // No shard gets the token, so only the deadline completes the operation.
+    let message = "the broker has no memory for another group (hint: kq cluster health)";
+    let refuse = map(operation, move |_: CoordinatorResult| Ok(GroupReply::Refused(Refusal::new(code, message))));
+    cx.purgatory.put(Waiting::Group(refuse), Some(cx.now.saturating_add(JOIN_REFUSAL_DELAY_MS)));
 }

@@ -2,6 +2,7 @@
 
 use super::world::call;
 use super::*;
+use kq::api::consumer_group_heartbeat::{ConsumerGroupHeartbeat, ConsumerGroupHeartbeatRequest};
 use kq::api::init_producer_id::InitProducerId;
 use kq_base::limits::MemoryLimit;
 use kq_base::monitoring::health::DirHealth;
@@ -108,6 +109,34 @@ fn an_existing_group_adds_offsets_until_the_last_step() {
         world.commit_all_at(1, "g", "wide", partitions)
     });
     assert_eq!(codes, [ErrorCode::None, ErrorCode::None, ErrorCode::CoordinatorLoadInProgress, ErrorCode::None]);
+}
+
+#[test]
+fn the_refusal_of_a_join_is_delayed_and_names_memory() {
+    let mut world = small_node();
+    assert_eq!(world.create(1, "wide", 70, 1), ErrorCode::None);
+    world.commit(1, "g", "t", 1);
+    assert_eq!(world.commit_all_at(1, "g", "wide", 70), ErrorCode::None);
+    // Every partition of the offsets topic has time to load.
+    world.run(1_000, |_| false);
+    measure(&mut world);
+
+    let join = ConsumerGroupHeartbeatRequest {
+        group_id: "new".into(),
+        member_id: "m".into(),
+        rebalance_timeout_ms: 60_000,
+        subscribed_topic_names: Some(vec!["t".into()]),
+        topic_partitions: Some(Vec::new()),
+        ..Default::default()
+    };
+    let conn = world.connect(1);
+    let began = world.now;
+    let response = call::<ConsumerGroupHeartbeat>(&mut world, conn, 1, &join);
+    let delay_ms = world.now - began;
+    assert!((500..1_000).contains(&delay_ms), "{delay_ms}");
+    assert_eq!(ErrorCode::from_code(response.error_code), ErrorCode::CoordinatorLoadInProgress);
+    let message = "the broker has no memory for another group (hint: kq cluster health)";
+    assert_eq!(response.error_message.as_deref(), Some(message));
 }
 
 #[test]
