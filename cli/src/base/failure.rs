@@ -22,6 +22,9 @@ pub const PROTOCOL_ERROR: &str = "PROTOCOL";
 /// Code of input that cannot be turned into a record.
 pub const BAD_INPUT: &str = "BAD_INPUT";
 
+/// Code of a command that could not write all of its records.
+pub const NOT_SENT: &str = "NOT_SENT";
+
 /// Code of log files that are inconsistent with each other.
 pub const FILES_MISMATCH: &str = "MISMATCH";
 
@@ -300,6 +303,9 @@ pub fn explain(code: ErrorCode) -> String {
         ErrorCode::InvalidTopicException => "not a valid topic name",
         ErrorCode::LeaderNotAvailable => "the partition has no leader",
         ErrorCode::NotController => "the broker is no longer the controller",
+        ErrorCode::CoordinatorLoadInProgress => {
+            "the coordinator is loading, or has no memory left; if that lasts, see `kq cluster health`"
+        }
         ErrorCode::OffsetOutOfRange => "the offset is out of range",
         ErrorCode::OffsetNotAvailable => {
             "the leader is new, or cannot read the remote store; if that lasts, see `kq cluster health`"

@@ -61,6 +61,7 @@ use crate::output::{Format, OutputSchema, Settings as UiSettings, Ui};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use effect::Effect;
 use kq_cli_base::failure::Failure;
+use kq_client::admin::memory_shortage;
 use kq_client::connection::{Kafka, known_settings};
 use kq_fleet::addressing;
 use std::ffi::OsString;
@@ -370,6 +371,7 @@ impl Ctx {
     pub(crate) fn kafka(&self, ui: &Ui, connect: &ConnectArgs, timeout: Option<Duration>) -> Result<Kafka, Failure> {
         let settings = addressing::client_settings(ui, &connect.sources(), timeout, self.effect.alters)?;
         self.begin_plan(ui);
+        ui.client_settings.get_or_init(|| settings.clone());
         Ok(Kafka::new(settings))
     }
 
@@ -396,7 +398,10 @@ pub(crate) fn perform(
     if let Some(warning) = kqd::unoptimized_warning().filter(|_| measures_or_deploys) {
         ui.warn(warning);
     }
-    let result = schema.print_or_run(&mut ui, run);
+    let mut result = schema.print_or_run(&mut ui, run);
+    if let Some(settings) = ui.client_settings.get() {
+        result = result.map_err(|failure| memory_shortage::explain(settings, failure));
+    }
     ui.finish(result)
 }
 

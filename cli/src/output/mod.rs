@@ -98,6 +98,8 @@ pub(crate) struct Ui {
     cluster: OnceLock<String>,
     /// The flag that selects that cluster, if another one is the default.
     cluster_flag: OnceLock<String>,
+    /// The settings of the command's first client, with which the brokers can be asked about a failure.
+    pub(crate) client_settings: OnceLock<kq_client::connection::Settings>,
 }
 
 /// Code of the pseudo-failure for a closed stdout, as in `kq … | head`.
@@ -137,6 +139,7 @@ impl Ui {
             host_failures: Mutex::default(),
             cluster: OnceLock::new(),
             cluster_flag: OnceLock::new(),
+            client_settings: OnceLock::new(),
         }
     }
 

@@ -13,6 +13,7 @@ pub mod groups;
 pub mod guard_rails;
 pub mod heal;
 pub mod log_dir_moves;
+pub mod memory_shortage;
 pub mod mirror;
 pub mod moves;
 pub(crate) mod owners;

@@ -20,7 +20,7 @@ use crate::cmd::Ctx;
 use crate::input::records::{Delimiter, Source};
 use crate::output::{Ui, no_reader};
 use args::InputFormat;
-use kq_cli_base::failure::{BAD_INPUT, Failure};
+use kq_cli_base::failure::{BAD_INPUT, Failure, NOT_SENT};
 use kq_cli_base::signal::stop_flag;
 use kq_cli_base::time::now_ms;
 use std::borrow::Cow;
@@ -141,7 +141,7 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Fai
     }
     match failed {
         0 => Ok(()),
-        failed => Err(Failure::new("NOT_SENT", format!("{failed} records were not written to {}", args.topic))),
+        failed => Err(Failure::new(NOT_SENT, format!("{failed} records were not written to {}", args.topic))),
     }
 }
 

@@ -9,7 +9,7 @@ use super::options::{FAILED, parse};
 use crate::cmd::console_producer::args::ProducerArgs;
 use crate::input::records::{Delimiter, Source};
 use crate::output::{Settings as UiSettings, Ui};
-use kq_cli_base::failure::{BAD_INPUT, Failure};
+use kq_cli_base::failure::{BAD_INPUT, Failure, NOT_SENT};
 use kq_cli_base::time::now_ms;
 use kq_client::connection::Kafka;
 use kq_client::records::producer::config::ProducerConfig;
@@ -60,9 +60,7 @@ fn run(ui: &mut Ui, options: &Options) -> Result<u8, Failure> {
     let failure = match sent.and(closed) {
         Err(failure) => failure,
         Ok(()) if producer.failed == 0 => return Ok(producer.signals.exit_code(0)),
-        Ok(()) => {
-            Failure::new("NOT_SENT", format!("{} records were not written to {}", producer.failed, options.topic))
-        }
+        Ok(()) => Failure::new(NOT_SENT, format!("{} records were not written to {}", producer.failed, options.topic)),
     };
     ui.error(&failure);
     Ok(producer.signals.exit_code(FAILED))

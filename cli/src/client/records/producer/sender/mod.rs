@@ -21,7 +21,7 @@ use kq_base::record::batch::add_sequence;
 use kq_base::record::builder::HeaderRef;
 use kq_base::types::ErrorCode;
 use kq_base::wire::Records;
-use kq_cli_base::failure::{Failure, INTERRUPTED, Kind};
+use kq_cli_base::failure::{Failure, INTERRUPTED, Kind, NOT_SENT};
 use kq_cli_base::report::Reporter;
 use kq_cli_base::{stall, wait};
 use std::borrow::Cow;
@@ -245,10 +245,7 @@ impl Sender {
     /// Fails if a record has failed in a transaction, or with `stops_at_failure`.
     pub fn check_failures(&self) -> Result<(), Failure> {
         if (self.transaction.is_some() || self.stops_at_failure) && self.failed > 0 {
-            return Err(Failure::new(
-                "NOT_SENT",
-                format!("{} records were not written to {}", self.failed, self.topic),
-            ));
+            return Err(Failure::new(NOT_SENT, format!("{} records were not written to {}", self.failed, self.topic)));
         }
         Ok(())
     }
