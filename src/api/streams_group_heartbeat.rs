@@ -23,7 +23,7 @@ use kq_group::streams::{Command, CommandResult, Heartbeat, HeartbeatReply, Reply
 use kq_meta::{FirstUse, feature};
 use kq_step::Effect;
 
-pub(crate) enum StreamsGroupHeartbeat {}
+pub enum StreamsGroupHeartbeat {}
 
 impl Api for StreamsGroupHeartbeat {
     const KEY: i16 = 88;

@@ -1,6 +1,7 @@
 //! Counts the work of a leader and two followers for one batch. Unlike times, the counts are the same in every run.
 //!
 //! A test fails if a count has changed by 3% from [`RECORDED`]. tests/bench/instructions.py sets `KQ_COUNTED_BATCHES`.
+//! The module `memory` uses the same node and allocator to check the memory account.
 
 #![allow(clippy::disallowed_methods, reason = "an environment variable sets the length of a run")]
 
@@ -8,6 +9,7 @@
 mod config;
 
 mod allocations;
+mod memory;
 mod node;
 mod trio;
 

@@ -13,7 +13,6 @@ use kq_step::{Effect, Input};
 use kq_storage::{Job, JobResult, LogDir, Pass, StorageManager, Worker};
 use std::path::PathBuf;
 
-pub const CONTROLLER_PORT: u16 = 9093;
 const CLUSTER_ID: Uuid = Uuid([7; 16]);
 
 /// What a node sends.
@@ -21,12 +20,15 @@ pub enum Output {
     Request { node: NodeId, channel: kq_step::Channel, frame: Vec<u8> },
     Response { conn: ConnId, slot: u64, frame: Vec<u8> },
     Address { node: NodeId, channel: kq_step::Channel, port: u16 },
+    Close { conn: ConnId, reason: String },
 }
 
 pub struct Node {
     pub engine: Engine,
     storage: StorageManager<MemoryDisk>,
-    disk: MemoryDisk,
+    pub disk: MemoryDisk,
+    /// While this is set, no round of group commit begins.
+    pub is_flusher_paused: bool,
     /// The flusher's next round, and the result of the one that is running.
     flushes: Option<Job<MemoryDisk>>,
     flushing: Option<JobResult<MemoryDisk>>,
@@ -40,13 +42,10 @@ pub struct Node {
 }
 
 impl Node {
-    pub fn new(id: NodeId) -> Node {
+    pub fn new(id: NodeId, properties: &str) -> Node {
         let settings = parse_settings(&format!(
-            "node.id={id}\nprocess.roles=broker,controller\nlog.dirs=/data\nmin.insync.replicas=2\n\
-             listeners=PLAINTEXT://node{id}:9092,CONTROLLER://node{id}:{CONTROLLER_PORT}\n\
-             controller.listener.names=CONTROLLER\ninter.broker.listener.name=PLAINTEXT\n\
-             controller.quorum.voters=1@node1:9093,2@node2:9093,3@node3:9093\n\
-             log.dir.reserve.bytes=16384\nlog.write.ahead.max.bytes=16777216\n"
+            "node.id={id}\nlog.dirs=/data\nlog.dir.reserve.bytes=16384\n\
+             log.write.ahead.max.bytes=16777216\n{properties}"
         ));
         let directory_id = Uuid([id as u8; 16]);
         let mut config = node_config(&settings, CLUSTER_ID, [id as u64, 1]);
@@ -62,6 +61,7 @@ impl Node {
             engine,
             storage,
             disk,
+            is_flusher_paused: false,
             flushes: None,
             flushing: None,
             jobs: Vec::new(),
@@ -119,6 +119,7 @@ impl Node {
         }
         match self.flushing.take() {
             Some(result) => self.storage.complete(now, result),
+            None if self.is_flusher_paused => {}
             None => self.flushing = self.flushes.take().map(Job::run),
         }
     }
@@ -155,7 +156,8 @@ impl Node {
             Effect::Peer { node, channel, address: Some((_, port)) } => Output::Address { node, channel, port },
             Effect::Reply { conn, slot, chunks, .. } => Output::Response { conn, slot, frame: self.join(chunks) },
             Effect::Redispatch { conn, slot, peer, bytes } => return self.deferred.push((conn, slot, peer, bytes)),
-            Effect::Close { .. } | Effect::Fatal { .. } => panic!("unexpected: {effect:?}"),
+            Effect::Close { conn, reason, .. } => Output::Close { conn, reason },
+            Effect::Fatal { .. } => panic!("unexpected: {effect:?}"),
             _ => return,
         };
         self.outputs.push(output);

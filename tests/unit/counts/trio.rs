@@ -1,13 +1,14 @@
 //! Three nodes and a client. Each message takes one pass, and nothing is left to chance.
 
-use crate::node::{CONTROLLER_PORT, Node, Output};
+use crate::node::{Node, Output};
 use kq_base::event::Peer;
 use kq_base::types::{ConnId, Millis, NodeId};
 use kq_step::{Channel, Input};
 use std::collections::{BTreeMap, VecDeque};
 
 pub const PASSES_PER_MS: u64 = 4;
-const START_MS: Millis = 1_000_000_000;
+pub const START_MS: Millis = 1_000_000_000;
+const CONTROLLER_PORT: u16 = 9093;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Initiator {
@@ -49,7 +50,7 @@ pub struct Trio {
 
 impl Trio {
     pub fn start() -> Trio {
-        let nodes = (1..=3).map(Node::new).collect();
+        let nodes = (1..=3).map(|id| Node::new(id, &properties(id))).collect();
         let mut trio = Trio { nodes, connections: Vec::new(), ports: BTreeMap::new(), passes: 0, messages: 0 };
         trio.nodes.iter_mut().for_each(|node| node.pass(START_MS, vec![Input::Start]));
         while !trio.nodes.iter().all(|node| node.engine.status().is_ready()) {
@@ -119,6 +120,7 @@ impl Trio {
         for output in std::mem::take(&mut self.nodes[id as usize - 1].outputs) {
             match output {
                 Output::Address { node, channel, port } => _ = self.ports.insert((id, node, channel), port),
+                Output::Close { reason, .. } => panic!("node {id} has closed a connection: {reason}"),
                 Output::Request { node, channel, frame } => {
                     let listener = usize::from(self.ports[&(id, node, channel)] == CONTROLLER_PORT);
                     self.connection(Initiator::Node(id, channel), node, listener).requests.push_back(frame);
@@ -150,4 +152,13 @@ impl Trio {
         });
         &mut self.connections[index]
     }
+}
+
+fn properties(id: NodeId) -> String {
+    format!(
+        "process.roles=broker,controller\nmin.insync.replicas=2\n\
+         listeners=PLAINTEXT://node{id}:9092,CONTROLLER://node{id}:{CONTROLLER_PORT}\n\
+         controller.listener.names=CONTROLLER\ninter.broker.listener.name=PLAINTEXT\n\
+         controller.quorum.voters=1@node1:9093,2@node2:9093,3@node3:9093\n"
+    )
 }
