@@ -4,6 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The memory of a typical name in a set or a map.
+pub(crate) const NAME_BYTES: usize = 80;
+
 pub(crate) type Counts = BTreeMap<String, usize>;
 
 pub(super) fn add(counts: &mut Counts, key: &str) {

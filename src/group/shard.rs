@@ -11,9 +11,11 @@ use super::{
     Alarm, CoordinatorStats, Cx, GroupCommand, GroupId, GroupOutcome, GroupRecord, GroupReply, Rebalance, Refusal,
 };
 use kq_base::types::{ErrorCode, Millis, TopicId};
+use memory::MemberMemory;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+mod memory;
 mod mirrored;
 mod mixed;
 mod monitoring;
@@ -22,8 +24,6 @@ mod share;
 mod streams;
 mod transactions;
 
-/// The memory of a group without members and offsets.
-const GROUP_BYTES: usize = 600;
 /// By how much the length of an offset's metadata may vary in ordinary use.
 const METADATA_SLACK_BYTES: usize = 64;
 
@@ -43,6 +43,7 @@ pub struct Shard {
     offsets: Offsets,
     alarms: BTreeSet<(Millis, GroupId, Alarm)>,
     rebalances: Vec<Rebalance>,
+    member_memory: MemberMemory,
 }
 
 impl Shard {
@@ -58,7 +59,7 @@ impl Shard {
             }
             GroupRecord::Group(key, None) => {
                 if let Some(Group::Classic(_)) = self.groups.get(&*key.group) {
-                    self.groups.remove(&*key.group);
+                    self.remove_group(&key.group);
                 }
             }
             GroupRecord::Group(key, Some(value)) => self.classic(&key.group).replay(value),
@@ -70,7 +71,7 @@ impl Shard {
                 let Some(Group::Consumer(group)) = self.groups.get_mut(id) else { return };
                 group.replay(record);
                 if record.ends_group() {
-                    self.groups.remove(id);
+                    self.remove_group(id);
                 }
             }
             GroupRecord::Share(..) | GroupRecord::Streams(..) => {
@@ -196,7 +197,7 @@ impl Shard {
                 Ok(()) => {
                     let tombstones = group.take_outcome();
                     self.apply_share_outcome(&id, tombstones, &mut all);
-                    self.groups.remove(&id);
+                    self.remove_group(&id);
                     GroupReply::Done
                 }
                 Err(refusal) => GroupReply::Refused(refusal),
@@ -346,12 +347,6 @@ impl Shard {
         })
     }
 
-    /// Estimates the memory of the groups and their offsets. Members are left out, because they end with their clients.
-    pub fn memory_bytes(&self) -> usize {
-        let id_bytes = self.groups.first_key_value().map_or(0, |(id, _)| id.len());
-        self.groups.len() * (GROUP_BYTES + id_bytes) + self.offsets.memory_bytes()
-    }
-
     /// Whether a commit has a new partition, or much longer metadata for one.
     pub fn would_grow(&self, group: &str, topics: &[CommitTopic]) -> bool {
         topics.iter().any(|topic| {
@@ -384,6 +379,7 @@ impl Shard {
             self.apply_record(record);
         }
         self.note_rebalance(group);
+        self.recount_members(group);
         self.set_alarms(group, std::mem::take(&mut out.alarms));
         all.append(out);
     }
@@ -395,6 +391,11 @@ impl Shard {
     fn next_due(&mut self, now: Millis) -> Option<(Millis, GroupId, Alarm)> {
         let (at, ..) = self.alarms.first()?;
         if *at <= now { self.alarms.pop_first() } else { None }
+    }
+
+    fn remove_group(&mut self, id: &str) {
+        self.groups.remove(id);
+        self.member_memory.remove(id);
     }
 
     /// Returns the classic group with this id, creating it if needed.

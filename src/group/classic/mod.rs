@@ -20,6 +20,7 @@ mod size;
 mod sync;
 
 use super::command::{Described, DescribedMember, Token};
+use super::counts::NAME_BYTES;
 use super::offsets::Expiry;
 use super::record::{GroupMetadataKey, GroupMetadataValue, MemberMetadata};
 use super::{Alarm, Cause, Cx, GroupId, GroupOutcome, GroupRecord, GroupReply};
@@ -37,6 +38,8 @@ const NEW_MEMBER_JOIN_TIMEOUT_MS: Millis = 300_000;
 const PENDING_MEMBERS_MAX: usize = 100_000;
 /// Maximum number of topics parsed from a member's subscription.
 const SUBSCRIBED_TOPICS_MAX: usize = 100_000;
+/// The memory of a member without its metadata and assignment, in a map that is half full.
+const MEMBER_BYTES: usize = 600;
 
 /// State of a classic group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -223,6 +226,16 @@ impl ClassicGroup {
     /// Number of members, including pending ones.
     pub(crate) fn size(&self) -> usize {
         self.members.len() + self.pending.len()
+    }
+
+    /// Estimates the memory of the members from the first one.
+    pub(crate) fn member_bytes(&self) -> usize {
+        let data_bytes = self.members.values().next().map_or(0, |member| {
+            let metadata_bytes: usize = member.protocols.iter().map(|(_, metadata)| metadata.len()).sum();
+            metadata_bytes + member.assignment.len()
+        });
+        let names = self.pending.len() + self.subscribed.as_ref().map_or(0, BTreeSet::len);
+        self.members.len() * (MEMBER_BYTES + data_bytes) + names * NAME_BYTES
     }
 
     /// Whether the group has neither members nor pending members.

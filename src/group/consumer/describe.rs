@@ -4,8 +4,13 @@ use super::member::Partitions;
 use super::update::preferred;
 use super::{Assignor, ConsumerGroup};
 use crate::Cx;
+use crate::counts::NAME_BYTES;
 use kq_base::types::Epoch;
 use std::fmt;
+
+/// The memory of a member with its timers, and of a partition in the target, the assignment and the index of owners.
+const MEMBER_BYTES: usize = 1_300;
+const PARTITION_BYTES: usize = 150;
 
 /// State of a consumer group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -82,6 +87,14 @@ impl ConsumerGroup {
     /// Number of members.
     pub(crate) fn size(&self) -> usize {
         self.state.members.len()
+    }
+
+    /// Estimates the memory of the members from the first one.
+    pub(crate) fn member_bytes(&self) -> usize {
+        let state = &self.state;
+        let topics = state.members.values().next().map_or(0, |member| member.topic_names.len());
+        let names = state.members.len() * topics + state.names.len();
+        state.members.len() * MEMBER_BYTES + names * NAME_BYTES + state.owners.len() * PARTITION_BYTES
     }
 
     /// Whether a member subscribes to `topic`, or might through an unresolved regular expression. Offsets of subscribed

@@ -34,7 +34,7 @@ impl Shard {
         let out = group.take_outcome();
         self.apply_share_outcome(id, out, all);
         if is_new && result.is_err() {
-            self.groups.remove(id);
+            self.remove_group(id);
         }
         result
     }
@@ -61,7 +61,7 @@ impl Shard {
         }
         let Some(Group::Share(group)) = self.groups.get_mut(id) else { return };
         if matches!(record, Record::Epoch(None)) {
-            self.groups.remove(id);
+            self.remove_group(id);
         } else {
             group.replay(record);
         }
@@ -85,6 +85,7 @@ impl Shard {
         all.records.extend(out.records.into_iter().map(|record| GroupRecord::Share(Arc::clone(id), record)));
         self.set_alarms(id, out.alarms);
         self.note_rebalance(id);
+        self.recount_members(id);
     }
 
     fn insert_share_group(&mut self, id: &str) {

@@ -80,7 +80,7 @@ impl Shard {
         let Some(Group::Streams(group)) = self.groups.get_mut(id) else { return };
         match record {
             Record::Epoch(None) => {
-                self.groups.remove(id);
+                self.remove_group(id);
             }
             Record::Epoch(Some(_)) => {
                 group.epoch_written_at = Some(written_at);
@@ -99,12 +99,13 @@ impl Shard {
         all.records.extend(out.records.into_iter().map(|record| GroupRecord::Streams(Arc::clone(id), record)));
         self.set_alarms(id, out.alarms);
         self.note_rebalance(id);
+        self.recount_members(id);
     }
 
     /// Deletes an empty streams group, but not its offsets.
     pub(super) fn remove_streams_group(&mut self, id: &GroupId, all: &mut GroupOutcome) {
         assert!(self.streams_group(id).is_some_and(StreamsGroup::is_empty), "only an empty streams group is removed");
         all.records.extend(Record::GROUP_TOMBSTONES.map(|record| GroupRecord::Streams(Arc::clone(id), record)));
-        self.groups.remove(id);
+        self.remove_group(id);
     }
 }

@@ -29,12 +29,15 @@ pub use partitions::{Initialization, MirrorWrite};
 pub(crate) use record::Record;
 
 use super::consumer::{Partitions, metadata_hash};
-use super::counts::{Counts, add_all, sub_all};
+use super::counts::{Counts, NAME_BYTES, add_all, sub_all};
 use super::{Alarm, Cause, Cx, GroupId, Refusal};
 use kq_base::types::{Epoch, ErrorCode, Millis, Partition, TopicId};
 use partitions::Attempt;
 use record::{Current, StatePartitions, Subscription};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The memory of a member with its session, its target and its assignment.
+const MEMBER_BYTES: usize = 1_800;
 
 /// The group epoch and assignment epoch of a new group.
 const INITIAL_EPOCH: Epoch = 1;
@@ -145,6 +148,13 @@ impl ShareGroup {
 
     pub fn size(&self) -> usize {
         self.members.len()
+    }
+
+    /// Estimates the memory of the members from the first one.
+    pub(crate) fn member_bytes(&self) -> usize {
+        let topics = self.members.values().next().map_or(0, |member| member.subscription.topic_names.len());
+        let names = self.members.len() * topics + self.subscribed.len();
+        self.members.len() * MEMBER_BYTES + names * NAME_BYTES
     }
 
     pub(crate) fn state_name(&self) -> &'static str {

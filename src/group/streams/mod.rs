@@ -50,6 +50,10 @@ use task::TaskId;
 use topology::Configured;
 use wire::Topology;
 
+/// The memory of a member, and of a task in the target, the assignment and the index of holders.
+const MEMBER_BYTES: usize = 1_300;
+const TASK_BYTES: usize = 450;
+
 /// The group epoch and assignment epoch of a new group.
 const INITIAL_EPOCH: Epoch = 1;
 
@@ -145,6 +149,11 @@ impl StreamsGroup {
 
     pub fn size(&self) -> usize {
         self.members.len()
+    }
+
+    /// Estimates the memory of the members and their tasks.
+    pub(crate) fn member_bytes(&self) -> usize {
+        self.members.len() * MEMBER_BYTES + self.holders.len() * TASK_BYTES
     }
 
     pub fn is_empty(&self) -> bool {
