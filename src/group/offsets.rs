@@ -196,7 +196,7 @@ impl Offsets {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.bytes
+        self.bytes + self.pending.memory_bytes()
     }
 
     pub fn get(&self, group: &str, topic: &str, partition: Partition) -> Option<&Stored> {

@@ -7,6 +7,10 @@ use super::offsets::Stored;
 use kq_base::types::{Partition, ProducerId};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The memory of the first node of each map that a transaction adds, and of an offset without its texts.
+const TRANSACTION_BYTES: usize = 1_500;
+const WRITE_BYTES: usize = 500;
+
 /// Group, topic and partition.
 pub(crate) type Key = (String, String, Partition);
 
@@ -21,22 +25,41 @@ struct Write {
 /// The writes to each partition, in log order.
 type ByPartition = BTreeMap<Partition, Vec<Write>>;
 
+#[derive(Debug, Default)]
+struct Transaction {
+    /// The keys that it wrote, including those that a tombstone has removed since.
+    keys: BTreeSet<Key>,
+    /// The estimated memory of the first write to each key.
+    write_bytes: usize,
+}
+
 /// The pending offsets of a shard.
 #[derive(Debug, Default)]
 pub(crate) struct PendingOffsets {
     groups: BTreeMap<String, BTreeMap<String, ByPartition>>,
-    /// The keys that each open transaction wrote, including those that a tombstone has removed since.
-    producers: BTreeMap<ProducerId, BTreeSet<Key>>,
+    producers: BTreeMap<ProducerId, Transaction>,
+    /// The sum over all transactions.
+    write_bytes: usize,
 }
 
 impl PendingOffsets {
     /// Adds an offset to the producer's transaction.
     pub(crate) fn put(&mut self, producer_id: ProducerId, key: Key, offset: Stored) {
         let (group, topic, partition) = key.clone();
+        let bytes = WRITE_BYTES + group.len() + topic.len() + offset.metadata.len();
         let writes = self.groups.entry(group).or_default().entry(topic).or_default().entry(partition).or_default();
         writes.retain(|write| write.producer_id != producer_id);
         writes.push(Write { producer_id, offset: Some(offset) });
-        self.producers.entry(producer_id).or_default().insert(key);
+
+        let transaction = self.producers.entry(producer_id).or_default();
+        if transaction.keys.insert(key) {
+            transaction.write_bytes += bytes;
+            self.write_bytes += bytes;
+        }
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.producers.len() * TRANSACTION_BYTES + self.write_bytes
     }
 
     /// Keeps a partition's pending offsets from taking effect, because a plain commit follows them.
@@ -61,8 +84,11 @@ impl PendingOffsets {
 
     /// Ends the producer's transaction, and returns the offsets that take effect.
     pub(crate) fn end(&mut self, producer_id: ProducerId, commit: bool) -> Vec<(Key, Stored)> {
+        let transaction = self.producers.remove(&producer_id).unwrap_or_default();
+        self.write_bytes -= transaction.write_bytes;
+
         let mut committed = Vec::new();
-        for (group, topic, partition) in self.producers.remove(&producer_id).unwrap_or_default() {
+        for (group, topic, partition) in transaction.keys {
             let Some(writes) = self.writes_mut(&group, &topic, partition) else { continue };
             let Some(index) = writes.iter().position(|write| write.producer_id == producer_id) else { continue };
             let offset = writes.remove(index).offset.filter(|_| commit);
