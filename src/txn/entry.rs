@@ -192,6 +192,8 @@ impl Entry {
         if !metadata.partitions.is_empty() {
             return Changed::No;
         }
+        // An emptied map keeps its first node, which is larger than the rest of an idle entry.
+        metadata.partitions = BTreeMap::new();
         metadata.state =
             if metadata.state == State::PrepareCommit { State::CompleteCommit } else { State::CompleteAbort };
         metadata.previous_producer_id = metadata.producer_id;

@@ -21,6 +21,9 @@ pub(super) const EXPIRED_IDS_MAX: usize = 50_000;
 /// Delay before an abort that found no producer id is tried again.
 pub(super) const ABORT_BACKOFF_MS: Millis = 100;
 
+/// The memory of an ongoing transaction's timeout, and of its partitions in a few topics.
+const ONGOING_BYTES: usize = 900;
+
 /// The deadline and id of each ongoing transaction.
 type Timeouts = BTreeSet<(Millis, String)>;
 
@@ -87,7 +90,7 @@ impl Shard {
 
     /// Estimates the memory. The map's nodes are half full.
     pub fn memory_bytes(&self) -> usize {
-        self.entries.len() * 2 * size_of::<(String, Entry)>() + self.id_bytes
+        self.entries.len() * 2 * size_of::<(String, Entry)>() + self.id_bytes + self.timeouts.len() * ONGOING_BYTES
     }
 
     /// When [`Shard::wake`] is due.
