@@ -1,53 +1,15 @@
-//! A broker under a real memory limit, which needs root and the memory controller of either version of cgroups.
+//! The state of a broker under a real memory limit.
 
-use crate::broker::{Broker, eventually, run_to_exit, wrapped};
+use crate::broker::{Broker, eventually, run_to_exit};
 use crate::client::{Client, produce};
+use crate::limited::{Limited, MIB};
 use crate::member::{Committer, coordinator};
 use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};
 use kq::api::produce::Produce;
 use kq_base::record::{Builder, Codec};
 use kq_base::types::ErrorCode;
-use std::path::{Path, PathBuf};
-use std::process::Command;
 
-const MIB: usize = 1 << 20;
 const BROKER_RESOURCE: i8 = 4;
-
-/// A cgroup, and the data directory of its broker.
-struct Limited {
-    cgroup: PathBuf,
-    limit_file: &'static str,
-    dir: tempfile::TempDir,
-}
-
-impl Limited {
-    fn new(name: &str) -> Limited {
-        let membership = std::fs::read_to_string("/proc/self/cgroup").unwrap();
-        let (parent, limit_file) = match membership.lines().find_map(|line| line.split_once(":memory:")) {
-            Some((_, own)) => (format!("/sys/fs/cgroup/memory{own}"), "memory.limit_in_bytes"),
-            None => ("/sys/fs/cgroup".to_owned(), "memory.max"),
-        };
-        let cgroup = Path::new(&parent).join(format!("kq-test.{}.{name}", std::process::id()));
-        std::fs::create_dir(&cgroup).unwrap();
-        Limited { cgroup, limit_file, dir: tempfile::tempdir().unwrap() }
-    }
-
-    fn command(&self, limit_mib: usize) -> Command {
-        std::fs::write(self.cgroup.join(self.limit_file), (limit_mib * MIB).to_string()).unwrap();
-        let enter = format!("echo $$ >{}/cgroup.procs && exec \"$@\"", self.cgroup.display());
-        wrapped(&["sh", "-c", &enter, "sh"], self.dir.path(), &["log.flush.interval.messages=1000000"])
-    }
-
-    fn start(&self, limit_mib: usize) -> Broker {
-        Broker::run(self.command(limit_mib), self.dir.path())
-    }
-}
-
-impl Drop for Limited {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir(&self.cgroup);
-    }
-}
 
 fn init_producer(client: &mut Client) -> (ErrorCode, i64) {
     let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };

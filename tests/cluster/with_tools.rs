@@ -12,7 +12,9 @@ mod probes;
 mod setup;
 
 mod hung_disk;
+mod limited;
 mod memory;
+mod memory_pressure;
 mod saturated_loop;
 mod sendfile;
 mod slow_disk;

@@ -41,8 +41,9 @@ impl HealthView<'_> {
         let mut problems = Vec::new();
         for ShardMemory { topic, unloaded, .. } in self.coordinators.iter().filter(|shards| shards.unloaded > 0) {
             let cause = format!(
-                "{unloaded} partition(s) of {topic} do not fit into the memory limit of {limit_mib} MiB, so their \
-                 coordinator is unavailable"
+                "{unloaded} partition(s) of {topic} do not fit into the memory limit of {} MiB, so their \
+                 coordinator is unavailable",
+                memory.hard_limit.0 >> 20
             );
             problems.push(self.problem("coordinator_unloaded", cause, "raise the memory limit, and restart kqd"));
         }
