@@ -4,6 +4,7 @@
 //! an operator. The exception is a partition's only replica, which must stay offline once its disk is gone.
 
 mod nodes;
+mod producers;
 mod requests;
 mod topics;
 

@@ -21,6 +21,10 @@ impl Past {
         self.restore_replication(cluster, |it| !Past::is_own_topic(&it.topic));
         let mut lost = self.partitions(cluster);
         lost.retain(|it| it.replicas == [broker]);
+        let mut copied = self.partitions(cluster);
+        copied.retain(|it| it.replicas.contains(&broker));
+        copied.iter_mut().for_each(|it| it.replicas.retain(|other| *other != broker));
+        let producers = self.note_producers(cluster, &copied);
 
         cluster.trace(|| format!("past: n{broker} is replaced"));
         self.take_away(cluster, h);
@@ -29,6 +33,7 @@ impl Past {
             self.give_up(cluster, h, &lost);
         }
         self.await_in_sync(cluster);
+        self.check_copied_producers(cluster, &producers);
         coverage::work("nodes replaced or added", 1);
     }
 

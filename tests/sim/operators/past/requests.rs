@@ -100,6 +100,10 @@ impl Past {
 
     /// Sets the replicas of these partitions, and waits until they are in sync.
     pub(super) fn reassign(&mut self, cluster: &mut Cluster, wanted: &[PartitionView]) {
+        let mut copied = self.partitions(cluster);
+        copied.retain(|seen| wanted.iter().any(|it| (it.id, it.partition) == (seen.id, seen.partition)));
+        let producers = self.note_producers(cluster, &copied);
+
         let topics = wanted.chunk_by(|a, b| a.topic == b.topic).map(|of_topic| {
             let partition = |it: &PartitionView| ReassignablePartition {
                 partition_index: it.partition,
@@ -116,6 +120,7 @@ impl Past {
         self.change(cluster, "a reassignment does not end", &frame(REASSIGN_VERSION, &request), |view| {
             view.partitions.iter().all(is_wanted)
         });
+        self.check_copied_producers(cluster, &producers);
     }
 
     /// Sets or deletes one setting.

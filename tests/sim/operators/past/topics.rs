@@ -166,6 +166,13 @@ impl Past {
         });
     }
 
+    /// The offset and the producer of each batch that a partition must have.
+    pub(super) fn kept_batches(&self, view: &PartitionView) -> Vec<(Offset, ProducerId)> {
+        let of_topic = self.topics.iter().filter(|it| it.name == view.topic).flat_map(|it| &it.kept);
+        let of_partition = of_topic.filter(|(partition, ..)| *partition == view.partition);
+        of_partition.map(|&(_, offset, producer)| (offset, producer)).collect()
+    }
+
     pub(super) fn is_own_topic(name: &str) -> bool {
         name.starts_with(PREFIX)
     }
@@ -205,7 +212,13 @@ impl Past {
         }
     }
 
-    fn produce_batch(&mut self, cluster: &mut Cluster, topic: &str, index: Partition, producer: ProducerId) -> Offset {
+    pub(super) fn produce_batch(
+        &mut self,
+        cluster: &mut Cluster,
+        topic: &str,
+        index: Partition,
+        producer: ProducerId,
+    ) -> Offset {
         let mut builder = Builder::new(Codec::None, None);
         builder.set_producer(producer, 0, 0);
         // The record is old by every node's clock.
