@@ -120,6 +120,16 @@ message! {
         kq_synced_by_all: Vec<SyncedByAll> [12.., tag 27507],
         // Set in the first response of a session. Until then, a follower fetches only from what it has synced.
         kq_takes_reports: bool [12.., tag 27508],
+        // In the order of `responses`, for partitions whose records begin below the high watermark.
+        kq_producers: Vec<PartitionProducers> [12.., tag 27509],
+    }
+    struct PartitionProducers {
+        topic_id: Uuid [12..],
+        partition_index: i32 [12..],
+        // The leader has expired every producer that has batches below this offset and is not listed.
+        below_offset: i64 [12..],
+        // Null if an earlier response had the list for this offset.
+        producer_ids: Option<Vec<i64>> [12.., null 12..],
     }
     struct SyncedByAll {
         topic_id: Uuid [12..],

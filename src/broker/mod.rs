@@ -64,7 +64,7 @@ pub(crate) use coordinator::{GroupCoordinator, PartitionEnds, Tenure, Witnesses}
 pub(crate) use epoch_query::{EpochEnd, EpochQuery};
 pub(crate) use fetch::{
     Baseline, FetchPart, FollowerFetchRequest, Offsets, PartitionKey, PartitionSet, PendingFetch, ReadOptions,
-    ResponseFreshness, SentFetch, SessionRequest, SetRef, SyncedPart,
+    ResponseFreshness, SentFetch, SentProducerList, SessionRequest, SetRef, SyncedPart,
 };
 pub(crate) use metadata_log::MetadataLog;
 pub(crate) use mirror_inbox::{MirrorInbox, MirrorInput};

@@ -388,6 +388,11 @@ impl Follower {
         self.local.producers.expire(now, expire_ms)
     }
 
+    /// See [`Producers::forget`].
+    pub fn forget_producer(&mut self, id: ProducerId, below: Offset) -> bool {
+        self.local.producers.forget(id, below)
+    }
+
     fn advance(&mut self) -> Moved {
         let high_watermark = self.commit();
         self.local.moved(high_watermark)

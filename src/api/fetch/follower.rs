@@ -1,14 +1,14 @@
 //! Handles follower fetches, which always use a session. `broker::fetch` holds the session state.
 
 use super::{
-    EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData, PartitionStart, REPORT_EPOCH,
-    SyncedByAll, SyncedOffset,
+    EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData, PartitionProducers,
+    PartitionStart, REPORT_EPOCH, SyncedByAll, SyncedOffset,
 };
 use crate::api::Context;
 use crate::broker::replica_manager::estimate_bytes;
 use crate::broker::{
-    Broker, Delayed, FetchPosition, FollowerFetchRequest, PendingFetch, SyncedPart, WakeReason, cx, diverging_epoch,
-    is_prefix_of_leader,
+    Broker, Delayed, FetchPosition, FollowerFetchRequest, PendingFetch, SentProducerList, SyncedPart, WakeReason, cx,
+    diverging_epoch, is_prefix_of_leader,
 };
 use kq_base::event::{QueryResult, Read, StorageQuery};
 use kq_base::types::{ErrorCode, LogId, NodeId, Offset, is_coordinator_topic};
@@ -417,6 +417,37 @@ fn synced_by_all(broker: &Broker, log: LogId) -> Option<Offset> {
     ReplicaView::Leader(hosted.leader().ok()?).synced_by_all()
 }
 
+/// The leader's producers, for a follower that is sent committed records. It forgets the other producers of those records.
+fn producers_to_send(
+    broker: &mut Broker,
+    node: NodeId,
+    log: LogId,
+    position: &FetchPosition,
+) -> Option<PartitionProducers> {
+    let hosted = broker.replicas.table().hosted(log)?;
+    let leader = hosted.leader().ok()?;
+    // After damage, a producer may be missing although it has not expired.
+    if position.offset >= leader.high_watermark() || hosted.holds_producers() {
+        return None;
+    }
+    let new = SentProducerList {
+        leadership: (leader.generation, leader.epoch),
+        below: leader.high_watermark(),
+        sent_at: broker.state.now,
+        fetch_offset: position.offset,
+    };
+    let (below_offset, producer_ids) = match broker.fetch.followers.reuse_producer_list(node, log, new) {
+        Some(below) => (below, None),
+        None => (new.below, Some(leader.producers().iter().map(|producer| producer.id).collect())),
+    };
+    Some(PartitionProducers {
+        topic_id: position.topic,
+        partition_index: position.partition,
+        below_offset,
+        producer_ids,
+    })
+}
+
 /// The reason for the log start offset, unless the follower already agrees with it. A follower that gets no reason
 /// deletes its records up to that offset unchecked.
 fn start_to_send(
@@ -460,6 +491,9 @@ fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec
                 let leader = broker.replicas.table().leader_at(log, -1);
                 let awaits_sync = !leader.is_ok_and(|leader| leader.spared_member(broker.state.node) == Some(node));
                 broker.fetch.windows.on_sent(&broker.state, node, log, super::bytes_of(&data), awaits_sync);
+            }
+            if super::bytes_of(&data) > 0 {
+                response.kq_producers.extend(producers_to_send(broker, node, log, &open.position));
             }
             add(&mut response, &open.position, data);
             response.kq_log_starts.extend(start);

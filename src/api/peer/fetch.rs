@@ -3,10 +3,10 @@
 
 use super::{request, response};
 use crate::api::fetch::{
-    Fetch, FetchPartition, FetchRequest, FetchTopic, PartitionData, REPORT_EPOCH, ReplicaState, SyncedOffset,
-    completes_fetch, leader_start,
+    Fetch, FetchPartition, FetchRequest, FetchTopic, PartitionData, PartitionProducers, REPORT_EPOCH, ReplicaState,
+    SyncedOffset, completes_fetch, leader_start,
 };
-use crate::broker::replica_manager::set_synced_by_all;
+use crate::broker::replica_manager::{ProducerListing, set_producer_listing, set_synced_by_all};
 use crate::broker::{Broker, FetchPart, ResponseFreshness, SentFetch, State, SyncedPart, cx};
 use kq_base::record::batch;
 use kq_base::types::{ErrorCode, Millis, NodeId};
@@ -165,16 +165,22 @@ fn handle_response<'a>(
     broker.fetch.fetcher.set_fetch_session_id(node, sent, fetched.session_id, fetched.kq_takes_reports);
     let mut starts = fetched.kq_log_starts.into_iter().peekable();
     let mut synced_ends = fetched.kq_synced_by_all.into_iter().peekable();
+    let mut producer_lists = fetched.kq_producers.into_iter().peekable();
     for topic in fetched.responses {
         for data in topic.partitions {
             let key = (topic.topic_id, data.partition_index);
             let given = starts.next_if(|start| (start.topic_id, start.partition_index) == key);
             let start = leader_start(data.log_start_offset, given);
             let synced = synced_ends.next_if(|synced| (synced.topic_id, synced.partition_index) == key);
+            let producers = producer_lists.next_if(|list| (list.topic_id, list.partition_index) == key);
             match broker.fetch.fetcher.match_fetch_response(node, sent, key) {
                 Some(ResponseFreshness::Current(part)) => {
                     if let Some(synced) = synced {
                         set_synced_by_all(broker.replicas.table_mut(), part.log, part.position.epoch, synced.offset);
+                    }
+                    if data.records.as_ref().is_some_and(|records| !records.bytes().is_empty()) {
+                        let listing = producer_listing(producers);
+                        set_producer_listing(broker.replicas.table_mut(), part.log, part.position.epoch, listing);
                     }
                     handle_partition(broker, node, &part, data, start, is_verified, out)
                 }
@@ -184,6 +190,14 @@ fn handle_response<'a>(
         }
     }
     Ok(())
+}
+
+fn producer_listing(given: Option<PartitionProducers>) -> ProducerListing {
+    let Some(given) = given else { return ProducerListing::Absent };
+    match given.producer_ids {
+        Some(ids) => ProducerListing::New { below: given.below_offset, ids },
+        None => ProducerListing::Repeated { below: given.below_offset },
+    }
 }
 
 fn handle_partition<'a>(

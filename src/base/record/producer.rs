@@ -353,6 +353,17 @@ impl Producers {
         last
     }
 
+    /// Removes a producer, unless it has an open transaction, or a batch or marker at or above `below`. Returns whether it
+    /// was removed.
+    pub fn forget(&mut self, id: ProducerId, below: Offset) -> bool {
+        let is_idle = self.get(id).is_some_and(|producer| {
+            producer.txn_first_offset.is_none()
+                && producer.last_offset() < below
+                && producer.last_marker.is_none_or(|(offset, _)| offset < below)
+        });
+        is_idle && self.by_id.remove(&id).is_some()
+    }
+
     /// Forgets the producers of a mirror's source, so that a local producer with the same id is not taken for one of
     /// them. An open transaction stays until it is aborted, with no epoch or sequence. Returns whether there were any.
     pub fn forget_mirrored(&mut self) -> bool {

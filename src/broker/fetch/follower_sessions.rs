@@ -19,6 +19,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// Maximum number of queued requests per node. A well-behaved follower stays below it.
 const QUEUED_MAX: usize = 8;
+/// How often a follower that stays behind gets a partition's producers again. The list may be longer than the records.
+const PRODUCER_LIST_INTERVAL_MS: Millis = 60_000;
 
 /// A follower's position in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +72,18 @@ pub(crate) struct PendingFetch {
     is_due: bool,
 }
 
+/// The last list of a partition's producers that a follower was sent.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SentProducerList {
+    /// The log's generation and its leader epoch.
+    pub leadership: (u32, Epoch),
+    /// The list covers the batches below this offset.
+    pub below: Offset,
+    pub sent_at: Millis,
+    /// The fetch offset of the last response that had the list or referred to it.
+    pub fetch_offset: Offset,
+}
+
 /// The fetch session of one follower node.
 #[derive(Debug)]
 struct FollowerSession {
@@ -83,6 +97,7 @@ struct FollowerSession {
     /// Pending fetches that may have something to return, and some that are completed.
     due: Vec<LogId>,
     last_order: u64,
+    producer_lists: LookupMap<LogId, SentProducerList>,
     /// The request that is waiting for data.
     waiting: Option<Token>,
     /// A wakeup is scheduled for after this pass's writes.
@@ -124,6 +139,7 @@ impl FollowerFetchSessions {
             logs: LookupMap::default(),
             due: Vec::new(),
             last_order: 0,
+            producer_lists: LookupMap::default(),
             waiting: None,
             wakeup_scheduled: false,
             busy: false,
@@ -230,6 +246,19 @@ impl FollowerFetchSessions {
         if let Some(pending) = self.by_node.get_mut(&node).and_then(|follower| follower.pending.get_mut(&log)) {
             pending.known_synced_by_all = offset;
         }
+    }
+
+    /// Returns the `below` of an earlier list that the follower can still use. Otherwise the caller must send `new`.
+    pub(crate) fn reuse_producer_list(&mut self, node: NodeId, log: LogId, new: SentProducerList) -> Option<Offset> {
+        let lists = &mut self.by_node.get_mut(&node)?.producer_lists;
+        // A follower that has not advanced has dropped the last response, or has begun again.
+        let earlier = lists.get(&log).copied().filter(|earlier| {
+            earlier.leadership == new.leadership
+                && earlier.fetch_offset < new.fetch_offset
+                && new.sent_at - earlier.sent_at < PRODUCER_LIST_INTERVAL_MS
+        });
+        lists.insert(log, SentProducerList { fetch_offset: new.fetch_offset, ..earlier.unwrap_or(new) });
+        earlier.map(|earlier| earlier.below)
     }
 
     /// Completes a pending fetch.

@@ -12,7 +12,8 @@ mod replica_fetcher;
 pub(crate) use consumers::{ConsumerFetches, SessionRequest, SetRef, next_epoch};
 pub(crate) use contact::{CONTACT_CHECKS, contact_timeout_ms};
 pub(crate) use follower_sessions::{
-    FetchPosition, FollowerFetchRequest, FollowerFetchSessions, PendingFetch, diverging_epoch, is_prefix_of_leader,
+    FetchPosition, FollowerFetchRequest, FollowerFetchSessions, PendingFetch, SentProducerList, diverging_epoch,
+    is_prefix_of_leader,
 };
 pub(crate) use partition_set::{Baseline, LogChange, Offsets, PartitionKey, PartitionSet, ReadOptions, SessionPart};
 pub(crate) use replica_fetcher::{FetchPart, ReplicaFetcher, ResponseFreshness, SentFetch, SyncedPart};

@@ -80,7 +80,16 @@ impl ProducerGaps {
 
     /// Expires the producers that have been idle for `expire_ms`, and returns whether there were any.
     pub(crate) fn expire_idle(&mut self, replica: &mut State, now: Millis, expire_ms: i64) -> bool {
-        replica.expire_producers(now, expire_ms, &mut self.complete_from)
+        let highest = replica.expire_producers(now, expire_ms);
+        if let Some(highest) = highest {
+            self.producers_expired(highest);
+        }
+        highest.is_some()
+    }
+
+    /// Producers with IDs up to `highest` have expired, here or on the leader.
+    pub(crate) fn producers_expired(&mut self, highest: ProducerId) {
+        self.complete_from = self.complete_from.max(highest.saturating_add(1));
     }
 }
 

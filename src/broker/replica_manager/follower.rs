@@ -114,6 +114,9 @@ impl ReplicaManager {
             // The skipped range may have held batches of any existing producer.
             hosted.producer_gaps.batches_missed(next_producer_id);
         }
+        if let Some(highest) = hosted.copied_producers.forget_expired(follower, &batches) {
+            hosted.producer_gaps.producers_expired(highest);
+        }
         if new_epoch {
             cx.out.push(Effect::SaveEpochs { log, generation, epochs: follower.epochs().entries().to_vec() });
         }

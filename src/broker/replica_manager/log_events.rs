@@ -141,8 +141,10 @@ impl ReplicaManager {
                 leader.appended_to(cx.now, done.end)
             }
             State::Following(follower) => {
-                if done.rolled {
+                if hosted.copied_producers.take_snapshot_due(follower.producers().len()) || done.rolled {
                     cx.out.push(save(follower.end(), follower.producers()));
+                }
+                if done.rolled {
                     follower.rolled();
                 }
                 follower.appended_to(cx.now, done.end)

@@ -23,6 +23,7 @@ pub(crate) mod checkpoints;
 pub(crate) mod cleanup;
 pub(crate) mod commit_sets;
 pub(crate) mod coordinator_logs;
+mod copied_producers;
 pub(crate) mod crash;
 pub(crate) mod damage;
 mod delayed;
@@ -60,6 +61,7 @@ mod truncation;
 mod writes;
 
 pub(crate) use append::{AppendInfo, BatchRejection, validation_rules};
+pub(crate) use copied_producers::{ProducerListing, set_producer_listing};
 pub(crate) use delayed::{Reader, WaitFor, delay_until_all};
 pub(crate) use flow::{PassedGates, estimate_bytes};
 pub(crate) use follower::set_synced_by_all;

@@ -42,6 +42,7 @@ pub(crate) struct HostedReplica {
     pub(crate) suspension: super::suspension::Suspension,
     pub(super) waiters: Waiters,
     pub(super) producer_gaps: ProducerGaps,
+    pub(super) copied_producers: super::copied_producers::CopiedProducers,
     pub(super) starts: LogStarts,
     pub(crate) appended_bytes: super::appended_bytes::AppendedBytes,
     /// The high watermark before the log was reopened; -1 before the first open.
@@ -81,6 +82,7 @@ impl HostedReplica {
             suspension: Default::default(),
             waiters: Waiters::default(),
             producer_gaps: ProducerGaps::default(),
+            copied_producers: Default::default(),
             starts: LogStarts::default(),
             appended_bytes: Default::default(),
             high_watermark: -1,

@@ -79,15 +79,12 @@ impl State {
         }
     }
 
-    /// Expires producers that have been idle for `expire_ms`, and raises `complete_from` above their IDs. Returns whether
-    /// there were any.
-    pub(crate) fn expire_producers(&mut self, now: Millis, expire_ms: i64, complete_from: &mut ProducerId) -> bool {
-        let last = match self {
+    /// Expires producers that have been idle for `expire_ms`, and returns the highest expired ID.
+    pub(crate) fn expire_producers(&mut self, now: Millis, expire_ms: i64) -> Option<ProducerId> {
+        match self {
             State::Leading(leader) => leader.expire_producers(now, expire_ms),
             State::Following(follower) => follower.expire_producers(now, expire_ms),
             State::Opening | State::Offline(_) => None,
-        };
-        *complete_from = last.map_or(0, |last| last.saturating_add(1)).max(*complete_from);
-        last.is_some()
+        }
     }
 }
