@@ -206,7 +206,8 @@ impl Producers {
             let sample = self.by_id.values().take(half).chain(self.by_id.values().rev().take(half));
             count * sample.map(|producer| producer.batches.len()).sum::<usize>() / SAMPLED_PRODUCERS
         };
-        count * PRODUCER_BYTES + batches * BATCH_BYTES
+        let transaction_bytes = self.transactions.as_deref().map_or(0, Transactions::memory_bytes);
+        count * PRODUCER_BYTES + batches * BATCH_BYTES + transaction_bytes
     }
 
     /// Whether replaying the log from `start` would miss state: a batch that may still be retried, the start of an open

@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
 const ENTRY_VERSION: i16 = 0;
+/// The room for ended transactions that is never given back, so that steady traffic does not allocate.
+const ENDED_CAPACITY_MIN: usize = 16;
 
 /// An entry of a `.txnindex` file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -158,6 +160,10 @@ impl Transactions {
         while self.ended.front().is_some_and(|ended| ended.marker_offset < high_watermark) {
             self.ended.pop_front();
         }
+        let needed = self.ended.len().max(ENDED_CAPACITY_MIN);
+        if self.ended.capacity() > 4 * needed {
+            self.ended.shrink_to(needed);
+        }
     }
 
     /// Stops tracking the ended transactions that start at or above `offset`. Their aborts stay listed.
@@ -171,6 +177,12 @@ impl Transactions {
     pub fn trim(&mut self, log_start: Offset) {
         let deleted = self.aborted.partition_point(|entry| entry.marker_offset < log_start);
         self.aborted.drain(..deleted);
+        self.aborted.shrink_to(2 * self.aborted.len());
+    }
+
+    /// The memory of the ended and aborted transactions. The open ones count with their producers.
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.ended.capacity() * size_of::<EndedTxn>() + self.aborted.capacity() * size_of::<AbortedTxn>()
     }
 
     /// Drops the aborts with these marker offsets, which ascend.

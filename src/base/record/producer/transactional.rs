@@ -234,6 +234,20 @@ mod tests {
     }
 
     #[test]
+    fn aborts_count_as_memory_until_they_are_deleted() {
+        let mut partition = Partition::default();
+        for _ in 0..1_000 {
+            partition.write(1, 0);
+            partition.mark(marker(1, 0, false));
+        }
+        let producers = &mut partition.producers;
+        producers.forget_committed(2_000);
+        assert!((32_000..36_000).contains(&producers.memory_bytes()), "{}", producers.memory_bytes());
+        producers.trim(2_000);
+        assert!(producers.memory_bytes() < 2_000, "{}", producers.memory_bytes());
+    }
+
+    #[test]
     fn markers_are_fenced_by_both_epochs_also_after_a_snapshot() {
         let mut partition = Partition::default();
         partition.mark(marker(1, 3, true));
