@@ -202,6 +202,17 @@ pub(crate) fn remote_call<T>(
     Box::new(RemoteCall(resume))
 }
 
+/// An operation that continues without any component's state.
+pub(super) fn context_call<T>(resume: impl FnOnce(&mut Cx<'_, '_>, T) + Send + 'static) -> Callback<T> {
+    struct ContextCall<F>(F);
+    impl<T, F: FnOnce(&mut Cx<'_, '_>, T) + Send> Delayed<T> for ContextCall<F> {
+        fn complete(self: Box<Self>, broker: &mut Broker, result: T, out: &mut Vec<Effect<'_>>) {
+            (self.0)(cx!(broker, out), result);
+        }
+    }
+    Box::new(ContextCall(resume))
+}
+
 /// An operation that continues in [`Repairs`].
 pub(super) fn repair_call(
     resume: impl FnOnce(&mut Repairs, &mut Cx<'_, '_>, &mut ReplicaManager, ReplicaResult) + Send + 'static,

@@ -8,6 +8,7 @@ mod background;
 pub(crate) mod backup;
 pub(crate) mod clients;
 mod cluster;
+mod committed_read;
 mod connection;
 mod context;
 mod continuation;

@@ -30,12 +30,11 @@ use super::config::LogConfig;
 use super::disk::{Disk, DiskResult};
 use super::segment::Segment;
 use super::segments::Segments;
-use super::txn_index::TxnIndex;
+use super::txn_index::{AbortReader, TxnIndex};
 use crate::removal::EarlyRoll;
-use kq_base::collections::CollectMap;
 use kq_base::event::Tombstones;
-use kq_base::types::{Millis, Offset, ProducerId};
-use std::collections::BTreeMap;
+use kq_base::record::transactions::AbortedTxn;
+use kq_base::types::{Millis, Offset};
 use std::sync::Arc;
 use swap::UnfinishedSwap;
 
@@ -71,8 +70,7 @@ pub struct CompactionPlan<D: Disk> {
     tombstones: Tombstones,
     /// No tombstone or marker expires from this offset on.
     tombstones_upto: Offset,
-    /// The first offset of each aborted transaction in the sources, by producer and marker offset.
-    aborted: BTreeMap<(ProducerId, Offset), Offset>,
+    aborts: AbortReader<D>,
     /// The round fails at a damaged batch, so that it is repaired where it is.
     fails_at_damage: bool,
 }
@@ -99,6 +97,7 @@ pub struct Compacted {
     cleaned_to: Offset,
     /// The ascending marker offsets of the aborted transactions that have no batch left.
     removed_aborts: Vec<Offset>,
+    remaining_aborts: RemainingAborts,
     /// The offset of the last marker that was removed.
     last_removed_marker: Option<Offset>,
     /// Number of records retained in the rewritten segments.
@@ -116,9 +115,20 @@ impl Compacted {
         &self.removed_aborts
     }
 
-    pub(super) fn into_outputs(self) -> Vec<Output> {
-        self.outputs
+    /// The new segments, and the aborts unless the result leaves the transaction indexes as they are.
+    pub(super) fn into_changes(self) -> (Vec<Output>, Option<RemainingAborts>) {
+        let is_unchanged = self.outputs.is_empty() && self.removed_aborts.is_empty();
+        let aborts = if is_unchanged { None } else { Some(self.remaining_aborts) };
+        (self.outputs, aborts)
     }
+}
+
+/// All aborted transactions that begin below `end`, where a round's sources end, except those that it removes.
+#[derive(Clone, Default)]
+pub(super) struct RemainingAborts {
+    pub end: Offset,
+    /// In marker order.
+    pub aborts: Vec<AbortedTxn>,
 }
 
 pub(super) struct Output {
@@ -211,12 +221,7 @@ impl Compactor {
         let config = segments.config().clone();
         let keys_bytes_max = KEYS_BYTES_MAX;
         let tombstones = Tombstones::Expire;
-        // The marker may be in a later segment than the sources.
-        let aborts = (0..segments.all().len()).flat_map(|i| txn_index.aborts_of(segments, i));
-        let aborted = aborts
-            .filter(|entry| entry.first_offset < segments.all()[last].base)
-            .map(|entry| ((entry.producer_id, entry.marker_offset), entry.first_offset))
-            .collect_map();
+        let aborts = txn_index.reader(segments, 0);
         self.damage_count = segments.damage().added_count();
         let fails_at_damage = segments.damage().is_kept();
         Ok(CompactionPlan {
@@ -229,7 +234,7 @@ impl Compactor {
             keys_bytes_max,
             tombstones,
             tombstones_upto: Offset::MAX,
-            aborted,
+            aborts,
             fails_at_damage,
         })
     }

@@ -2,7 +2,9 @@
 
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use super::segments::Segments;
+use super::txn_index::AbortReader;
 use kq_base::record::batch;
+use kq_base::record::transactions::AbortedTxn;
 use kq_base::types::{Millis, Offset};
 use std::ops::Range;
 
@@ -32,6 +34,8 @@ pub trait LocalLog: Send {
     fn bytes_from(&mut self, offset: Offset) -> DiskResult<u64>;
     /// Opens the batches that end in `from..upto`, which must lie in one segment.
     fn open(&mut self, from: Offset, upto: Offset) -> DiskResult<Box<dyn BatchSource>>;
+    /// The aborted transactions that overlap `offsets`, in marker order.
+    fn aborted(&self, offsets: Range<Offset>) -> DiskResult<Vec<AbortedTxn>>;
     /// Whether the log has been compacted or truncated since the snapshot, so that its files may have other content.
     fn is_outdated(&self) -> bool;
 }
@@ -44,6 +48,7 @@ pub trait BatchSource {
 
 struct Snapshot<D: Disk> {
     segments: Segments<D>,
+    aborts: AbortReader<D>,
     cleaned_to: Offset,
 }
 
@@ -52,8 +57,8 @@ struct FileSource<F> {
     left: Range<u64>,
 }
 
-pub(super) fn export<D: Disk>(segments: &Segments<D>, cleaned_to: Offset) -> Box<dyn LocalLog> {
-    Box::new(Snapshot { segments: segments.snapshot(0).segments, cleaned_to })
+pub(super) fn export<D: Disk>(segments: &Segments<D>, aborts: AbortReader<D>, cleaned_to: Offset) -> Box<dyn LocalLog> {
+    Box::new(Snapshot { segments: segments.snapshot(0).segments, aborts, cleaned_to })
 }
 
 impl<D: Disk> Snapshot<D> {
@@ -121,6 +126,10 @@ impl<D: Disk> LocalLog for Snapshot<D> {
         let left = self.position(i, from)?..self.position(i, upto)?;
         let base = self.segments.all()[i].base;
         Ok(Box::new(FileSource { file: self.segments.file(base)?, left }))
+    }
+
+    fn aborted(&self, offsets: Range<Offset>) -> DiskResult<Vec<AbortedTxn>> {
+        self.aborts.find(offsets)
     }
 
     fn is_outdated(&self) -> bool {

@@ -3,8 +3,9 @@
 use super::disk::{Disk, DiskResult};
 use super::scanner::{BatchScanner, HEADER_SCAN_BYTES};
 use super::segments::{DECODED_BYTES_MAX, LogSnapshot};
+use super::txn_index::{AbortReader, AbortedRanges};
 use kq_base::record::{BatchHeader, TimestampType, records};
-use kq_base::types::{Millis, Offset, ProducerId};
+use kq_base::types::{Millis, Offset};
 use std::ops::Range;
 
 /// After this many batches without such a record, the last one's time is taken.
@@ -13,8 +14,6 @@ const SKIPPED_BATCHES_MAX: usize = 10_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordSearch {
     pub offsets: Range<Offset>,
-    /// The aborted transactions near the start of `offsets`, sorted by producer and offset.
-    pub aborted: Vec<(ProducerId, Range<Offset>)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,20 +24,16 @@ pub struct FoundRecord {
     pub remaining_bytes: u64,
 }
 
-impl RecordSearch {
-    fn is_aborted(&self, producer: ProducerId, offset: Offset) -> bool {
-        let after = self.aborted.partition_point(|(id, offsets)| (*id, offsets.start) <= (producer, offset));
-        self.aborted[..after].last().is_some_and(|(id, offsets)| *id == producer && offsets.contains(&offset))
-    }
-}
-
 impl<D: Disk> LogSnapshot<D> {
     /// Passes over transaction markers, aborted records and what compaction has removed. A batch is read only if its
     /// header does not have the answer.
-    pub fn first_record(&mut self, search: &RecordSearch) -> DiskResult<Option<FoundRecord>> {
+    pub fn first_record(&mut self, search: &RecordSearch, aborts: &AbortReader<D>) -> DiskResult<Option<FoundRecord>> {
         let segments = &mut self.segments;
         let from = search.offsets.start.max(segments.start());
         let upto = search.offsets.end;
+        // Each transaction has a batch to skip, so the search ends before it meets one that is left out.
+        let (_, near) = aborts.find_at_most(from..upto, SKIPPED_BATCHES_MAX)?;
+        let aborted = AbortedRanges::of(&near);
         let mut skipped = 0;
         for i in segments.floor(from)..segments.all().len() {
             let Some((position, _)) = segments.first_batch(i, from)? else { continue };
@@ -53,8 +48,7 @@ impl<D: Disk> LogSnapshot<D> {
                     return Ok(None);
                 }
                 let found = |timestamp| Ok(Some(FoundRecord { timestamp, remaining_bytes: from_segment - at }));
-                let is_aborted = head.is_transactional() && search.is_aborted(head.producer_id, head.base_offset);
-                if !(head.is_control() || head.is_empty() || is_aborted) {
+                if !(head.is_control() || head.is_empty() || aborted.contains(&head)) {
                     let header = walk.header(at).and_then(|bytes| BatchHeader::peek(bytes).ok());
                     if let Some(timestamp) = header.and_then(|header| first_timestamp(&header, from)) {
                         return found(timestamp);

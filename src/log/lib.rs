@@ -169,4 +169,5 @@ pub mod synced_end;
 #[path = "../../tests/support/rng.rs"]
 pub mod rng;
 pub use transfer::Transfer;
+pub use txn_index::AbortReader;
 pub use unsynced::DirtyFiles;

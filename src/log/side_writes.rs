@@ -6,19 +6,19 @@
 //! These files are derived data, so a full disk is no error: the entries stay in memory, and a file that lacks some is
 //! repaired when it is next loaded.
 
-use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
+use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult, read_or_zeros};
 use super::names::{INDEX, TIME_INDEX, TXN_INDEX, parse_file_name, read_optional, remove_optional, segment_path};
 use super::segment::{Segment, open_or_create};
 use super::segments::Segments;
-use super::txn_index::FILE_BYTES_MAX;
+use super::txn_index::{FILE_BYTES_MAX, Revision};
 use kq_base::record::transactions::AbortedTxn;
 use kq_base::types::Offset;
 
 pub(super) enum SideWrite<F> {
     /// Writes entries of the offset or the time index, whichever has the extension `ext`.
     Index { base: Offset, ext: &'static str, file: IndexFile<F>, position: u64, entries: Vec<u8> },
-    /// Appends what a transaction index lacks of `entries`, which start with its entry number `first`.
-    Aborts { base: Offset, first: usize, entries: Vec<u8> },
+    /// Makes a transaction index end with `entries`, which start with its entry number `first`.
+    Aborts { base: Offset, first: usize, entries: Vec<u8>, revision: Revision },
     /// Removes the transaction indexes whose base offset is not in this ascending list.
     KeepTxnIndexes(Vec<Offset>),
     /// Gives a file these contents, unless it has them.
@@ -42,6 +42,12 @@ pub(super) enum Change<F> {
         ext: &'static str,
         bytes: u64,
     },
+    /// A transaction index now has this many entries.
+    AbortsStored {
+        base: Offset,
+        count: usize,
+        revision: Revision,
+    },
     Dirty(F),
     DirtyTxnIndex(Offset, F),
     Created,
@@ -63,7 +69,7 @@ pub struct SideWrites<D: Disk> {
 /// For [`Log::commit_side_writes`](super::Log::commit_side_writes).
 pub struct SideResult<F> {
     pub(super) changes: Vec<Change<F>>,
-    pub(super) is_full: bool,
+    is_full: bool,
     pub result: DiskResult<()>,
 }
 
@@ -137,16 +143,29 @@ fn perform<D: Disk>(write: SideWrite<D::File>, disk: &D, dir: &str, done: &mut S
             }
             Ok(())
         }
-        SideWrite::Aborts { base, first, entries } => {
+        SideWrite::Aborts { base, first, entries, revision } => {
             let file = open_or_create(disk, &segment_path(dir, base, TXN_INDEX))?;
-            let stored = (file.len()? as usize / AbortedTxn::BYTES).min(first + entries.len() / AbortedTxn::BYTES);
-            // An earlier write has failed. The next one starts with the first entry.
-            let Some(skipped) = stored.checked_sub(first) else { return Ok(()) };
-            if stored == 0 {
+            let position = (first * AbortedTxn::BYTES) as u64;
+            let length = file.len()?;
+            // An earlier write may have stored some of them, and readers rely on those already.
+            let overlap = entries.len().min(length.saturating_sub(position) as usize);
+            let kept = if has_bytes_at(&file, position, &entries[..overlap])? { overlap } else { 0 };
+            let kept_end = position + kept as u64;
+
+            if length == 0 {
                 changes.push(Change::Created);
             }
-            changes.push(Change::DirtyTxnIndex(base, file.clone()));
-            file.write_at(&[&entries[skipped * AbortedTxn::BYTES..]], (stored * AbortedTxn::BYTES) as u64)
+            if length > kept_end || kept < entries.len() {
+                changes.push(Change::DirtyTxnIndex(base, file.clone()));
+            }
+            if length > kept_end {
+                file.set_len(kept_end)?;
+            }
+            if kept < entries.len() {
+                file.write_at(&[&entries[kept..]], kept_end)?;
+            }
+            changes.push(Change::AbortsStored { base, count: first + entries.len() / AbortedTxn::BYTES, revision });
+            Ok(())
         }
         SideWrite::KeepTxnIndexes(kept) => {
             for name in disk.list(dir)? {
@@ -168,4 +187,9 @@ fn perform<D: Disk>(write: SideWrite<D::File>, disk: &D, dir: &str, done: &mut S
             file.write_at(&[&bytes[..]], 0)
         }
     }
+}
+
+fn has_bytes_at<F: DiskFile>(file: &F, position: u64, bytes: &[u8]) -> DiskResult<bool> {
+    let mut stored = vec![0; bytes.len()];
+    Ok(bytes.is_empty() || (read_or_zeros(file, &mut stored, position)? == bytes.len() && stored == bytes))
 }

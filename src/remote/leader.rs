@@ -17,7 +17,6 @@ use super::retention::{Dropped, advance_start, has_expired, local_breach, log_st
 use super::segment::{SegmentUploader, Source, local_error};
 use super::store::{PutMode, Store, StoreError, StoreErrorKind, StoreResult};
 use kq_base::record::producer::Producers;
-use kq_base::record::transactions::AbortedTxn;
 use kq_base::simulation::Flaw;
 use kq_base::types::{Millis, Offset};
 use kq_config::remote::TopicRemoteSettings;
@@ -61,8 +60,6 @@ pub struct LeaderTask {
     pub high_watermark: Offset,
     /// Records below this offset are stable and on disk.
     pub stable: Offset,
-    /// The aborted transactions that overlap what may be uploaded.
-    pub aborted: Vec<AbortedTxn>,
     /// The log start offset that DeleteRecords has asked for.
     pub wanted_start: Offset,
     /// Once the bucket reaches this offset, it has everything that was stable at this time.
@@ -445,10 +442,12 @@ impl LeaderTask {
         for (from, end) in std::iter::once(next.end).chain(ends.iter().copied()).zip(ends) {
             sources.push(local.open(from, *end).map_err(local_error)?);
         }
+        let aborted = local.aborted(next.end..ends[ends.len() - 1]);
         let rewritten = || StoreError::new(StoreErrorKind::Local, "the local log was rewritten during an upload");
         if local.is_outdated() {
             return Err(rewritten());
         }
+        let aborted = aborted.map_err(local_error)?;
         let mut producers = Producers::new();
         if let Some(last) = next.segments.last() {
             let decoded = remote.index(last).await.and_then(|index| {
@@ -460,7 +459,7 @@ impl LeaderTask {
                 Err(error) => return Err(error),
             }
         }
-        let aborted = &self.aborted[..];
+        let aborted = &aborted[..];
         let now = self.now;
         let producer_expiration_ms = self.producer_expiration_ms;
         let mut uploader = SegmentUploader { store, manifest: next, producers, aborted, now, producer_expiration_ms };

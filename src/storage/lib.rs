@@ -36,6 +36,7 @@
 
 #![warn(unreachable_pub)]
 
+mod aborts;
 mod append;
 mod balance;
 mod batch;
@@ -309,6 +310,8 @@ impl<D: Disk> StorageManager<D> {
                 self.reads.find_record(cx!(self), parts!(self), token, log, *search)
             }
             Effect::Retain { log, generation, cleanup, tombstones } => {
+                // Compaction and uploads read the transaction indexes too.
+                self.scrubber.check_txn_index(cx!(self), log);
                 let request = CleanRequest { generation, cleanup, tombstones };
                 if !self.reads.load_indexes_for(cx!(self), parts!(self), log, request) {
                     self.write_appends(now, pass);

@@ -1,6 +1,7 @@
 //! Lookups that may wait for the disk. A job works on snapshots of the logs, which stay open for appends meanwhile. Its
 //! completion checks that the results still apply.
 
+use super::aborts::AbortLookup;
 use super::compaction::CleanRequest;
 use super::context::Cx;
 use super::job::Outcome;
@@ -8,7 +9,9 @@ use super::logs::Logs;
 use super::reads::LocateQuery;
 use kq_base::event::{DirUse, Read, StorageError};
 use kq_base::types::{LogId, Millis, Offset};
-use kq_log::{Disk, DiskError, DiskErrorKind, DiskResult, FoundRecord, LogSnapshot, RecordSearch, TimeLookup};
+use kq_log::{
+    AbortReader, Disk, DiskError, DiskErrorKind, DiskResult, FoundRecord, LogSnapshot, RecordSearch, TimeLookup,
+};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -74,7 +77,15 @@ pub(crate) enum Lookup<D: Disk> {
     /// Searches a log by time, and sets `found`.
     Time { query: TimeQuery, snapshot: Snapshot<D>, found: DiskResult<Option<(Offset, Millis)>> },
     /// Performs an [`Effect::FindRecord`](kq_step::Effect::FindRecord), and sets `found`.
-    Record { token: u64, search: RecordSearch, snapshot: Snapshot<D>, found: DiskResult<Option<FoundRecord>> },
+    Record {
+        token: u64,
+        search: RecordSearch,
+        snapshot: Snapshot<D>,
+        aborts: AbortReader<D>,
+        found: DiskResult<Option<FoundRecord>>,
+    },
+    /// Searches transaction indexes.
+    Aborts { token: u64, lookups: Vec<AbortLookup<D>> },
     /// Loads the indexes that an [`Effect::Retain`](kq_step::Effect::Retain) needs.
     Cleanup { snapshot: Snapshot<D>, clock: Millis, request: CleanRequest },
     /// Fills in the size of the file system of each of the first directories.
@@ -91,6 +102,8 @@ impl<D: Disk> Lookup<D> {
             Lookup::Content { read, .. } => overlaps(read),
             Lookup::Time { snapshot, .. } => snapshot.id == log && end > 0,
             Lookup::Record { search, snapshot, .. } => snapshot.id == log && search.offsets.start < end,
+            // The new transaction indexes are in memory until the swap has ended.
+            Lookup::Aborts { .. } => false,
             // The indexes of a compacted segment are loaded already.
             Lookup::Cleanup { .. } | Lookup::Space { .. } => false,
         }
@@ -106,7 +119,7 @@ impl<D: Disk> Lookup<D> {
             | Lookup::Time { snapshot, .. }
             | Lookup::Record { snapshot, .. }
             | Lookup::Cleanup { snapshot, .. } => Some(snapshot),
-            Lookup::Locate { .. } | Lookup::Ahead { .. } | Lookup::Space { .. } => None,
+            Lookup::Locate { .. } | Lookup::Ahead { .. } | Lookup::Aborts { .. } | Lookup::Space { .. } => None,
         };
         cold.into_iter().flatten().map(|(_, snapshot)| snapshot).chain(single)
     }
@@ -130,6 +143,10 @@ impl<D: Disk> Lookup<D> {
                 if cold.iter().all(|(_, snapshot)| snapshot.dir == dir) { Some(dir) } else { None }
             }
             Lookup::Content { snapshot, .. } | Lookup::Cleanup { snapshot, .. } => Some(snapshot.dir),
+            Lookup::Aborts { lookups, .. } => {
+                let dir = lookups.first()?.dir();
+                if lookups.iter().all(|lookup| lookup.dir() == dir) { dir } else { None }
+            }
             _ => None,
         }
     }
@@ -156,9 +173,10 @@ impl<D: Disk> Lookup<D> {
                     None => TimeLookup::new(&mut log.segments, query.upto).max_timestamp(),
                 })
             }
-            Lookup::Record { search, snapshot, found, .. } => {
-                *found = guarded(&mut snapshot.log, |log| log.first_record(search))
+            Lookup::Record { search, snapshot, aborts, found, .. } => {
+                *found = guarded(&mut snapshot.log, |log| log.first_record(search, aborts))
             }
+            Lookup::Aborts { lookups, .. } => lookups.iter_mut().for_each(AbortLookup::run),
             Lookup::Cleanup { snapshot, clock, .. } => {
                 let _ = snapshot.log.index_for_cleanup(*clock);
             }

@@ -4,6 +4,7 @@
 //! A query never sees files that are being replaced. It waits here while its log is promoted, and its lookup waits here
 //! while compaction swaps a segment that it needs.
 
+use super::aborts::AbortLookup;
 use super::compaction::{CleanRequest, Cleaner};
 use super::context::Cx;
 use super::job::{Work, Worker};
@@ -112,6 +113,9 @@ impl<D: Disk> Reads<D> {
             StorageQuery::Locate { reads, .. } => first_promoted(parts.moves, reads),
             StorageQuery::FindTime { log, .. } | StorageQuery::MaxTimestamp { log, .. } => Some(*log),
             StorageQuery::Content(read) => Some(read.log),
+            StorageQuery::Aborts(searches) => {
+                searches.iter().map(|search| search.log).find(|log| parts.moves.is_promoting(*log))
+            }
             StorageQuery::Dirs | StorageQuery::Inspect(_) => None,
         };
         if let Some(log) = promoted.filter(|log| parts.moves.is_promoting(*log)) {
@@ -134,6 +138,10 @@ impl<D: Disk> Reads<D> {
                 } else {
                     read_content(cx, token, &read);
                 }
+            }
+            StorageQuery::Aborts(searches) => {
+                let lookups = searches.into_iter().map(|search| AbortLookup::new(cx, search)).collect();
+                self.start_lookup(cx, parts, Lookup::Aborts { token, lookups });
             }
             StorageQuery::Inspect(inspection) => cx.spawn(Worker::Validator, Work::Validate { token, inspection }),
             StorageQuery::Dirs => {
@@ -158,7 +166,11 @@ impl<D: Disk> Reads<D> {
         search: RecordSearch,
     ) {
         match Snapshot::take(cx, log, search.offsets.start) {
-            Ok(snapshot) => self.start_lookup(cx, parts, Lookup::Record { token, search, snapshot, found: Ok(None) }),
+            Ok(snapshot) => {
+                let open = cx.log_mut(log).expect("the log was just found open");
+                let aborts = open.txn_index.reader(&open.segments, search.offsets.start);
+                self.start_lookup(cx, parts, Lookup::Record { token, search, snapshot, aborts, found: Ok(None) });
+            }
             Err(error) => cx.out.inputs.push(Input::FoundRecord { token, result: Err(error) }),
         }
     }
@@ -250,8 +262,18 @@ impl<D: Disk> Reads<D> {
                 Ok(()) => self.found_time(cx, parts, query, &snapshot, found),
                 Err(error) => answer(cx, query.token, QueryResult::Found(Err(error))),
             },
-            Lookup::Record { token, search, snapshot, found } => {
-                if adopted.is_ok() && snapshot.is_outdated(cx.logs) {
+            Lookup::Aborts { token, lookups } => {
+                if lookups.iter().any(|lookup| lookup.is_outdated(cx)) {
+                    let searches = lookups.into_iter().map(|lookup| lookup.search).collect();
+                    self.query(cx, parts, now, token, StorageQuery::Aborts(searches));
+                } else {
+                    let found = lookups.into_iter().map(|lookup| lookup.finish(cx)).collect();
+                    answer(cx, token, QueryResult::Aborts(found));
+                }
+            }
+            Lookup::Record { token, search, snapshot, aborts, found } => {
+                let has_other_aborts = cx.log_mut(snapshot.id).is_some_and(|open| !open.txn_index.is_current(&aborts));
+                if adopted.is_ok() && (has_other_aborts || snapshot.is_outdated(cx.logs)) {
                     self.find_record(cx, parts, token, snapshot.id, search);
                 } else {
                     let result = adopted.and_then(|()| found.map_err(|error| storage_error(&error)));

@@ -508,6 +508,12 @@ impl<D: Disk> StorageManager<D> {
             adopted = self.adopt(snapshot);
         }
 
+        if let Lookup::Aborts { lookups, .. } = &lookup {
+            for done in lookups {
+                self.scrubber.check_txn_index(cx!(self), done.search.log);
+            }
+        }
+
         let done = FinishedLookup { lookup, unverified, adopted };
         let check = self.reads.lookup_done(cx!(self), parts!(self), now, done);
         if let Some((log, request)) = check {

@@ -1,21 +1,24 @@
 //! The transaction APIs: validation, error codes by version, filters, and the order of requests on a connection.
 
 use crate::broker::{Broker, eventually};
-use crate::client::{Client, frame};
+use crate::client::{Client, fetch, frame, produce};
 use crate::roles::start_all;
 use crate::setup::{ports, scratch};
 use kq::api::add_offsets_to_txn::{AddOffsetsToTxn, AddOffsetsToTxnRequest};
 use kq::api::add_partitions_to_txn::{AddPartitionsToTxn, AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
 use kq::api::describe_transactions::{DescribeTransactions, DescribeTransactionsRequest};
 use kq::api::end_txn::{EndTxn, EndTxnRequest};
+use kq::api::fetch::{Fetch, FetchRequest};
 use kq::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};
 use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};
 use kq::api::list_transactions::{ListTransactions, ListTransactionsRequest};
 use kq::api::offset_fetch::{OffsetFetch, OffsetFetchRequest, OffsetFetchRequestTopic};
+use kq::api::produce::{Produce, ProduceRequest};
 use kq::api::txn_offset_commit::{
     TxnOffsetCommit, TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 use kq::api::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkers, WriteTxnMarkersRequest};
+use kq_base::record::{Builder, Codec};
 use kq_base::types::ErrorCode;
 use std::io::Write;
 
@@ -119,6 +122,61 @@ fn committed_offset(client: &mut Client, group: &str) -> Option<i64> {
     client.call::<OffsetFetch, _>(7, &request, |response| {
         (response.error_code == 0).then(|| response.topics[0].partitions[0].committed_offset)
     })
+}
+
+/// Writes one record to topic `t` in a transaction of the ID `a`.
+fn write_transaction(client: &mut Client, producer: Producer, sequence: i32, committed: bool) {
+    eventually("the partition is added", || add(client, 3, "a", producer, &[("t", &[0])]) == [ErrorCode::None]);
+    let mut builder = Builder::new(Codec::None, None);
+    builder.set_producer(producer.0, producer.1, sequence);
+    builder.set_transactional();
+    builder.push(0, None, Some(&b"value"[..]), &[]);
+    let batch = builder.finish();
+    let request = ProduceRequest { transactional_id: Some("a".into()), ..produce("t", 0, -1, &batch) };
+    assert_eq!(client.call::<Produce, _>(7, &request, |done| done.responses[0].partition_responses[0].error_code), 0);
+
+    let request = EndTxnRequest { committed, ..commit_request("a", producer) };
+    assert_eq!(client.call::<EndTxn, _>(3, &request, |end| end.error_code), 0);
+}
+
+/// The last stable offset of topic `t`, and the first offsets of the aborted transactions that a fetch lists.
+fn fetch_aborted(client: &mut Client, offset: i64) -> Result<(i64, Vec<i64>), ErrorCode> {
+    let request = FetchRequest { isolation_level: 1, ..fetch("t", 0, offset, 1 << 20, 0) };
+    client.call::<Fetch, _>(6, &request, |response| {
+        let partition = &response.responses[0].partitions[0];
+        if partition.error_code != 0 {
+            return Err(ErrorCode::from_code(partition.error_code));
+        }
+        let aborted = partition.aborted_transactions.iter().flatten().map(|txn| txn.first_offset);
+        Ok((partition.last_stable_offset, aborted.collect()))
+    })
+}
+
+#[test]
+fn old_aborts_come_from_the_index_which_fails_a_fetch_until_it_is_rebuilt() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::start(dir.path(), &SMALL_TOPICS);
+    let client = &mut broker.client();
+    assert_eq!(client.create("t", 1, &[("retention.ms", "-1")]), 0);
+    let producer = init(client, "a");
+    for (sequence, committed) in [(0, false), (1, true), (2, false)] {
+        write_transaction(client, producer, sequence, committed);
+    }
+    let both = Ok((6, vec![0, 4]));
+    eventually("the markers are written", || fetch_aborted(client, 0) == both);
+    assert_eq!(broker.stop(), Some(0));
+
+    let broker = Broker::start(dir.path(), &SMALL_TOPICS);
+    let client = &mut broker.client();
+    eventually("the partition is served", || fetch_aborted(client, 0) == both);
+    assert_eq!(fetch_aborted(client, 2), Ok((6, vec![4])));
+
+    std::fs::write(dir.path().join("data/t-0/00000000000000000000.txnindex"), b"").unwrap();
+    assert_eq!(fetch_aborted(client, 6), Ok((6, vec![])), "the end of the log needs no index");
+    let first = fetch_aborted(client, 0);
+    assert!(first.is_err() || first == both, "{first:?}");
+    eventually("the index is rebuilt", || fetch_aborted(client, 0) == both);
+    broker.wait_for_log("is missing or damaged");
 }
 
 #[test]

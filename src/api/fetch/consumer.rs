@@ -1,7 +1,7 @@
 //! Serves a consumer's fetch. Each attempt checks the partitions that are due, locates their records, and responds or waits.
 
 use super::plan::{self, PartitionPlan};
-use super::{FetchRequest, bytes_of, old_records, remote, response, session};
+use super::{FetchRequest, aborted, bytes_of, old_records, remote, response, session};
 use crate::api::Context;
 use crate::broker::{
     Broker, Caller, Delayed, LeadershipChecks, ReadOptions, ReaderTask, ReplyTo, SetRef, WAIT_MS_MAX, Waiting,
@@ -97,7 +97,12 @@ pub(super) fn attempt(broker: &mut Broker, fetch: Box<DelayedFetch>, out: &mut V
         return LeadershipChecks::confirm_partitions(cx!(broker, out), broker.replicas.table(), &unconfirmed, fetch);
     }
 
-    let Some(mut fetch) = remote::fill(broker, fetch, &mut plans, out) else { return };
+    let Some(fetch) = remote::fill(broker, fetch, &mut plans, out) else { return };
+    locate(broker, fetch, plans, out);
+}
+
+/// Has storage locate the local records, after it has looked up the aborted transactions that are not in memory.
+fn locate(broker: &mut Broker, mut fetch: Box<DelayedFetch>, mut plans: Vec<PartitionPlan>, out: &mut Vec<Effect<'_>>) {
     let remote_bytes: u64 = plans.iter().map(|plan| bytes_of(&plan.data)).sum();
     if let Some(first) = plans.iter_mut().find_map(|plan| plan.read.as_mut()) {
         first.at_least_one = remote_bytes == 0;
@@ -109,6 +114,10 @@ pub(super) fn attempt(broker: &mut Broker, fetch: Box<DelayedFetch>, out: &mut V
 
     if old_records::must_wait(broker, &mut fetch, &reads) {
         return broker.fetch.old_reads.delay_until_turn(cx!(broker, out), fetch.to.conn, fetch);
+    }
+    if plans.iter().any(|plan| plan.lacks_aborts) {
+        let searches = aborted::searches(&plans, fetch.unlimited);
+        return broker.query_storage(StorageQuery::Aborts(searches), Box::new(SearchingFetch { fetch, plans }), out);
     }
     let max_bytes = u64::from(fetch.max_bytes).saturating_sub(remote_bytes) as u32;
     broker.query_storage(StorageQuery::Locate { reads, max_bytes }, Box::new(LocatingFetch { fetch, plans }), out);
@@ -136,6 +145,24 @@ impl Delayed<WakeReason> for DelayedFetch {
 
     fn is_on_record_path(&self) -> bool {
         true
+    }
+}
+
+/// A fetch that waits for storage to search the transaction indexes.
+struct SearchingFetch {
+    fetch: Box<DelayedFetch>,
+    plans: Vec<PartitionPlan>,
+}
+
+impl Delayed<QueryResult> for SearchingFetch {
+    fn complete(self: Box<Self>, broker: &mut Broker, result: QueryResult, out: &mut Vec<Effect<'_>>) {
+        let SearchingFetch { fetch, mut plans } = *self;
+        if !broker.fetch.consumers.is_held(fetch.set) || plans.iter().any(|plan| plan.is_stale(broker)) {
+            return attempt(broker, fetch, out);
+        }
+        let QueryResult::Aborts(results) = result else { unreachable!("{result:?} answers another query") };
+        aborted::fill(&mut plans, results);
+        locate(broker, fetch, plans, out);
     }
 }
 

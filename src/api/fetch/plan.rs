@@ -21,6 +21,8 @@ pub(super) struct PartitionPlan {
     pub read: Option<Read>,
     /// The same, if the records are only in the remote store.
     pub remote: Option<Read>,
+    /// The aborted transactions of `read` must be looked up before it is performed.
+    pub lacks_aborts: bool,
     pub log: Option<LogId>,
     /// The result depends on whether this node is still the leader.
     pub needs_leader_check: bool,
@@ -37,6 +39,7 @@ impl PartitionPlan {
             data,
             read: None,
             remote: None,
+            lacks_aborts: false,
             log: None,
             needs_leader_check: false,
             generation: 0,
@@ -213,15 +216,18 @@ fn check(broker: &Broker, fetch: &DelayedFetch, topic: Result<Uuid, ErrorCode>, 
         data.log_start_offset = -1;
         return PartitionPlan::without_read(index, data);
     }
-    let upto = match fetch.options.is_committed_only {
-        false => data.high_watermark,
-        true => {
-            let range = part.fetch_offset..data.last_stable_offset;
-            let (upto, transactions) = aborted::in_range(replica.producers(), range, fetch.unlimited != log.ok());
-            data.aborted_transactions = Some(transactions);
-            upto
+    let mut upto = data.high_watermark;
+    let mut lacks_aborts = false;
+    if fetch.options.is_committed_only {
+        upto = data.last_stable_offset;
+        match aborted::in_range(replica.producers(), part.fetch_offset..upto, fetch.unlimited != log.ok()) {
+            Some((end, transactions)) => {
+                upto = end;
+                data.aborted_transactions = Some(transactions);
+            }
+            None => lacks_aborts = true,
         }
-    };
+    }
     let read = (part.fetch_offset < upto && part.max_bytes >= 0).then_some(Read {
         log: replica.log(),
         offset: part.fetch_offset,
@@ -241,6 +247,7 @@ fn check(broker: &Broker, fetch: &DelayedFetch, topic: Result<Uuid, ErrorCode>, 
     PartitionPlan {
         read,
         remote,
+        lacks_aborts: lacks_aborts && read.is_some(),
         log: Some(replica.log()),
         generation: hosted.generation(),
         baseline,

@@ -8,7 +8,8 @@ pub use zookeeper::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse}
 
 use crate::record::inspect::{LogValidator, ValidationResult};
 use crate::record::producer::Producers;
-use crate::types::{Epoch, ErrorCode, FileRange, LogId, Millis, Offset, Partition, TopicId};
+use crate::types::{Epoch, ErrorCode, FileRange, LogId, Millis, Offset, Partition, ProducerId, TopicId};
+use std::ops::Range;
 
 /// The remote end of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -148,6 +149,8 @@ pub enum StorageQuery {
     },
     /// The bytes of the batches for a read. Returns [`QueryResult::Content`].
     Content(Read),
+    /// Aborted transactions from the transaction indexes. Returns [`QueryResult::Aborts`] with one entry per search.
+    Aborts(Vec<AbortSearch>),
     /// The usage of all log directories. Returns [`QueryResult::Dirs`].
     Dirs,
     /// Validates record batches. Returns [`QueryResult::Inspected`].
@@ -170,6 +173,24 @@ pub struct Read {
     pub skip_empty: bool,
 }
 
+/// A search for the aborted transactions that overlap some offsets of a log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AbortSearch {
+    pub log: LogId,
+    pub offsets: Range<Offset>,
+    /// The search ends early if more transactions than this begin after its first offset.
+    pub count_max: usize,
+}
+
+/// The result of an [`AbortSearch`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FoundAborts {
+    /// The list is complete for the searched offsets below this one.
+    pub upto: Offset,
+    /// The producer and first offset of each transaction, by first offset.
+    pub aborted: Vec<(ProducerId, Offset)>,
+}
+
 /// The result of a [`StorageQuery`].
 #[derive(Clone, Debug)]
 pub enum QueryResult {
@@ -180,6 +201,8 @@ pub enum QueryResult {
     Found(Result<Option<(Offset, Millis)>, StorageError>),
     /// For [`StorageQuery::Content`]: whole batches; empty if there are none in range.
     Content(Result<Vec<u8>, StorageError>),
+    /// For [`StorageQuery::Aborts`].
+    Aborts(Vec<Result<FoundAborts, StorageError>>),
     /// For [`StorageQuery::Dirs`].
     Dirs(Vec<DirUse>),
     /// For [`StorageQuery::Inspect`]: the validation results.

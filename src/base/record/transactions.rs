@@ -96,6 +96,8 @@ pub struct Transactions {
     ended: VecDeque<EndedTxn>,
     /// In marker order.
     aborted: Vec<AbortedTxn>,
+    /// Aborts with a marker below this offset may be only in the log's transaction indexes.
+    listed_from: Offset,
     /// Damage in the log hides the outcome of transactions from this offset on.
     unknown_from: Option<Offset>,
 }
@@ -190,42 +192,41 @@ impl Transactions {
         self.aborted.retain(|entry| markers.binary_search(&entry.marker_offset).is_err());
     }
 
-    /// The aborts whose marker is in `range`, in marker order.
-    pub fn aborts_in(&self, range: Range<Offset>) -> &[AbortedTxn] {
-        let later = &self.aborted[self.aborted.partition_point(|entry| entry.marker_offset < range.start)..];
-        &later[..later.partition_point(|entry| entry.marker_offset < range.end)]
+    /// Leaves the aborts whose marker is below `offset` to the log's transaction indexes.
+    pub fn list_aborts_from(&mut self, offset: Offset) {
+        self.trim(offset);
+        self.listed_from = self.listed_from.max(offset);
     }
 
-    /// Replaces all aborts with `aborted`, which is in marker order. They hold the last stable offset again, because
-    /// it is unknown which of their markers are replicated.
-    pub fn set_aborts(&mut self, aborted: Vec<AbortedTxn>) {
+    /// Removes the aborts, in marker order, for a caller that indexes them.
+    pub fn take_aborts(&mut self) -> Vec<AbortedTxn> {
+        std::mem::take(&mut self.aborted)
+    }
+
+    /// Keeps the last stable offset at or below the start of each range until the marker at its end is replicated.
+    pub fn hold(&mut self, ranges: &[Range<Offset>]) {
         let mut all: Vec<EndedTxn> = std::mem::take(&mut self.ended).into();
-        for entry in &aborted {
-            all.push(EndedTxn { marker_offset: entry.marker_offset, first_offset: entry.first_offset });
-        }
+        all.extend(ranges.iter().map(|range| EndedTxn { marker_offset: range.end, first_offset: range.start }));
         all.sort_unstable();
         all.into_iter().for_each(|ended| self.push_ended(ended));
-        self.aborted = aborted;
     }
 
-    /// The producer and first offset of each aborted transaction that overlaps `from..upto`, by first offset.
-    pub(super) fn aborted(&self, from: Offset, upto: Offset) -> Vec<(ProducerId, Offset)> {
-        let mut found = self.overlapping(from, upto, |entry| (entry.producer_id, entry.first_offset));
-        found.sort_unstable_by_key(|(_, first_offset)| *first_offset);
-        found
-    }
-
-    /// The aborted transactions that overlap `from..upto`, in marker order.
-    pub(super) fn overlapping<T>(&self, from: Offset, upto: Offset, convert: impl Fn(&AbortedTxn) -> T) -> Vec<T> {
+    /// The producer and first offset of each aborted transaction that overlaps `from..upto`, by first offset. `None`
+    /// if some may not be in memory.
+    pub(super) fn aborted(&self, from: Offset, upto: Offset) -> Option<Vec<(ProducerId, Offset)>> {
+        if from < self.listed_from {
+            return None;
+        }
         let mut found = Vec::new();
-        for entry in self.aborts_in(from..Offset::MAX) {
+        for entry in &self.aborted[self.aborted.partition_point(|entry| entry.marker_offset < from)..] {
             if entry.first_offset < upto {
-                found.push(convert(entry));
+                found.push((entry.producer_id, entry.first_offset));
             }
             if entry.last_stable_offset >= upto {
                 break;
             }
         }
-        found
+        found.sort_unstable_by_key(|(_, first_offset)| *first_offset);
+        Some(found)
     }
 }

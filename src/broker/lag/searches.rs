@@ -5,7 +5,6 @@ use crate::broker::continuation::SearchTimeout;
 use crate::broker::purgatory::{Token, Waiting};
 use crate::broker::share::SharePartitionManager;
 use crate::broker::{Callback, Cx, Replicas};
-use kq_base::collections::SharedSort;
 use kq_base::event::StorageError;
 use kq_base::types::{ErrorCode, Millis, Offset};
 use kq_log::{FoundRecord, RecordSearch};
@@ -20,8 +19,6 @@ const REQUESTS_MAX: usize = 256;
 const RUNNING_MAX: usize = 32;
 /// A request is answered after this long with what has been found.
 const TIMEOUT_MS: Millis = 2_000;
-/// Aborted transactions are recognized this far beyond a position. Later ones count as records.
-const ABORTED_OFFSETS_MAX: Offset = 100_000;
 
 type Sources<'a> = (&'a Replicas, &'a SharePartitionManager);
 
@@ -215,9 +212,6 @@ fn begin(cx: &mut Cx<'_, '_>, replicas: &Replicas, token: u64, search: &Search) 
         let lag_time = scale.lag_time(cx.state.wall_time(), found.ok_or(ErrorCode::OffsetNotAvailable)?);
         return Ok(Begun::Known(LagTime { is_estimate: true, ..lag_time }));
     }
-    let near = leader.producers().aborted_txns(offsets.start, offsets.start.saturating_add(ABORTED_OFFSETS_MAX));
-    let mut aborted: Vec<_> = near.iter().map(|txn| (txn.producer_id, txn.first_offset..txn.marker_offset)).collect();
-    aborted.shared_sort_by_key(|(producer, offsets)| (*producer, offsets.start));
-    cx.out.push(Effect::FindRecord { token, log, search: Box::new(RecordSearch { offsets, aborted }) });
+    cx.out.push(Effect::FindRecord { token, log, search: Box::new(RecordSearch { offsets }) });
     Ok(Begun::Searching(scale))
 }

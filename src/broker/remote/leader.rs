@@ -377,9 +377,6 @@ impl RemoteLogManager {
         if safeguards.keeps_objects {
             state.orphan_check_at = state.orphan_check_at.max(early_check(cx, settings).saturating_add(1));
         }
-        let becomes_tiered = remote.is_tiered && !manifest.is_tiered;
-        let may_replace = safeguards.audits || becomes_tiered || hosted.settings.compact || manifest.diverged_at > 0;
-        let first = if may_replace { leader.start() } else { manifest.end };
         let task = LeaderTask {
             mode,
             settings: Arc::clone(settings),
@@ -391,7 +388,6 @@ impl RemoteLogManager {
             now,
             high_watermark: leader.high_watermark(),
             stable,
-            aborted: if is_upload { leader.producers().aborted_txns(first, stable) } else { Vec::new() },
             wanted_start: if mode == Mode::Tiered { state.wanted_start } else { 0 },
             goal: state.goal.unwrap_or((last_stable, now)),
             is_overdue: state.goal.is_some(),

@@ -2,6 +2,7 @@
 
 use super::status::Operation;
 use super::{HAS_STORE, RemoteLogManager};
+use crate::broker::committed_read::read_with_aborts;
 use crate::broker::context::Cx;
 use crate::broker::continuation::remote_call;
 use crate::broker::purgatory::{Callback, Waiting, WakeReason, map};
@@ -189,18 +190,12 @@ impl RemoteLogManager {
 }
 
 fn read_local(cx: &mut Cx<'_, '_>, leader: &Leader, read: Read, operation: Callback<ReadResult>) {
-    let aborted = leader.producers().aborted(read.offset, read.upto);
-    let operation = remote_call(move |manager, cx, replicas, result: QueryResult| {
+    let operation = remote_call(move |manager, cx, replicas, result: ReadResult| {
         // Storage skips what local retention has deleted meanwhile.
         if replicas.table().leader_at(read.log, -1).is_ok_and(|leader| read.offset < leader.start()) {
             return manager.read(cx, replicas.table(), read, operation);
         }
-        let result = match result {
-            QueryResult::Content(Ok(batches)) => Ok(RemoteRead { batches, aborted }),
-            QueryResult::Content(Err(error)) => Err(ReadFailure::Failed(error.code)),
-            _ => Err(ReadFailure::Failed(ErrorCode::UnknownServerError)),
-        };
         cx.complete(operation, result);
     });
-    cx.query_storage_then(StorageQuery::Content(read), operation);
+    read_with_aborts(cx, leader, read, operation);
 }

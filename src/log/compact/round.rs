@@ -1,16 +1,18 @@
 //! `Round`: the I/O of one round of compaction, in steps of bounded size so that it can be throttled and cancelled.
 //!
-//! A round first scans all source segments, for the keys of the dirty range and for the batches that producer state
-//! needs. It then copies the retained records, one group of segments at a time.
+//! A round first reads the transaction indexes. It scans all source segments, for the keys of the dirty range and for the
+//! batches that producer state needs. It then copies the retained records, one group of segments at a time.
 
 use super::key_map::KeyMap;
-use super::{Compacted, CompactionPlan, Output, Source};
+use super::{Compacted, CompactionPlan, Output, RemainingAborts, Source};
 use crate::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use crate::names::{CLEANED, INDEX, LOG, TIME_INDEX, remove_optional, segment_path};
 use crate::retained_batches::RetainedBatches;
 use crate::scanner::{BatchScanner, BatchSummary, HEADER_SCAN_BYTES, SCAN_BYTES};
 use crate::segment::{SEGMENT_BYTES_MAX, Segment};
+use crate::txn_index::AbortedRanges;
 use kq_base::record::compact::{FilterResult, empty, filter, filter_decoded};
+use kq_base::record::transactions::AbortedTxn;
 use kq_base::record::{BatchHeader, Decoded, Marker, Record, RecordError, check, decode};
 use kq_base::types::Offset;
 
@@ -25,6 +27,7 @@ const PREFETCH_RECORDS: usize = 64;
 pub struct Round<D: Disk> {
     plan: CompactionPlan<D>,
     keys: KeyMap,
+    aborted: AbortedRanges,
     retained: RetainedBatches,
     /// `cleaned_to` is the offset up to which `keys` is complete.
     result: Compacted,
@@ -44,6 +47,8 @@ pub struct Round<D: Disk> {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
+    /// Reads the transaction indexes.
+    Aborts,
     /// Reads keys and batch headers.
     Map,
     /// The key map is full. Reads the remaining batch headers.
@@ -110,6 +115,7 @@ impl<D: Disk> Round<D> {
             outputs: Vec::new(),
             cleaned_to: plan.cleaned_to,
             removed_aborts: Vec::new(),
+            remaining_aborts: RemainingAborts::default(),
             last_removed_marker: None,
             records_kept: 0,
             records_dropped: 0,
@@ -119,8 +125,9 @@ impl<D: Disk> Round<D> {
             keys: KeyMap::new(plan.keys_bytes_max, (plan.now ^ plan.cleaned_to.rotate_left(40)) as u64),
             plan,
             retained: RetainedBatches::default(),
+            aborted: AbortedRanges::default(),
             result,
-            phase: Phase::Map,
+            phase: Phase::Aborts,
             source: 0,
             position: 0,
             scanned_to: 0,
@@ -154,6 +161,7 @@ impl<D: Disk> Round<D> {
             outputs: std::mem::take(&mut self.result.outputs),
             cleaned_to: self.plan.cleaned_to,
             removed_aborts: std::mem::take(&mut self.result.removed_aborts),
+            remaining_aborts: self.result.remaining_aborts.clone(),
             last_removed_marker: self.result.last_removed_marker.take(),
             records_kept: 0,
             records_dropped: 0,
@@ -172,7 +180,11 @@ impl<D: Disk> Round<D> {
     pub fn step(&mut self, bytes: u64) -> DiskResult<bool> {
         let limit = self.io_bytes.saturating_add(bytes);
         while self.phase != Phase::Done && self.io_bytes < limit && !self.has_part() {
-            let advanced = if self.phase == Phase::Copy { self.copy(limit) } else { self.scan(limit) };
+            let advanced = match self.phase {
+                Phase::Aborts => self.read_aborts(),
+                Phase::Copy => self.copy(limit),
+                _ => self.scan(limit),
+            };
             match advanced {
                 Ok(()) => {}
                 // Installing the finished outputs frees space for the next round to continue.
@@ -198,6 +210,7 @@ impl<D: Disk> Round<D> {
         Compacted {
             outputs: std::mem::take(&mut result.outputs),
             removed_aborts: std::mem::take(&mut result.removed_aborts),
+            remaining_aborts: std::mem::take(&mut result.remaining_aborts),
             last_removed_marker: result.last_removed_marker.take(),
             notes: std::mem::take(&mut result.notes),
             ..*result
@@ -251,6 +264,15 @@ impl<D: Disk> Round<D> {
         (limit - self.io_bytes).clamp(HEADER_SCAN_BYTES as u64, SCAN_BYTES as u64) as usize
     }
 
+    fn read_aborts(&mut self) -> DiskResult<()> {
+        let end = self.plan.sources.last().map_or(0, |source| source.end);
+        let aborts = self.plan.aborts.find(0..end)?;
+        self.aborted = AbortedRanges::of(&aborts);
+        self.result.remaining_aborts = RemainingAborts { end, aborts };
+        self.phase = Phase::Map;
+        Ok(())
+    }
+
     /// Scans the current source, until it ends, the key map is full or `io_bytes` reaches `limit`.
     fn scan(&mut self, limit: u64) -> DiskResult<()> {
         let Some(source) = self.plan.sources.get(self.source) else {
@@ -275,7 +297,7 @@ impl<D: Disk> Round<D> {
             self.position = scanner.position();
             self.io_bytes += u64::from(if maps_keys { head.size } else { head.size.min(HEADER_SCAN_BYTES as u32) });
             if maps_keys && head.last_offset >= self.plan.cleaned_to {
-                if !head.is_control() && !self.is_aborted(&head) {
+                if !head.is_control() && !self.aborted.contains(&head) {
                     self.map_keys(scanner.batch(at, &head)?.unwrap_or(&[]), &head);
                 }
                 if self.phase != Phase::Map {
@@ -336,23 +358,14 @@ impl<D: Disk> Round<D> {
     }
 
     fn start_copy(&mut self) {
-        let markers = self.plan.aborted.keys().map(|(_, marker)| *marker);
-        self.result.removed_aborts = markers.filter(|marker| self.retained.is_lone_marker(*marker)).collect();
-        self.result.removed_aborts.sort_unstable();
+        let is_removed = |entry: &mut AbortedTxn| self.retained.is_lone_marker(entry.marker_offset);
+        let removed = self.result.remaining_aborts.aborts.extract_if(.., is_removed);
+        self.result.removed_aborts = removed.map(|entry| entry.marker_offset).collect();
         let mapped_to = self.result.cleaned_to;
         self.plan.sources.retain(|source| source.base < mapped_to);
         self.phase = Phase::Copy;
         self.source = 0;
         self.position = 0;
-    }
-
-    /// Whether this data batch belongs to an aborted transaction.
-    fn is_aborted(&self, head: &BatchSummary) -> bool {
-        if !head.is_transactional() {
-            return false;
-        }
-        let mut later = self.plan.aborted.range((head.producer_id, head.base_offset)..=(head.producer_id, i64::MAX));
-        later.next().is_some_and(|(_, first_offset)| *first_offset <= head.base_offset)
     }
 
     /// Starts a group with the current source and as many later ones as fit into one segment.
@@ -464,7 +477,7 @@ impl<D: Disk> Round<D> {
             return filter(batch, Some(horizon), DECODED_BYTES_MAX, |_| true).unwrap_or(FilterResult::Whole);
         };
         // A follower may have copied the horizon with the marker, so its abort can still be listed.
-        let is_listed = plan.aborted.contains_key(&(head.producer_id, head.base_offset));
+        let is_listed = self.aborted.has_marker(head);
         if horizon > plan.now || is_listed || !plan.lets_expire(head.last_offset) {
             return FilterResult::Whole;
         }
@@ -474,7 +487,7 @@ impl<D: Disk> Round<D> {
 
     /// Filters the records of a data batch. The batch is encoded again only if it changes.
     fn filter_records(&mut self, batch: &[u8], head: &BatchSummary) -> Result<FilterResult, RecordError> {
-        if self.is_aborted(head) {
+        if self.aborted.contains(head) {
             self.result.records_dropped += check(batch)?.count as u64;
             return Ok(FilterResult::Nothing);
         }

@@ -137,7 +137,7 @@ impl<D: Disk> Log<D> {
         self.txn_index.queue_rewrite(&self.segments, &self.gaps, &mut self.side_writes);
     }
 
-    /// Makes the transaction indexes and their checkpoint match the aborts in memory, durable after the next sync.
+    /// Makes the transaction indexes and their checkpoint match their summaries, durable after the next sync.
     pub(crate) fn rewrite_txn_indexes(&mut self) -> DiskResult<()> {
         self.queue_txn_indexes();
         self.write_side_files()
@@ -154,14 +154,12 @@ impl<D: Disk> Log<D> {
         for change in done.changes {
             match change {
                 Change::IndexStored { base, ext, bytes } => self.segments.on_index_stored(base, ext, bytes),
+                Change::AbortsStored { base, count, revision } => self.txn_index.on_stored(&revision, base, count),
                 Change::Dirty(file) => self.unsynced.on_files_written([file]),
                 Change::DirtyTxnIndex(base, file) => self.unsynced.on_txn_index_extended(base, file),
                 Change::Created => self.unsynced.on_dir_changed(),
                 Change::TxnIndexRemoved => self.unsynced.on_txn_index_removed(),
             }
-        }
-        if done.is_full || done.result.is_err() {
-            self.txn_index.on_write_failed();
         }
         done.result
     }

@@ -1,7 +1,7 @@
 //! Applies [retention](crate::retain) and [compaction](crate::compact) to the parts of a log.
 
 use super::Log;
-use crate::compact::{Compacted, CompactionPlan};
+use crate::compact::{Compacted, CompactionPlan, RemainingAborts};
 use crate::deferred::DeferredIo;
 use crate::disk::{Disk, DiskErrorKind, DiskResult};
 use crate::retain::{Sweep, deletable, is_active_deletable};
@@ -30,7 +30,7 @@ impl<D: Disk> Log<D> {
         upto: Offset,
         by_size_upto: Offset,
     ) -> DiskResult<Option<Offset>> {
-        self.txn_index.trim(upto, self.segments.all()[0].base);
+        self.txn_index.forget_committed(upto);
         let mut delete_count = deletable(&mut self.segments, clock, upto, by_size_upto)?;
         if delete_count == 0 {
             return Ok(None);
@@ -46,6 +46,7 @@ impl<D: Disk> Log<D> {
         }
         self.deleted.add(&self.segments.all()[..delete_count], now);
         self.segments.remove_oldest(delete_count);
+        self.txn_index.on_segments_removed(&self.segments);
         Ok(Some(self.start()))
     }
 
@@ -118,13 +119,15 @@ impl<D: Disk> Log<D> {
     /// Applies a result in memory, and returns the number of bytes freed. `Compactor::defer_swap` changes the files.
     pub fn start_swap(&mut self, compacted: Compacted) -> u64 {
         let before = self.size_bytes();
-        let outputs = if self.compactor.begin_swap(&self.segments, &compacted) {
-            self.txn_index.forget_aborts(compacted.removed_aborts());
-            compacted.into_outputs()
+        if self.compactor.begin_swap(&self.segments, &compacted) {
+            let (outputs, remaining) = compacted.into_changes();
+            self.segments.begin_swap(outputs);
+            if let Some(RemainingAborts { end, aborts }) = remaining {
+                self.txn_index.on_compacted(&self.segments, end, aborts);
+            }
         } else {
-            Vec::new()
-        };
-        self.segments.begin_swap(outputs);
+            self.segments.begin_swap(Vec::new());
+        }
         before.saturating_sub(self.size_bytes())
     }
 

@@ -147,6 +147,7 @@ impl<D: Disk> Log<D> {
         if self.txn_index.has_transactions() {
             invalidate_txn_checkpoint(self.segments.disk(), self.segments.dir())?;
         }
+        self.txn_index.on_truncated(&self.segments)?;
         self.rewrite_txn_indexes()
     }
 }

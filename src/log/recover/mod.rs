@@ -227,11 +227,11 @@ impl<D: Disk> LogLoader<'_, D> {
     fn reload(mut self) -> DiskResult<Recovered> {
         let had_gap = self.log.gaps.has_state_gap();
         let replayed_from = self.load_producers()?;
-        if had_gap {
-            // The aborts in memory are incomplete.
+        if had_gap || self.log.txn_index.is_damaged() {
+            // The transaction indexes are incomplete.
             self.load_transactions(replayed_from)?;
-        } else {
-            self.log.txn_index.reload(&self.log.segments, &self.log.gaps, &mut self.found.producers);
+        } else if self.log.txn_index.has_transactions() {
+            self.log.txn_index.restore(&self.log.segments, &self.log.gaps, &mut self.found.producers)?;
         }
         Ok(Recovered { epochs: self.log.epochs.entries().to_vec(), ..self.found })
     }

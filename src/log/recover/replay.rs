@@ -13,10 +13,9 @@ use crate::resume::Checkpoints;
 use crate::scanner::{BatchScanner, HEADER_SCAN_BYTES};
 use crate::segment::open_optional;
 use crate::segments::Segments;
-use crate::txn_index::read_txn_indexes;
 use kq_base::record::batch;
 use kq_base::record::producer::Producers;
-use kq_base::record::transactions::{AbortedTxn, Transactions};
+use kq_base::record::transactions::Transactions;
 use kq_base::types::{Offset, promotion_offset};
 use std::ops::Range;
 
@@ -146,27 +145,26 @@ impl<D: Disk> LogLoader<'_, D> {
         Ok(Some(from))
     }
 
-    /// Adds the aborts below `replayed_from` to the producer state of a log that is being opened, and repairs its
-    /// indexes.
+    /// Verifies and repairs the transaction indexes, and gives them the aborts from `replayed_from` on.
     pub(super) fn load_transactions(&mut self, replayed_from: Offset) -> DiskResult<()> {
-        let Log { segments, gaps, txn_index, .. } = &mut *self.log;
+        let log = &mut *self.log;
         let found = &mut self.found;
-        if !txn_index.has_transactions() && !found.producers.has_seen_transactions() {
+        if !log.txn_index.has_transactions() && !found.producers.has_seen_transactions() {
             return Ok(());
         }
-        let (mut aborted, verified_to) = read_txn_indexes(segments)?;
+        let verified_to = log.txn_index.load(&log.segments, replayed_from)?;
         if verified_to < replayed_from {
             found.notes.push(format!(
                 "{}: rebuilding the transaction index from offset {verified_to}: it is missing or does not match \
                  {TXN_CHECKPOINT_FILE}",
-                segments.dir()
+                log.segments.dir()
             ));
-            aborted.extend(scan_aborts(segments, gaps, verified_to, replayed_from, &mut found.notes)?);
+            rebuild_txn_indexes(log, verified_to, replayed_from, &mut found.notes)?;
         }
-        aborted.retain(|entry| entry.marker_offset < replayed_from);
-        aborted.extend_from_slice(found.producers.transactions_mut().aborts_in(replayed_from..segments.end()));
-        txn_index.restore(segments, gaps, aborted, &mut found.producers);
-        self.log.rewrite_txn_indexes()?;
+
+        log.txn_index.add(&log.segments, &found.producers.transactions_mut().take_aborts());
+        log.txn_index.restore(&log.segments, &log.gaps, &mut found.producers)?;
+        log.rewrite_txn_indexes()?;
         if found.scanned {
             // The process that ended may have left the last entries in the page cache.
             let segments = &self.log.segments;
@@ -228,16 +226,16 @@ fn check_for_replay<D: Disk>(segments: &mut Segments<D>, i: usize) -> DiskResult
     Ok(segments.damage().is_kept() && segments.damage_mut().check_segment(i, Some(end), &|_| true)?)
 }
 
-/// Finds the aborts whose marker is in `from..upto` by replaying batch headers.
-fn scan_aborts<D: Disk>(
-    segments: &mut Segments<D>,
-    gaps: &mut ReplayGaps,
+/// Finds the aborts whose marker is in `from..upto` by replaying batch headers, and writes one index after the other.
+fn rebuild_txn_indexes<D: Disk>(
+    log: &mut Log<D>,
     from: Offset,
     upto: Offset,
     notes: &mut Vec<String>,
-) -> DiskResult<Vec<AbortedTxn>> {
-    let (start, mut transactions) = transactions_before(segments, from)?;
-    for i in segments.floor(start)..=segments.floor(upto - 1) {
+) -> DiskResult<()> {
+    let (start, mut transactions) = transactions_before(&log.segments, from)?;
+    for i in log.segments.floor(start)..=log.segments.floor(upto - 1) {
+        let Log { segments, gaps, txn_index, side_writes, .. } = &mut *log;
         let base = segments.all()[i].base;
         let size = u64::from(segments.all()[i].size);
         let file = segments.file(base)?;
@@ -261,7 +259,7 @@ fn scan_aborts<D: Disk>(
         }
         is_suspect |= walk.position() < size || (next < segments.end_of(i) && segments.must_reach_next_segment(i));
         if is_suspect && check_for_replay(segments, i)? {
-            return scan_aborts(segments, gaps, from, upto, notes);
+            return rebuild_txn_indexes(log, from, upto, notes);
         }
         gaps.note_state_gap(segments, next.max(start)..segments.end_of(i).min(upto), |offset| {
             transactions.last_stable_offset(offset)
@@ -271,8 +269,17 @@ fn scan_aborts<D: Disk>(
             notes
                 .push(format!("{}: segment {base} is corrupt at byte {at}: its later aborts are lost", segments.dir()));
         }
+
+        // An attempt that found new damage has indexed the segments before it.
+        let missing = from.max(txn_index.end())..upto;
+        let mut aborts = transactions.take_aborts();
+        aborts.retain(|entry| missing.contains(&entry.marker_offset));
+        transactions.forget_committed(segments.end_of(i));
+        txn_index.add(segments, &aborts);
+        txn_index.queue_last(side_writes);
+        log.write_side_files()?;
     }
-    Ok(transactions.aborts_in(from..upto).to_vec())
+    Ok(())
 }
 
 /// The offset and the open transactions of the newest valid snapshot at or below `offset`, or else the log's base

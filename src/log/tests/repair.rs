@@ -1,6 +1,6 @@
 //! Logs that are opened with damage: their producer state, short segments, and damage below the log start offset.
 
-use super::transactions::{abort, commit, data};
+use super::transactions::{abort, commit, data, indexed};
 use super::*;
 use crate::producer_snapshot::list_snapshots;
 use crate::{CheckStep, Repair};
@@ -66,7 +66,7 @@ fn a_zeroed_abort_marker_holds_the_last_stable_offset_until_it_is_repaired() {
         assert!(list_snapshots(&model.log.segments).unwrap().is_empty());
         repair_first(&mut model, 1..2);
         let producers = model.log.reload_state().unwrap().producers;
-        assert_eq!((producers.last_stable_offset(4), producers.aborted(0, 4)), (4, vec![(1, 0)]));
+        assert_eq!((producers.last_stable_offset(4), indexed(&model.log, 0..4)), (4, vec![(1, 0)]));
     }
 }
 

@@ -1,6 +1,6 @@
 //! Log checkpoints: a recovery or a truncation reads only what follows one, and finds the same state as a full scan.
 
-use super::transactions::{abort, commit, data};
+use super::transactions::{abort, commit, data, indexed};
 use super::*;
 use crate::names::{INDEX, LOG, TIME_INDEX, replace_file, segment_path};
 use crate::resume::CHECKPOINT_FILE;
@@ -150,7 +150,7 @@ fn state_of(model: &mut Model, found: &Recovered) -> State {
     State {
         end: found.end,
         producers: found.producers.iter().cloned().collect(),
-        aborted: found.producers.aborted(0, Offset::MAX),
+        aborted: indexed(log, 0..Offset::MAX),
         time_lookups: (0..END + 120)
             .step_by(23)
             .map(|time| TimeLookup::new(&mut log.segments, found.end).find_time(time).unwrap())

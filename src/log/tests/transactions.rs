@@ -8,6 +8,7 @@ use kq_base::record::producer::Producers;
 use kq_base::record::{Marker, batches};
 use kq_base::types::ProducerId;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 /// A log, and the producer state that the broker keeps beside it.
 struct Replica {
@@ -29,6 +30,14 @@ pub(super) fn commit(producer_id: ProducerId, producer_epoch: i16) -> Vec<u8> {
 
 pub(super) fn abort(producer_id: ProducerId, producer_epoch: i16) -> Vec<u8> {
     Marker { producer_id, producer_epoch, coordinator_epoch: 1, commit: false }.encode(0)
+}
+
+/// The producer and first offset of the aborts in the indexes that overlap `offsets`, by first offset.
+pub(super) fn indexed(log: &Log<MemoryDisk>, offsets: Range<Offset>) -> Vec<(ProducerId, Offset)> {
+    let found = log.txn_index.reader(&log.segments, offsets.start).find(offsets).unwrap();
+    let mut aborted: Vec<_> = found.iter().map(|entry| (entry.producer_id, entry.first_offset)).collect();
+    aborted.sort_unstable_by_key(|(_, first)| *first);
+    aborted
 }
 
 /// A plain batch that needs a segment of its own.
@@ -104,13 +113,13 @@ impl Replica {
     }
 
     fn aborted(&self) -> Vec<(ProducerId, Offset)> {
-        self.producers.aborted(0, Offset::MAX)
+        indexed(&self.model.log, self.model.log.start()..Offset::MAX)
     }
 
     /// The offsets of the transactional records that a `read_committed` consumer gets from one fetch of the whole log.
     fn consume(&mut self) -> Vec<Offset> {
         let stable = self.producers.last_stable_offset(self.model.log.end());
-        let mut aborted = self.producers.aborted(self.model.log.start(), stable).into_iter().peekable();
+        let mut aborted = indexed(&self.model.log, self.model.log.start()..stable).into_iter().peekable();
         let mut skipped = BTreeSet::new();
         let mut offsets = Vec::new();
         let content = self.model.log.segments.read_all().unwrap();
@@ -163,7 +172,8 @@ fn an_abort_with_data_is_indexed_in_the_segment_of_its_marker_in_kafkas_format()
     let expected = [(0, [2, 1, 2, 0]), (4, [1, 0, 5, 4]), (7, [2, 7, 9, 10])];
     assert_eq!(files, BTreeMap::from(expected.map(|(base, fields)| (index_path(base), entry(fields)))));
     assert_eq!(replica.restart(), [""; 0]);
-    assert_eq!(replica.producers.aborted(3, 8), [(1, 0), (2, 7)]);
+    assert_eq!(indexed(&replica.model.log, 3..8), [(1, 0), (2, 7)]);
+    assert_eq!([9, 10].map(|from| replica.producers.aborted(from, 11)), [None, Some(vec![])]);
     assert_eq!(replica.producers.last_stable_offset(5), 0, "an abort above the high watermark is not stable");
     assert_eq!(replica.consume(), [4]);
 }
@@ -202,6 +212,52 @@ fn a_deleted_or_damaged_index_is_rebuilt() {
         assert_eq!(replica.index_files(), intact);
         assert_eq!(replica.restart(), [""; 0]);
     }
+}
+
+#[test]
+fn an_index_that_is_damaged_in_an_open_log_fails_its_readers_until_a_reload() {
+    for damage in 0..3 {
+        let mut replica = overlapping();
+        replica.close_segment();
+        let intact = replica.index_files()[&index_path(4)].clone();
+        let disk = &replica.model.disk;
+        assert!(match damage {
+            0 => disk.take_away(&index_path(4)),
+            1 => disk.tamper(&index_path(4), Vec::clear),
+            _ => disk.tamper(&index_path(4), |bytes| bytes[17] ^= 1),
+        });
+        assert!(replica.model.log.export().aborted(0..1).is_err());
+        assert!(replica.compact(0, Tombstones::Expire).is_err());
+        assert_eq!(indexed(&replica.model.log, 6..10), [(2, 7)], "other offsets do not need it");
+        assert!(replica.model.log.txn_index.is_damaged());
+
+        replica.producers = replica.model.log.reload_state().unwrap().producers;
+        assert!(!replica.model.log.txn_index.is_damaged());
+        assert_eq!(replica.index_files()[&index_path(4)], intact);
+        assert_eq!(replica.consume(), [4]);
+    }
+}
+
+#[test]
+fn an_index_of_several_blocks_is_searched_and_truncated() {
+    let mut replica = Replica { model: Model::new(LogConfig::default()), producers: Producers::new() };
+    replica.append(&[data(2, 0, "long")]).unwrap();
+    for _ in 0..600 {
+        replica.append(&[data(1, 0, "a"), abort(1, 0)]).unwrap();
+    }
+    replica.append(&[abort(2, 0)]).unwrap();
+    replica.snapshot().unwrap();
+    assert_eq!(replica.restart(), [""; 0]);
+
+    let log = &replica.model.log;
+    let (upto, found) = log.txn_index.reader(&log.segments, 510).find_at_most(510..1_202, 2).unwrap();
+    let first_offsets: Vec<Offset> = found.iter().map(|entry| entry.first_offset).collect();
+    assert_eq!((upto, first_offsets), (515, vec![509, 511, 513, 0]));
+
+    replica.truncate(Truncation::From(600)).unwrap();
+    assert_eq!(replica.index_files()[&index_path(0)].len(), 299 * 34);
+    replica.append(&[abort(2, 0)]).unwrap();
+    assert_eq!(indexed(&replica.model.log, 597..601), [(2, 0), (1, 597)]);
 }
 
 #[test]
@@ -266,7 +322,7 @@ fn indexes_move_with_their_log() {
     let opening = Opening { clean: true, recovery_point: 13, log_start: 0 };
     let found = replica.model.reopen(target.power_cut_all_lost(), opening);
     assert_eq!(found.notes, [""; 0]);
-    assert_eq!(found.producers.aborted(0, 13), replica.aborted());
+    assert_eq!(replica.aborted(), [(1, 0), (2, 1), (2, 7), (5, 11)]);
 }
 
 /// Appends, syncs and truncates at random. `recovery_point` is what a checkpoint would hold.
@@ -417,8 +473,8 @@ fn an_abort_can_go_through_the_write_ahead_log_and_outlives_its_unsynced_index_e
     append.tail.sync().unwrap();
     assert!(replica.model.log.is_dirty(), "a later sync includes the index");
     let disk = replica.model.disk.power_cut_all_lost();
-    let found = replica.model.reopen(disk, Opening { recovery_point: append.end, ..Opening::default() });
-    assert_eq!(found.producers.aborted(0, Offset::MAX), [(1, 0), (2, 2)]);
+    replica.model.reopen(disk, Opening { recovery_point: append.end, ..Opening::default() });
+    assert_eq!(replica.aborted(), [(1, 0), (2, 2)]);
 }
 
 #[test]

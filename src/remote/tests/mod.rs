@@ -119,7 +119,6 @@ impl Replica {
             now: self.now,
             high_watermark: self.log.end(),
             stable,
-            aborted: self.producers.aborted_txns(0, stable),
             wanted_start: 0,
             goal: (stable, self.now),
             is_overdue: false,

@@ -61,7 +61,7 @@ fn a_follower_syncs_a_marker_before_it_acknowledges_it() {
     assert_eq!((follower.high_watermark(), follower.last_stable_offset()), (2, 0), "the marker is not committed");
     fetch(&mut follower, 3, &[]);
     assert_eq!(follower.last_stable_offset(), 3);
-    assert_eq!(follower.producers().aborted(0, 3), [(7, 0)]);
+    assert_eq!(follower.producers().aborted(0, 3).unwrap(), [(7, 0)]);
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn the_last_stable_offset_is_never_below_the_log_start() {
     assert_eq!(leader.last_stable_offset(), 1);
     append(&mut leader, &marker());
     leader.synced_to(0, 3);
-    assert_eq!(leader.producers().aborted(1, 3), [(7, 0)]);
+    assert_eq!(leader.producers().aborted(1, 3).unwrap(), [(7, 0)]);
     leader.trimmed_to(3);
-    assert!(leader.producers().aborted(0, 3).is_empty());
+    assert!(leader.producers().aborted(0, 3).unwrap().is_empty());
 }

@@ -38,7 +38,7 @@ pub(super) struct Scrubber {
     wake_at: Option<Millis>,
     /// The logs with damaged regions, and what the node knows of them since they were opened.
     reported: BTreeMap<LogId, Option<Vec<DamagedRange>>>,
-    /// The logs whose producer state was rebuilt around damage, with the generation that has this state.
+    /// The logs whose producer state was rebuilt around damage or has a damaged index, with the generation that has it.
     incomplete: BTreeMap<LogId, u32>,
     repairs: Vec<repair::RunningRepair>,
     progress: ScrubProgress,
@@ -142,6 +142,15 @@ impl Scrubber {
         }
         if has_gap && let Some(generation) = cx.entry(log).map(|entry| entry.generation()) {
             self.incomplete.insert(log, generation);
+        }
+    }
+
+    /// Has a log reopened if a read has found a transaction index damaged, which rebuilds it.
+    pub(crate) fn check_txn_index<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
+        if let Some(entry) = cx.entry(log)
+            && entry.log().is_some_and(|open| open.txn_index.is_damaged())
+        {
+            self.incomplete.insert(log, entry.generation());
         }
     }
 

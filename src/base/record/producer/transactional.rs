@@ -3,7 +3,7 @@
 use super::{Producer, Producers, active_producer};
 use crate::record::batch::BatchHeader;
 use crate::record::marker::Marker;
-use crate::record::transactions::{AbortedTxn, Transactions};
+use crate::record::transactions::Transactions;
 use crate::types::{ErrorCode, Millis, Offset, ProducerId};
 
 impl Producers {
@@ -84,14 +84,9 @@ impl Producers {
     }
 
     /// The producer and first offset of each aborted transaction that a fetch of `from..upto` must report, by first
-    /// offset.
-    pub fn aborted(&self, from: Offset, upto: Offset) -> Vec<(ProducerId, Offset)> {
-        self.transactions().map_or_else(Vec::new, |transactions| transactions.aborted(from, upto))
-    }
-
-    /// The same transactions with their marker offsets, in marker order.
-    pub fn aborted_txns(&self, from: Offset, upto: Offset) -> Vec<AbortedTxn> {
-        self.transactions().map_or_else(Vec::new, |transactions| transactions.overlapping(from, upto, |entry| *entry))
+    /// offset. `None` if they must be looked up in the log's transaction indexes.
+    pub fn aborted(&self, from: Offset, upto: Offset) -> Option<Vec<(ProducerId, Offset)>> {
+        self.transactions().map_or(Some(Vec::new()), |transactions| transactions.aborted(from, upto))
     }
 
     /// Drops the aborted transactions with these marker offsets, which ascend. This must happen before compaction
@@ -224,13 +219,13 @@ mod tests {
         partition.write(2, 0);
         partition.mark(marker(2, 0, false));
         let producers = &mut partition.producers;
-        assert_eq!(producers.aborted(0, 9), [(1, 0), (2, 1), (2, 7)]);
-        assert_eq!(producers.aborted(0, 1), [(1, 0)]);
-        assert_eq!(producers.aborted(3, 7), [(1, 0)]);
-        assert_eq!(producers.aborted(6, 8), [(2, 7)]);
+        assert_eq!(producers.aborted(0, 9).unwrap(), [(1, 0), (2, 1), (2, 7)]);
+        assert_eq!(producers.aborted(0, 1).unwrap(), [(1, 0)]);
+        assert_eq!(producers.aborted(3, 7).unwrap(), [(1, 0)]);
+        assert_eq!(producers.aborted(6, 8).unwrap(), [(2, 7)]);
         producers.trim(3);
         producers.forget_aborts(&[8]);
-        assert_eq!(producers.aborted(0, 9), [(1, 0)]);
+        assert_eq!(producers.aborted(0, 9).unwrap(), [(1, 0)]);
     }
 
     #[test]

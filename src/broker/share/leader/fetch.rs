@@ -8,6 +8,7 @@ use super::cached::{Backlog, CachedPartition, delivery_settings};
 use super::delivery::Delivery;
 use super::request::{FetchLimits, LogFinder, Requester};
 use super::{CacheId, CallResult, RequestId, SharePartitionManager, Timers, callback};
+use crate::broker::committed_read::read_with_aborts;
 use crate::broker::context::Event;
 use crate::broker::purgatory::Waiting;
 use crate::broker::replica_manager::{ReplicaManager, Replicas};
@@ -87,7 +88,7 @@ struct Plan {
 }
 
 impl PendingRead {
-    /// Converts the result of a read from a tiered partition.
+    /// Converts the result of a read that has listed its aborted transactions.
     fn ended(self, result: ReadResult, lists_aborted: bool) -> CallResult {
         match result {
             Ok(read) => {
@@ -366,14 +367,16 @@ impl SharePartitionManager {
                 return false;
             }
             let leader = cached.leader(replicas).filter(|_| lists_aborted);
-            let aborted = leader.map(|leader| leader.producers().aborted(offset, read.upto)).unwrap_or_default();
             fetch.is_reading = true;
             cached.is_reading = true;
-            let at = PendingRead { request, index, id, read, is_probe, aborted };
-            cx.query_storage_then(
-                StorageQuery::Content(read),
-                callback(move |result| CallResult::Read(at, Some(result))),
-            );
+            let at = PendingRead { request, index, id, read, is_probe, aborted: Vec::new() };
+            match leader {
+                Some(leader) => read_with_aborts(cx, leader, read, callback(move |result| at.ended(result, true))),
+                None => cx.query_storage_then(
+                    StorageQuery::Content(read),
+                    callback(move |result| CallResult::Read(at, Some(result))),
+                ),
+            }
             return false;
         }
     }
