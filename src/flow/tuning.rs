@@ -52,6 +52,8 @@ pub struct Tuning {
     pub consumers_per_turn: usize,
     /// A turn ends after this time, because its consumer may not be reading.
     pub turn_ms: Millis,
+    /// The most aborted transactions that a replica keeps in memory, however much there is. They take 2 MiB.
+    pub recent_aborts_max: usize,
     pub gather: GatherTuning,
     pub spacing: SpacingTuning,
 }
@@ -105,6 +107,7 @@ impl Tuning {
         old_read_bytes: 3_200 << 10,
         consumers_per_turn: 8,
         turn_ms: 300,
+        recent_aborts_max: 65_536,
         gather: GatherTuning {
             wait_ms_max: 40,
             quiet_ms: 10,

@@ -383,6 +383,12 @@ impl Follower {
         self.local.producers.forget_aborts(markers);
     }
 
+    /// See [`Producers::limit_aborts`].
+    #[inline]
+    pub fn limit_aborts(&mut self, count_max: usize) {
+        self.local.producers.limit_aborts(count_max);
+    }
+
     /// Expires producers that have been idle for `expire_ms`, and returns the highest expired id.
     pub fn expire_producers(&mut self, now: Millis, expire_ms: i64) -> Option<ProducerId> {
         self.local.producers.expire(now, expire_ms)

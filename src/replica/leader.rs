@@ -361,6 +361,12 @@ impl Leader {
         self.local.producers.forget_aborts(markers);
     }
 
+    /// See [`Producers::limit_aborts`].
+    #[inline]
+    pub fn limit_aborts(&mut self, count_max: usize) {
+        self.local.producers.limit_aborts(count_max);
+    }
+
     /// See [`Producers::forget_mirrored`].
     pub fn forget_mirrored_producers(&mut self) -> bool {
         self.local.producers.forget_mirrored()

@@ -198,6 +198,14 @@ impl Transactions {
         self.listed_from = self.listed_from.max(offset);
     }
 
+    /// Leaves the older aborts to the indexes if there are more than `count_max`. Half stay, so that this is rare.
+    pub(super) fn limit_aborts(&mut self, count_max: usize) {
+        if self.aborted.len() > count_max {
+            let last_dropped = self.aborted[self.aborted.len() - count_max / 2 - 1];
+            self.list_aborts_from(last_dropped.marker_offset + 1);
+        }
+    }
+
     /// Removes the aborts, in marker order, for a caller that indexes them.
     pub fn take_aborts(&mut self) -> Vec<AbortedTxn> {
         std::mem::take(&mut self.aborted)

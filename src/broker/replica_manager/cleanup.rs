@@ -112,6 +112,7 @@ struct RetentionPass {
 impl RetentionPass {
     fn run(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut Replicas) {
         let expire_ms = producer_expiration_ms(cx);
+        let recent_aborts_max = replicas.recent_aborts_max(cx.state);
         let rest = replicas.iter_mut_from(LogId(std::mem::take(&mut self.cursor)));
         let open = rest.filter(|(_, hosted)| matches!(hosted.state, State::Leading(_) | State::Following(_)));
         for (visits, (log, hosted)) in open.enumerate() {
@@ -120,6 +121,8 @@ impl RetentionPass {
                 self.next_at = Some(cx.now.saturating_add(STEP_PAUSE_MS));
                 return;
             }
+            // The share of an idle replica shrinks when others are added.
+            hosted.state.limit_aborts(recent_aborts_max);
             if hosted.producer_gaps.expire_idle(&mut hosted.state, cx.now, expire_ms) {
                 cx.out.extend(hosted.checkpoint(true));
             }

@@ -116,6 +116,7 @@ impl ReplicaManager {
         generation: u32,
         result: Result<Appended, StorageError>,
     ) {
+        let recent_aborts_max = self.replicas.recent_aborts_max(cx.state);
         let Some(hosted) = self.replicas.in_generation(log, generation) else { return };
         // Already offline or being reopened. Opening it again would lose the saved state.
         if matches!(hosted.state, State::Opening | State::Offline(_)) {
@@ -126,6 +127,7 @@ impl ReplicaManager {
             Err(fault) => return self.append_failed(cx, log, fault),
         };
         self.resignations.forget(log);
+        hosted.state.limit_aborts(recent_aborts_max);
         let save = |offset, producers: &Producers| Effect::SaveProducers {
             log,
             generation,

@@ -9,7 +9,9 @@ use super::{HostedReplica, State};
 use crate::broker::context::{Cx, Event, NodeState};
 use kq_base::collections::SmallMap;
 use kq_base::event::{Level, StorageError};
+use kq_base::limits::Pool;
 use kq_base::record::producer::Producers;
+use kq_base::record::transactions::AbortedTxn;
 use kq_base::types::{Epoch, ErrorCode, LogId, Millis, NodeId, Partition, TopicId};
 use kq_log::removal::LogStart;
 use kq_replica::{Leader, ReplicaView};
@@ -166,6 +168,18 @@ impl Replicas {
     pub(crate) fn count_producer_bytes(&self) -> (usize, usize) {
         let bytes = self.all_hosted().filter_map(|(_, hosted)| hosted.state.producer_bytes()).sum();
         (self.slots.len(), bytes)
+    }
+
+    /// The number of recent aborts that each replica may keep in memory. All share a sixteenth of the state's pool.
+    pub(super) fn recent_aborts_max(&self, state: &NodeState) -> usize {
+        // A replica needs a few, so that consumers at the end of its log never wait for an index.
+        const COUNT_MIN: usize = 16;
+        // A growing list may have room for twice its entries.
+        const ENTRY_BYTES: usize = 2 * size_of::<AbortedTxn>();
+
+        let total = state.memory.limit.of(Pool::State) / 16 / ENTRY_BYTES;
+        let share = total / self.slots.len().max(1);
+        share.max(COUNT_MIN).min(state.tuning.recent_aborts_max)
     }
 
     /// The logs that this node replicates from `leader`.

@@ -79,6 +79,15 @@ impl State {
         }
     }
 
+    /// Keeps at most `count_max` aborted transactions in memory.
+    pub(crate) fn limit_aborts(&mut self, count_max: usize) {
+        match self {
+            State::Leading(leader) => leader.limit_aborts(count_max),
+            State::Following(follower) => follower.limit_aborts(count_max),
+            State::Opening | State::Offline(_) => {}
+        }
+    }
+
     /// Expires producers that have been idle for `expire_ms`, and returns the highest expired ID.
     pub(crate) fn expire_producers(&mut self, now: Millis, expire_ms: i64) -> Option<ProducerId> {
         match self {

@@ -98,6 +98,10 @@ impl Scenario {
         if self.has(Part::SmallBacklog) {
             tuning.backlog_bytes_max = 2_000 + self.stream(Part::SmallBacklog).below(30_000_u64);
         }
+        // Most runs look up nearly every abort in the transaction indexes.
+        if !self.stream("recent aborts").one_in(4) {
+            tuning.recent_aborts_max = 2;
+        }
         tuning
     }
 

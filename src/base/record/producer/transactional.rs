@@ -97,6 +97,15 @@ impl Producers {
         }
     }
 
+    /// Keeps at most `count_max` recent aborts in memory. A reader of stable offsets finds the others in the log's
+    /// transaction indexes, because their markers have been appended.
+    #[inline]
+    pub fn limit_aborts(&mut self, count_max: usize) {
+        if let Some(transactions) = &mut self.transactions {
+            transactions.limit_aborts(count_max);
+        }
+    }
+
     /// A copy of the epochs and sequence numbers, with no open or aborted transaction.
     pub fn without_transactions(&self) -> Producers {
         let mut by_id = self.by_id.clone();
@@ -240,6 +249,20 @@ mod tests {
         assert!((32_000..36_000).contains(&producers.memory_bytes()), "{}", producers.memory_bytes());
         producers.trim(2_000);
         assert!(producers.memory_bytes() < 2_000, "{}", producers.memory_bytes());
+    }
+
+    #[test]
+    fn a_fetch_that_needs_a_dropped_abort_gets_no_list() {
+        let mut partition = Partition::default();
+        for _ in 0..3 {
+            partition.write(1, 0);
+            partition.mark(marker(1, 0, false));
+        }
+        let producers = &mut partition.producers;
+        producers.limit_aborts(3);
+        assert_eq!(producers.aborted(0, 6), Some(vec![(1, 0), (1, 2), (1, 4)]));
+        producers.limit_aborts(2);
+        assert_eq!([3, 4].map(|from| producers.aborted(from, 6)), [None, Some(vec![(1, 4)])]);
     }
 
     #[test]
