@@ -42,7 +42,7 @@ pub enum Pool {
 }
 
 /// Each pool with its name, the divisor of the limit that gives its bound, and its largest bound.
-const TABLE: [(Pool, &str, u64, u64); 18] = [
+const TABLE: [(Pool, &str, u64, u64); 19] = [
     (Pool::State, "state", 3, u64::MAX),
     (Pool::Requests, "requests", 8, 1024 * MIB),
     (Pool::CleanerKeys, "cleaner_keys", 16, 128 * MIB),
