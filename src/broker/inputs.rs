@@ -5,7 +5,7 @@ use super::memory::{NewProducers, StateKind};
 use super::purgatory::{Token, Waiting, WakeReason};
 use super::replica_manager::{checkpoints, cleanup, damage, log_dirs, log_start};
 use super::{Broker, META_LOG, cx};
-use kq_base::event::DisconnectReason;
+use kq_base::event::{DisconnectReason, Level};
 use kq_base::simulation::Flaw;
 use kq_base::types::{ConnId, ErrorCode, Millis, NodeId};
 use kq_security::principal::Principal;
@@ -101,7 +101,9 @@ impl Broker {
             Input::MemoryMeasured { bytes, pools } => {
                 self.health.driver_pools = pools;
                 self.on_memory_measured(bytes, out);
-                self.relieve_memory(out);
+                if self.state.memory.update_pressure() {
+                    self.on_memory_pressure_changed(out);
+                }
             }
             Input::Reload(file) => self.reload_settings(&file, out),
             Input::LoginFailed(&FailedLogin { user, host, port, scheme, reason }) => {
@@ -156,6 +158,21 @@ impl Broker {
         if state.memory.expires_producers_early() {
             let cx = cx!(self, out);
             self.replicas.parts_mut().cleanups.expire_producers_soon(cx);
+        }
+    }
+
+    fn on_memory_pressure_changed(&mut self, out: &mut Vec<Effect<'_>>) {
+        if !self.state.memory.is_under_pressure() {
+            self.fetch.consumers.set_memory_limit(self.state.memory.limit);
+            let message = "the memory use has fallen, so writes and reads are no longer delayed".to_owned();
+            return out.push(Effect::Log { level: Level::Info, message });
+        }
+
+        let problem = self.health_view().memory_pressure();
+        out.push(Effect::Log { level: Level::Warn, message: format!("{} (hint: {})", problem.cause, problem.hint) });
+        self.remote.clear_cache();
+        for token in self.fetch.consumers.release_memory() {
+            cx!(self, out).complete_fetch(token, WakeReason::Late);
         }
     }
 

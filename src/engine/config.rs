@@ -100,10 +100,11 @@ impl EngineConfig {
 
     pub(super) fn into_broker(self) -> Broker {
         let mut broker = Broker::new(self.settings, self.cluster_id, self.endpoints, self.seed);
-        let Broker { state, metadata, replicas, security, fetch, remote, .. } = &mut broker;
+        let Broker { state, metadata, replicas, security, fetch, remote, share_partitions, .. } = &mut broker;
         state.memory.limit = self.memory_limit;
-        fetch.consumers.set_memory_limit(self.memory_limit);
         state.memory.hard_limit = self.hard_memory_limit;
+        fetch.consumers.set_memory_limit(self.memory_limit);
+        share_partitions.limit_sessions(self.memory_limit.of(Pool::ShareSessions));
         remote.limit_cache(self.memory_limit.of(Pool::RemoteCache));
         state.cluster_name = self.cluster_name;
         state.log_level = self.log_level;

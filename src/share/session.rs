@@ -15,8 +15,9 @@ pub const FINAL_EPOCH: i32 = -1;
 const MEMBER_ID_CHARS_MAX: usize = 36;
 /// Maximum number of partitions in one session.
 const SESSION_PARTITIONS_MAX: usize = 65_536;
-/// Maximum number of partitions in all sessions together.
-const CACHED_PARTITIONS_MAX: usize = 1_000_000;
+/// The memory of a session and of each of its partitions, while a fetch waits.
+const SESSION_BYTES: usize = 1_000;
+const PARTITION_BYTES: usize = 180;
 
 pub type TopicPartition = (TopicId, Partition);
 
@@ -65,16 +66,37 @@ impl ShareSession {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct ShareSessions {
     sessions: BTreeMap<ShareSessionKey, ShareSession>,
     by_conn: BTreeMap<ConnId, BTreeSet<ShareSessionKey>>,
     partition_count: usize,
+    bytes_max: usize,
+}
+
+impl Default for ShareSessions {
+    fn default() -> Self {
+        ShareSessions { sessions: BTreeMap::new(), by_conn: BTreeMap::new(), partition_count: 0, bytes_max: usize::MAX }
+    }
 }
 
 impl ShareSessions {
     pub fn count(&self) -> usize {
         self.sessions.len()
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        self.sessions.len() * SESSION_BYTES + self.partition_count * PARTITION_BYTES
+    }
+
+    /// Whether a session may grow from `before` to `after` partitions.
+    fn fits(&self, before: usize, after: usize) -> bool {
+        let bytes = self.memory_bytes() + after.saturating_sub(before) * PARTITION_BYTES;
+        after <= before || (after <= SESSION_PARTITIONS_MAX && bytes <= self.bytes_max)
+    }
+
+    pub fn set_bytes_max(&mut self, bytes: usize) {
+        self.bytes_max = bytes;
     }
 
     pub fn get_mut(&mut self, key: &ShareSessionKey) -> Option<&mut ShareSession> {
@@ -108,7 +130,7 @@ impl ShareSessions {
     ) -> Result<(), ErrorCode> {
         let replaced = self.sessions.get(key).map(|session| session.partitions.len());
         if (replaced.is_none() && self.sessions.len() >= sessions_max)
-            || !fits(self.partition_count - replaced.unwrap_or(0), partitions.len())
+            || !self.fits(replaced.unwrap_or(0), partitions.len())
         {
             return Err(ErrorCode::ShareSessionLimitReached);
         }
@@ -132,7 +154,7 @@ impl ShareSessions {
         if epoch == INITIAL_EPOCH {
             return Err(ErrorCode::InvalidShareSessionEpoch);
         }
-        let session = self.sessions.get_mut(key).ok_or(ErrorCode::ShareSessionNotFound)?;
+        let session = self.sessions.get(key).ok_or(ErrorCode::ShareSessionNotFound)?;
         if epoch == FINAL_EPOCH {
             return Ok(());
         }
@@ -141,9 +163,11 @@ impl ShareSessions {
         }
         let others = self.partition_count - session.partitions.len();
         let new = added.iter().filter(|partition| !session.partitions.contains_key(*partition)).count();
-        if !fits(others, session.partitions.len() + new) {
+        if !self.fits(session.partitions.len(), session.partitions.len() + new) {
             return Err(ErrorCode::ShareSessionLimitReached);
         }
+
+        let session = self.sessions.get_mut(key).expect("the session was just found");
         for partition in added {
             session.partitions.entry(*partition).or_insert(true);
         }
@@ -165,11 +189,6 @@ impl ShareSessions {
             }
         }
     }
-}
-
-/// Whether a session may have `own` partitions while the other sessions have `others`.
-fn fits(others: usize, own: usize) -> bool {
-    own <= SESSION_PARTITIONS_MAX && others + own <= CACHED_PARTITIONS_MAX
 }
 
 #[cfg(test)]
@@ -235,7 +254,7 @@ mod tests {
         assert_eq!(sessions.open(&key("g", "b"), ConnId(2), &[], 1), full);
         assert_eq!(sessions.open(&a, ConnId(2), &many, 1), full);
         assert_eq!(sessions.update(&a, 1, &many, &[]), full);
-        sessions.partition_count = CACHED_PARTITIONS_MAX;
+        sessions.set_bytes_max(sessions.memory_bytes());
         assert_eq!(sessions.update(&a, 1, &partitions([3]), &[]), full);
         assert_eq!(sessions.update(&a, 1, &partitions([2]), &[]), Ok(()));
     }

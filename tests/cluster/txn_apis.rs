@@ -171,7 +171,10 @@ fn old_aborts_come_from_the_index_which_fails_a_fetch_until_it_is_rebuilt() {
     eventually("the partition is served", || fetch_aborted(client, 0) == both);
     assert_eq!(fetch_aborted(client, 2), Ok((6, vec![4])));
 
-    std::fs::write(dir.path().join("data/t-0/00000000000000000000.txnindex"), b"").unwrap();
+    let files = std::fs::read_dir(dir.path().join("data/t-0")).unwrap().map(|entry| entry.unwrap().path());
+    for index in files.filter(|path| path.extension().is_some_and(|extension| extension == "txnindex")) {
+        std::fs::write(index, b"").unwrap();
+    }
     assert_eq!(fetch_aborted(client, 6), Ok((6, vec![])), "the end of the log needs no index");
     let first = fetch_aborted(client, 0);
     assert!(first.is_err() || first == both, "{first:?}");

@@ -29,6 +29,8 @@ pub enum Pool {
     FetchSessions,
     /// Consumers' fetches in progress, beyond their sessions.
     Fetches,
+    /// Share sessions, each with a waiting fetch.
+    ShareSessions,
     /// Each of the remote store's caches in memory, for indexes and for blocks.
     RemoteCache,
     RemoteDownloads,
@@ -42,7 +44,7 @@ pub enum Pool {
 }
 
 /// Each pool with its name, the divisor of the limit that gives its bound, and its largest bound.
-const TABLE: [(Pool, &str, u64, u64); 19] = [
+const TABLE: [(Pool, &str, u64, u64); 20] = [
     (Pool::State, "state", 3, u64::MAX),
     (Pool::Requests, "requests", 8, 1024 * MIB),
     (Pool::CleanerKeys, "cleaner_keys", 16, 128 * MIB),
@@ -55,6 +57,7 @@ const TABLE: [(Pool, &str, u64, u64); 19] = [
     (Pool::ForwardedRequests, "forwarded_requests", 32, 256 * MIB),
     (Pool::FetchSessions, "fetch_sessions", 16, u64::MAX),
     (Pool::Fetches, "fetches", 16, u64::MAX),
+    (Pool::ShareSessions, "share_sessions", 16, 256 * MIB),
     (Pool::RemoteCache, "remote_cache", 64, 64 * MIB),
     (Pool::RemoteDownloads, "remote_downloads", 32, 128 * MIB),
     (Pool::TelemetryQueue, "telemetry_queue", 64, 32 * MIB),

@@ -4,8 +4,6 @@
 //! writes and reads. It refuses nothing and stops nobody, so whatever frees the memory can still happen.
 
 use super::MemoryAccount;
-use crate::broker::{Broker, WakeReason, cx};
-use kq_base::event::Level;
 use kq_base::types::{ConnId, Millis};
 use kq_step::Effect;
 use std::collections::BTreeMap;
@@ -51,7 +49,7 @@ impl MemoryAccount {
     }
 
     /// Returns whether the pressure has begun or ended. It ends half a margin lower, so that it does not flicker.
-    fn update_pressure(&mut self) -> bool {
+    pub(crate) fn update_pressure(&mut self) -> bool {
         let margin = self.limit.margin();
         let free_min = if self.is_under_pressure { 5 * margin / 2 } else { 2 * margin };
         let is_under_pressure = self.measured_bytes + free_min >= self.limit.0;
@@ -63,27 +61,6 @@ impl MemoryAccount {
         let span = 2 * self.limit.margin();
         let used = (self.measured_bytes + span).saturating_sub(self.limit.0);
         (DELAY_MS_MAX * used / span.max(1)).clamp(DELAY_MS_MIN, DELAY_MS_MAX) as Millis
-    }
-}
-
-impl Broker {
-    /// Call after each measurement.
-    pub(in crate::broker) fn relieve_memory(&mut self, out: &mut Vec<Effect<'_>>) {
-        if !self.state.memory.update_pressure() {
-            return;
-        }
-        if !self.state.memory.is_under_pressure() {
-            self.fetch.consumers.set_memory_limit(self.state.memory.limit);
-            let message = "the memory use has fallen, so writes and reads are no longer delayed".to_owned();
-            return out.push(Effect::Log { level: Level::Info, message });
-        }
-
-        let problem = self.health_view().memory_pressure();
-        out.push(Effect::Log { level: Level::Warn, message: format!("{} (hint: {})", problem.cause, problem.hint) });
-        self.remote.clear_cache();
-        for token in self.fetch.consumers.release_memory() {
-            cx!(self, out).complete_fetch(token, WakeReason::Late);
-        }
     }
 }
 

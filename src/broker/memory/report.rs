@@ -65,7 +65,7 @@ impl HealthView<'_> {
         problems
     }
 
-    pub(super) fn memory_pressure(&self) -> Problem {
+    pub(in crate::broker) fn memory_pressure(&self) -> Problem {
         let memory = &self.state.memory;
         let state_bytes: usize = memory.state_bytes.iter().sum();
         let explained_bytes = state_bytes + self.buffer_pools().map(|(_, bytes)| bytes).sum::<usize>();
@@ -83,7 +83,11 @@ impl HealthView<'_> {
     /// The use of each measured pool, except the state.
     fn buffer_pools(&self) -> impl Iterator<Item = (Pool, usize)> {
         let consumers = &self.fetch.consumers;
-        let own = [(Pool::FetchSessions, consumers.session_bytes()), (Pool::Fetches, consumers.fetch_bytes())];
+        let own = [
+            (Pool::FetchSessions, consumers.session_bytes()),
+            (Pool::Fetches, consumers.fetch_bytes()),
+            (Pool::ShareSessions, self.share_partitions.session_bytes()),
+        ];
         own.into_iter().chain(self.evidence.driver_pools.iter().copied())
     }
 

@@ -179,6 +179,14 @@ impl SharePartitionManager {
         self.run(cx, replicas);
     }
 
+    pub(crate) fn limit_sessions(&mut self, bytes_max: usize) {
+        self.sessions.set_bytes_max(bytes_max);
+    }
+
+    pub(crate) fn session_bytes(&self) -> usize {
+        self.sessions.memory_bytes()
+    }
+
     /// Closes the sessions that were opened on the connection, and ends its fetches in any other session.
     pub(crate) fn disconnected(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, conn: ConnId) {
         let is_lost = |pending: &PendingRequest| pending.fetch.as_ref().is_some_and(|fetch| fetch.conn() == conn);

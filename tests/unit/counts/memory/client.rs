@@ -4,6 +4,7 @@ use crate::allocations;
 use crate::node::{Node, Output};
 use crate::trio::{PASSES_PER_MS, START_MS};
 use kq::api::create_topics::{CreatableTopic, CreateTopics, CreateTopicsRequest};
+use kq::api::delete_topics::{DeleteTopics, DeleteTopicsRequest};
 use kq::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};
 use kq::api::{Api, find};
 use kq::broker::MetricsCursor;
@@ -192,6 +193,7 @@ impl Client {
     /// Reads the account as an operator does, and then drops the broker.
     pub fn measure(mut self) -> Measurement {
         self.run_for(SETTLE_MS);
+        self.empty_copy_ring();
         self.pass(vec![Input::MemoryMeasured { bytes: 0, pools: Vec::new() }]);
         let mut pools = PoolBytes(0.0);
         let mut cursor = MetricsCursor::default();
@@ -209,6 +211,18 @@ impl Client {
         let _disk = self.node.disk.clone();
         let live_bytes = allocations::bytes_held_by(self.node);
         Measurement { live_bytes, counted_bytes: pools.0 as i64 + deferred_bytes as i64 }
+    }
+
+    /// Storage keeps up to 2 MiB of recent writes, which would look like growth. Deleting any log drops them.
+    fn empty_copy_ring(&mut self) {
+        self.connect(PLAINTEXT);
+        let topic =
+            CreatableTopic { name: "scratch".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
+        let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
+        expect(self.call::<CreateTopics>(7, &request).topics[0].error_code, ErrorCode::None);
+        let request = DeleteTopicsRequest { topic_names: vec!["scratch".into()], ..Default::default() };
+        expect(self.call::<DeleteTopics>(3, &request).responses[0].error_code, ErrorCode::None);
+        self.run_for(SETTLE_MS);
     }
 
     fn send<A: Api>(&mut self, version: i16, request: &A::Request<'_>) {

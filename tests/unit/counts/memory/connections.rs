@@ -1,6 +1,7 @@
 //! The cases for what a client does before it reads or writes: logins, lookups and telemetry.
 
 use super::client::{Client, SASL, TOPIC, expect};
+use super::exemptions::FAILED_LOGIN;
 use super::{Case, Connections, name};
 use kq::api::api_versions::{ApiVersions, ApiVersionsRequest};
 use kq::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};
@@ -21,7 +22,8 @@ pub fn cases() -> Vec<Case> {
         Case::new("log in", |client, _| expect(log_in(client, "alice"), ErrorCode::None)),
         Case::new("fail to log in", |client, number| {
             expect(log_in(client, &name("user", number)), ErrorCode::SaslAuthenticationFailed);
-        }),
+        })
+        .allowing(FAILED_LOGIN),
         Case::new("skip the login", |client, _| {
             client.reconnect(SASL);
             client.expect_close::<Metadata>(9, &MetadataRequest::default());

@@ -11,8 +11,7 @@ pub const OPEN_CONNECTION: Allowance = Allowance { bytes: 1_500, reason: "max.co
 pub const QUOTA_SENSOR: Allowance = Allowance { bytes: 700, reason: "a broker keeps at most 50,000 sensors" };
 pub const REJECTED_BATCH: Allowance =
     Allowance { bytes: 400, reason: "a broker remembers at most 20,000 rejected batches" };
-pub const SHARE_SESSION: Allowance =
-    Allowance { bytes: 2_500, reason: "group.share.max.share.sessions bounds the sessions" };
+pub const FAILED_LOGIN: Allowance = Allowance { bytes: 100, reason: "a broker remembers at most 1,000 refusals" };
 pub const WAITING_PRODUCE: Allowance =
     Allowance { bytes: 1_500, reason: "a produce ends with its flush or its timeout" };
 

@@ -1,7 +1,6 @@
 //! The cases for share groups.
 
 use super::client::{Client, LONG_MS, PARTITIONS, SETTLE_MS, TOPIC, expect};
-use super::exemptions::SHARE_SESSION;
 use super::records::produce;
 use super::{Case, name};
 use kq::api::share_acknowledge::{
@@ -24,14 +23,12 @@ pub fn cases() -> Vec<Case> {
             prepare_group(client, number);
             let request = fetch_request(client, name("member", number), 0);
             expect(client.call::<ShareFetch>(VERSION, &request).error_code, ErrorCode::None);
-        })
-        .allowing(SHARE_SESSION),
+        }),
         Case::waiting("share fetches wait", |client, number| {
             prepare_group(client, number);
             let request = fetch_request(client, name("member", number), LONG_MS);
             client.begin_wait::<ShareFetch>(VERSION, &request);
-        })
-        .allowing(SHARE_SESSION),
+        }),
     ]
 }
 
