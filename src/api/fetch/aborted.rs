@@ -2,7 +2,7 @@
 //!
 //! Storage does not report at which offset the returned bytes end, so the list covers the whole range of the read.
 //! Consumers ignore entries that begin after the last batch. A lagging consumer's read is shortened, or each response
-//! would list every aborted transaction up to the end of the log.
+//! would list every aborted transaction up to the end of the log. The lists of all fetches share their pool of memory.
 //!
 //! Only recent aborts are in memory. For a read that begins before them, storage searches the transaction indexes
 //! before it locates the records.
@@ -14,29 +14,27 @@ use kq_base::record::producer::Producers;
 use kq_base::types::{LogId, Offset, ProducerId};
 use std::ops::Range;
 
-/// Maximum number of aborted transactions that begin after the fetch offset in one read.
-const ABORTED_TRANSACTIONS_MAX: usize = 1_000;
-/// The partitions of one fetch share this many transactions from the indexes, which bounds the memory of the search.
-const SEARCHED_TRANSACTIONS_MAX: usize = 20_000;
 /// Number of offsets searched first. The window grows until it has enough transactions, which bounds the search.
 const WINDOW_OFFSETS_MIN: Offset = 4_096;
 
 /// The offset at which a read of `range` must end, and the aborted transactions that overlap it, by first offset.
-/// `None` if they are not all in memory.
+/// At most `count_max` of them begin after its start. `None` if they are not all in memory.
 pub(super) fn in_range(
     producers: &Producers,
     range: Range<Offset>,
-    may_shorten: bool,
+    count_max: Option<usize>,
 ) -> Option<(Offset, Vec<AbortedTransaction>)> {
     if range.is_empty() {
         return Some((range.end, Vec::new()));
     }
-    let mut window = if may_shorten { WINDOW_OFFSETS_MIN } else { Offset::MAX };
+    let mut window = if count_max.is_some() { WINDOW_OFFSETS_MIN } else { Offset::MAX };
     let (upto, found) = loop {
         let upto = range.start.saturating_add(window).min(range.end);
         let mut found = producers.aborted(range.start, upto)?;
-        let limit = found.partition_point(|(_, first)| *first <= range.start) + ABORTED_TRANSACTIONS_MAX;
-        if may_shorten && let Some((_, first_excluded)) = found.get(limit).copied() {
+        let begun = found.partition_point(|(_, first)| *first <= range.start);
+        if let Some(limit) = count_max.map(|count| begun + count)
+            && let Some((_, first_excluded)) = found.get(limit).copied()
+        {
             found.truncate(limit);
             break (first_excluded, found);
         }
@@ -49,14 +47,18 @@ pub(super) fn in_range(
 }
 
 /// The searches for the plans that lack their aborted transactions. The read of the log `unlimited` is not shortened.
-pub(super) fn searches(plans: &[PartitionPlan], unlimited: Option<LogId>) -> Vec<AbortSearch> {
-    let reads = || plans.iter().filter(|plan| plan.lacks_aborts).filter_map(|plan| plan.read);
-    let share = (SEARCHED_TRANSACTIONS_MAX / reads().count().max(1)).clamp(1, ABORTED_TRANSACTIONS_MAX);
-    let searches = reads().map(|read| {
-        let count_max = if unlimited == Some(read.log) { usize::MAX } else { share };
+pub(super) fn searches(plans: &[PartitionPlan], unlimited: Option<LogId>, count_max: usize) -> Vec<AbortSearch> {
+    let reads = plans.iter().filter(|plan| plan.lacks_aborts).filter_map(|plan| plan.read);
+    let searches = reads.map(|read| {
+        let count_max = if unlimited == Some(read.log) { usize::MAX } else { count_max };
         AbortSearch { log: read.log, offsets: read.offset..read.upto, count_max }
     });
     searches.collect()
+}
+
+/// The number of aborted transactions that the plans have.
+pub(super) fn count(plans: &[PartitionPlan]) -> usize {
+    plans.iter().filter_map(|plan| plan.data.aborted_transactions.as_ref()).map(Vec::len).sum()
 }
 
 /// Completes the plans with the results of their [`searches`]. A partition whose search has failed is not read.
@@ -106,8 +108,8 @@ mod tests {
     #[test]
     fn a_read_ends_before_the_first_transaction_that_is_not_listed() {
         let producers = aborted(1_500);
-        let check = |range, may_shorten| {
-            let (upto, found) = in_range(&producers, range, may_shorten).unwrap();
+        let check = |range, may_shorten: bool| {
+            let (upto, found) = in_range(&producers, range, may_shorten.then_some(1_000)).unwrap();
             (upto, found.len(), found.last().map(|last| last.first_offset))
         };
         assert_eq!(check(1..15_000, true), (10_010, 1_001, Some(10_000)));

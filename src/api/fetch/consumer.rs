@@ -64,7 +64,7 @@ pub(super) fn handle(
     };
     let (session, set) = session::start(broker, caller.as_ref(), options.clone(), request)?;
 
-    broker.fetch.consumers.count_fetch(set);
+    broker.fetch.consumers.count_fetch(set, 0);
     broker.fetch.old_reads.end_turn(cx.to.conn);
     let bytes_max = broker.state.settings.fetch_max_bytes.min(broker.security.quotas.fetch_bytes_max(cx.to));
     let fetch = DelayedFetch {
@@ -116,8 +116,14 @@ fn locate(broker: &mut Broker, mut fetch: Box<DelayedFetch>, mut plans: Vec<Part
         return broker.fetch.old_reads.delay_until_turn(cx!(broker, out), fetch.to.conn, fetch);
     }
     if plans.iter().any(|plan| plan.lacks_aborts) {
-        let searches = aborted::searches(&plans, fetch.unlimited);
+        let consumers = &mut broker.fetch.consumers;
+        let count_max = consumers.aborts_per_partition(plans.len());
+        let searches = aborted::searches(&plans, fetch.unlimited, count_max);
+        consumers.count_fetch(fetch.set, aborted::count(&plans) + searches.len() * count_max);
         return broker.query_storage(StorageQuery::Aborts(searches), Box::new(SearchingFetch { fetch, plans }), out);
+    }
+    if fetch.options.is_committed_only {
+        broker.fetch.consumers.count_fetch(fetch.set, aborted::count(&plans));
     }
     let max_bytes = u64::from(fetch.max_bytes).saturating_sub(remote_bytes) as u32;
     broker.query_storage(StorageQuery::Locate { reads, max_bytes }, Box::new(LocatingFetch { fetch, plans }), out);

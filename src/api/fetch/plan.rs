@@ -100,12 +100,13 @@ pub(super) fn check_due(broker: &mut Broker, fetch: &DelayedFetch) -> Vec<Partit
     }
 
     let set = broker.fetch.consumers.set(fetch.set);
+    let aborts_max = broker.fetch.consumers.aborts_per_partition(due.len());
     let mut plans = Vec::with_capacity(due.len());
     let mut topics = Vec::new();
     for indexes in due.chunk_by(|a, b| is_same_topic(&set.member(*a).key, &set.member(*b).key)) {
         let topic = topic_of(broker, fetch, &set.member(indexes[0]).key);
         topics.extend(topic);
-        plans.extend(indexes.iter().map(|index| check(broker, fetch, topic, *index)));
+        plans.extend(indexes.iter().map(|index| check(broker, fetch, topic, *index, aborts_max)));
     }
 
     for plan in &plans {
@@ -139,7 +140,7 @@ fn note_topics(broker: &mut Broker, fetch: &DelayedFetch, checked: Vec<Uuid>, is
 /// Compares the list of due partitions with a full scan.
 fn assert_others_are_quiet(broker: &Broker, fetch: &DelayedFetch) {
     for (index, member) in broker.fetch.consumers.set(fetch.set).quiet_members() {
-        let plan = check(broker, fetch, topic_of(broker, fetch, &member.key), index);
+        let plan = check(broker, fetch, topic_of(broker, fetch, &member.key), index, 0);
         assert_eq!(
             plan.if_quiet(),
             Some((index, member.offsets)),
@@ -163,7 +164,13 @@ pub(super) fn empty_partition(fetch: &DelayedFetch, partition: i32) -> Partition
     PartitionData { partition_index: partition, aborted_transactions, records, ..Default::default() }
 }
 
-fn check(broker: &Broker, fetch: &DelayedFetch, topic: Result<Uuid, ErrorCode>, index: usize) -> PartitionPlan {
+fn check(
+    broker: &Broker,
+    fetch: &DelayedFetch,
+    topic: Result<Uuid, ErrorCode>,
+    index: usize,
+    aborts_max: usize,
+) -> PartitionPlan {
     let member = broker.fetch.consumers.set(fetch.set).member(index);
     let partition = member.key.partition;
     let part = &member.wanted;
@@ -220,7 +227,8 @@ fn check(broker: &Broker, fetch: &DelayedFetch, topic: Result<Uuid, ErrorCode>, 
     let mut lacks_aborts = false;
     if fetch.options.is_committed_only {
         upto = data.last_stable_offset;
-        match aborted::in_range(replica.producers(), part.fetch_offset..upto, fetch.unlimited != log.ok()) {
+        let count_max = if fetch.unlimited == log.ok() { None } else { Some(aborts_max) };
+        match aborted::in_range(replica.producers(), part.fetch_offset..upto, count_max) {
             Some((end, transactions)) => {
                 upto = end;
                 data.aborted_transactions = Some(transactions);

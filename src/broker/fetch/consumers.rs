@@ -18,6 +18,11 @@ const PARTITION_BYTES: usize = 256;
 const FETCH_BYTES: usize = 1_024;
 /// Larger fetches may fill only three quarters of the pool, so that they keep no ordinary consumer from waiting.
 const SMALL_FETCH_BYTES_MAX: usize = 32 * 1_024;
+/// The memory of an aborted transaction on its way from an index to a response.
+const ABORT_BYTES: usize = 64;
+/// The bounds on the aborted transactions that begin within one partition's read.
+const ABORTS_PER_PARTITION_MIN: usize = 4;
+const ABORTS_PER_PARTITION_MAX: usize = 1_000;
 /// Shorter lists of watchers are not searched for obsolete entries.
 const PURGED_WATCHERS_MIN: usize = 16;
 /// A log with more watchers notifies them in a reader's turn, so that a write does not wait for that.
@@ -174,11 +179,18 @@ impl ConsumerFetches {
         self.fetch_bytes
     }
 
-    /// Counts a fetch whose set has all of its partitions.
-    pub(crate) fn count_fetch(&mut self, held: SetRef) {
+    /// How many aborted transactions a fetch may list for each of its due partitions. It gets a sixteenth of the free pool.
+    pub(crate) fn aborts_per_partition(&self, partitions: usize) -> usize {
+        let count = self.fetch_bytes_max.saturating_sub(self.fetch_bytes) / 16 / ABORT_BYTES;
+        (count / partitions.max(1)).clamp(ABORTS_PER_PARTITION_MIN, ABORTS_PER_PARTITION_MAX)
+    }
+
+    /// Counts a fetch whose set has all of its partitions, and which lists this many aborted transactions.
+    pub(crate) fn count_fetch(&mut self, held: SetRef, aborts: usize) {
         let entry = self.entry_mut(held.slot);
         let session_bytes = entry.session.as_ref().map_or(0, |session| session.bytes);
-        let bytes = FETCH_BYTES + (entry.set.len() * PARTITION_BYTES).saturating_sub(session_bytes);
+        let bytes =
+            FETCH_BYTES + aborts * ABORT_BYTES + (entry.set.len() * PARTITION_BYTES).saturating_sub(session_bytes);
         self.set_fetch_bytes(held.slot, bytes);
     }
 
@@ -497,6 +509,21 @@ mod tests {
         fetches.disconnected(ConnId(1), &mut ReaderTurns::default());
         assert!(open(&mut fetches, 2, 3).is_some());
         assert_eq!(fetches.session_bytes(), 2 * PARTITION_BYTES);
+    }
+
+    #[test]
+    fn the_lists_of_aborted_transactions_of_many_fetches_share_the_pool() {
+        let mut fetches = ConsumerFetches::new(0, 7);
+        assert_eq!(fetches.aborts_per_partition(100), ABORTS_PER_PARTITION_MAX);
+        fetches.set_memory_limit(MemoryLimit(64 << 20));
+        let counts = [(); 100].map(|()| {
+            let held = fetches.begin(set_of(1, 1));
+            let count = fetches.aborts_per_partition(100);
+            fetches.count_fetch(held, 100 * count);
+            count
+        });
+        assert_eq!((counts[0], counts[99]), (40, ABORTS_PER_PARTITION_MIN));
+        assert!(fetches.fetch_bytes() < 6 << 20, "{}", fetches.fetch_bytes());
     }
 
     /// Begins a fetch that has found nothing in its only partition, which has the log 0.
