@@ -193,7 +193,9 @@ impl Client {
     /// Reads the account as an operator does, and then drops the broker.
     pub fn measure(mut self) -> Measurement {
         self.run_for(SETTLE_MS);
-        self.empty_copy_ring();
+        if !self.node.is_flusher_paused {
+            self.empty_copy_ring();
+        }
         self.pass(vec![Input::MemoryMeasured { bytes: 0, pools: Vec::new() }]);
         let mut pools = PoolBytes(0.0);
         let mut cursor = MetricsCursor::default();
