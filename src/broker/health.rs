@@ -230,7 +230,7 @@ impl HealthView<'_> {
             } else {
                 None
             };
-            let free = internal.as_deref().unwrap_or(free);
+            let free = self.tmpfs_hint().or(internal.as_deref()).unwrap_or(free);
             let (kind, what, hint) = match found {
                 Some(DirProblem::Stalled) => ("disk_stalled", "has a write or sync that hangs", inspect.as_str()),
                 Some(DirProblem::Unsynced) => ("disk_unsynced", "has no recent synced write", inspect.as_str()),

@@ -144,4 +144,5 @@ fn a_tmpfs_is_full_at_a_quarter_of_the_limit() {
     eventually("the files are counted", || {
         broker.metric(r#"kqd_memory_pool_bytes{pool="tmpfs"}"#).is_some_and(|bytes| bytes > (16 * MIB) as f64)
     });
+    eventually("health names the limit", || broker.http_get("/healthz").1.contains("a quarter of the memory limit"));
 }

@@ -101,12 +101,12 @@ pub(crate) fn may_swap() -> bool {
     machine_bytes("SwapTotal:").is_some_and(|bytes| bytes > 0) && CGROUPS.allows_swap()
 }
 
-/// The use of the cgroup that [`limit`] comes from, if any, and at least that of the process. It is 0 if that is unknown.
+/// The use of the cgroup with the lowest limit, if any, and at least that of the process. It is 0 if that is unknown.
 pub(crate) fn usage() -> Usage {
-    // A cgroup with a higher limit than the setting may hold other processes, which the setting does not cover.
-    let stat = SYSTEM.stat.as_ref().filter(|_| source() != Source::Setting);
-    let cgroup = stat.and_then(Usage::of_cgroup).unwrap_or_default();
-    Usage { bytes: cgroup.bytes.max(process_bytes()), ..cgroup }
+    let cgroup = SYSTEM.stat.as_ref().and_then(Usage::of_cgroup).unwrap_or_default();
+    // What the cgroup has beyond the setting is room for other processes.
+    let bytes = cgroup.bytes.saturating_sub(SYSTEM.lowest.0 - limit().0);
+    Usage { bytes: bytes.max(process_bytes()), ..cgroup }
 }
 
 /// The resident memory without the page cache, or 0 if that is unknown.

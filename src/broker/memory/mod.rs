@@ -89,16 +89,16 @@ impl MemoryAccount {
         self.state_bytes.iter().sum::<usize>().saturating_sub(self.bound())
     }
 
-    /// Whether the process is about to reach its limit, and `bytes` of state are enough to matter.
-    fn is_exhausted_with(&self, bytes: usize) -> bool {
-        self.measured_bytes >= self.limit.0 - 2 * self.limit.margin() && bytes as u64 >= self.limit.0 / 256
+    /// Whether the process is about to reach its limit.
+    fn is_exhausted(&self) -> bool {
+        self.measured_bytes >= self.limit.0 - 2 * self.limit.margin()
     }
 
     /// Whether all state has reached `percent` of its bound. A kind with less than an eighth of the bound is spared, so that
     /// abandoned groups keep out no producers.
     fn has_reached(&self, kind: StateKind, percent: usize) -> bool {
         let is_large = self.reserved_bytes_of(kind) >= self.bound() / 8;
-        (is_large && self.reserved_bytes() >= self.bound() / 100 * percent) || self.is_exhausted_with(self.bytes(kind))
+        is_large && (self.reserved_bytes() >= self.bound() / 100 * percent || self.is_exhausted())
     }
 
     fn warns_of(&self, kind: StateKind) -> bool {
@@ -118,8 +118,7 @@ impl MemoryAccount {
     /// for a failover does not count, because it may be in use by now.
     #[inline]
     pub(crate) fn refuses_growth(&self, kind: StateKind) -> bool {
-        let bytes = self.bytes(kind);
-        (bytes >= self.bound() / 8 && self.excess_bytes() >= self.bound() / 2) || self.is_exhausted_with(bytes)
+        self.bytes(kind) >= self.bound() / 8 && (self.excess_bytes() >= self.bound() / 2 || self.is_exhausted())
     }
 
     /// Begins or ends the refusal of new producers, after a count. `unissued` are the IDs that no producer has yet.
@@ -215,7 +214,7 @@ mod tests {
 
     #[test]
     fn the_measurement_covers_what_the_estimate_misses() {
-        let it = MemoryAccount { measured_bytes: 2_000_000, ..account([0, 20_000, 0], false) };
+        let it = MemoryAccount { measured_bytes: 2_000_000, ..account([100_000, 125_000, 0], false) };
         assert_eq!(StateKind::ALL.map(|kind| it.refuses(kind)), [false, true, false]);
         assert!(it.may_continue_load(1_000), "the limit is not a hard one");
         let it = MemoryAccount { hard_limit: it.limit, ..it };

@@ -80,6 +80,13 @@ impl HealthView<'_> {
         Problem { is_warning: true, ..self.problem("memory_pressure", cause, hint) }
     }
 
+    /// The advice for a full log directory, if the files in memory have taken much of their pool.
+    pub(in crate::broker) fn tmpfs_hint(&self) -> Option<&'static str> {
+        let bytes_max = self.state.memory.limit.of(Pool::Tmpfs);
+        let is_large = self.buffer_pools().any(|(pool, bytes)| pool == Pool::Tmpfs && bytes >= bytes_max / 2);
+        is_large.then_some("a tmpfs may take a quarter of the memory limit; raise that limit, or lower the retention")
+    }
+
     /// The use of each measured pool, except the state.
     fn buffer_pools(&self) -> impl Iterator<Item = (Pool, usize)> {
         let consumers = &self.fetch.consumers;
