@@ -131,6 +131,11 @@ impl Compactor {
             || compacted.outputs.iter().any(|output| segments.position_of_run(&output.covers).is_none())
     }
 
+    /// How far readers find the log compacted. They see a swap's segments before its file operations have finished.
+    pub(crate) fn visibly_cleaned_to(&self) -> Offset {
+        self.swap.as_ref().map_or(self.cleaned_to, |swap| swap.cleaned_to.max(self.cleaned_to))
+    }
+
     /// Plans the file operations for a result. Returns false if it is stale, so that they only remove its files.
     pub(crate) fn begin_swap<D: Disk>(&mut self, segments: &Segments<D>, compacted: &Compacted) -> bool {
         let is_stale = self.is_stale(segments, compacted);

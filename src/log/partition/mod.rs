@@ -150,7 +150,7 @@ impl<D: Disk> Log<D> {
 
     /// A snapshot for the job that uploads segments.
     pub fn export(&self) -> Box<dyn LocalLog> {
-        export(&self.segments, self.txn_index.reader(&self.segments, 0), self.compactor.cleaned_to())
+        export(&self.segments, self.txn_index.reader(&self.segments, 0), self.compactor.visibly_cleaned_to())
     }
 
     /// Durably renames the log's directory for deletion and returns the new name. Remove it with [`Disk::remove_dir`]
