@@ -261,8 +261,8 @@ impl TxnIndex {
         self.indexes.extend(later);
     }
 
-    /// Summarizes the aborts below `upto` anew, as far as the files match the checkpoint. Returns the offset below which
-    /// they are complete. Blocks.
+    /// Rebuilds the summaries of the aborts below `upto`, as far as the files match the checkpoint. Returns the offset
+    /// below which they are complete. Blocks.
     pub(super) fn load<D: Disk>(&mut self, segments: &Segments<D>, upto: Offset) -> DiskResult<Offset> {
         self.revision = Revision::default();
         self.indexes.clear();

@@ -36,6 +36,8 @@ pub(super) fn in_range(
             && let Some((_, first_excluded)) = found.get(limit).copied()
         {
             found.truncate(limit);
+            // The pool counts only the entries that are listed.
+            found.shrink_to_fit();
             break (first_excluded, found);
         }
         if upto == range.end {

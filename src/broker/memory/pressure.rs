@@ -1,7 +1,7 @@
 //! The backstop for memory that the account has missed.
 //!
 //! When the measured use nears the limit, the broker drops its caches, answers the waiting fetches, and delays clients'
-//! writes and reads. It stops nobody, so whatever frees the memory can still happen.
+//! writes and reads. No request is blocked, so the requests that free memory still succeed.
 
 use super::MemoryAccount;
 use kq_base::types::{ConnId, Millis};
