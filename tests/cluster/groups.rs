@@ -71,7 +71,7 @@ fn unparsable_and_oversized_subscriptions_are_handled() {
     // A group with well-formed subscriptions can be upgraded to the consumer protocol.
     client.join_and_sync("readable", &subscription());
     assert_eq!(client.consumer_heartbeat(&join_heartbeat("readable", "m", "t")).0, ErrorCode::None);
-    let before = broker.status("VmRSS");
+    let before = broker.status("RssAnon");
 
     let claim = |topics: i32| [&1i16.to_be_bytes()[..], &topics.to_be_bytes()].concat();
     let long_name = [&claim(1)[..], &i16::MAX.to_be_bytes(), b"t"].concat();
@@ -100,7 +100,7 @@ fn unparsable_and_oversized_subscriptions_are_handled() {
     }
     assert_eq!(client.consumer_heartbeat(&keepalive_heartbeat("new", "m", epoch)), (ErrorCode::None, epoch, 5_000));
     assert_eq!(client.member_count("new"), 1);
-    let grown = broker.status("VmRSS").saturating_sub(before);
+    let grown = broker.status("RssAnon").saturating_sub(before);
     assert!(grown < 8 * 1024, "{grown} KiB for a few bytes");
     // A subscription that is too large for a group metadata record is rejected.
     assert_eq!(client.join(&join("large", "", &[7; 2 << 20])).0, ErrorCode::UnknownServerError);
@@ -177,7 +177,7 @@ fn ten_thousand_members_join_at_once() {
         let (member, generation) = other.join_and_sync("other", &subscription());
         let (code, epoch, _) = other.consumer_heartbeat(&join_heartbeat("new", "m", "t"));
         assert_eq!(code, ErrorCode::None);
-        let before = broker.status("VmRSS");
+        let before = broker.status("RssAnon");
 
         let metadata = [7; 100];
         let mut clients: Vec<Client> = (0..CONNECTIONS).map(|_| broker.client()).collect();
@@ -209,7 +209,7 @@ fn ten_thousand_members_join_at_once() {
         assert_eq!(other.heartbeat("other", &member, generation), ErrorCode::None);
         // Connections have buffers of 64 KiB; a member costs a few KiB at most.
         let bound = (CONNECTIONS * 64 + capacity * 4 + 16 * 1024) as u64;
-        let grown = broker.status("VmRSS").saturating_sub(before);
+        let grown = broker.status("RssAnon").saturating_sub(before);
         assert!(grown < bound, "{grown} KiB for {capacity} members");
     }
 }

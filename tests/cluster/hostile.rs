@@ -38,7 +38,7 @@ fn frames_of_impossible_length_end_the_connection() {
 fn a_claimed_length_reserves_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
-    let before = broker.status("VmRSS");
+    let before = broker.status("RssAnon");
     let mut streams: Vec<_> = (0..200).map(|_| broker.connect()).collect();
     for stream in &mut streams {
         stream.write_all(&100_000_000i32.to_be_bytes()).unwrap();
@@ -47,7 +47,7 @@ fn a_claimed_length_reserves_nothing() {
     eventually("all bytes are read", || broker.metric("kqd_bytes_in_total") == Some(200.0 * 104.0));
     // Each connection may hold a 64 KiB buffer, of which one page is touched. Reserving 100 MB for each would take 20
     // GB.
-    let grown = broker.status("VmRSS").saturating_sub(before);
+    let grown = broker.status("RssAnon").saturating_sub(before);
     assert!(grown < 16 * 1024, "{grown} KiB for 200 incomplete requests");
     drop(streams);
     eventually("the connections are closed", || broker.metric("kqd_connections") == Some(0.0));
@@ -193,14 +193,14 @@ fn a_client_that_never_reads_uses_bounded_memory() {
     for _ in 0..20 {
         assert_eq!(client.produce_values("t", &[&value]).0, 0);
     }
-    let before = broker.status("VmRSS");
+    let before = broker.status("RssAnon");
     let mut non_reading = broker.connect();
     non_reading.set_write_timeout(Some(Duration::from_secs(2))).unwrap();
     let request = frame::<Fetch>(6, &fetch("t", 0, 0, 60_000, 0), 1);
     // The broker stops reading requests once enough responses are queued.
     let sent = (0..100_000).take_while(|_| non_reading.write_all(&request).is_ok()).count();
     assert!(sent < 100_000, "every request was read");
-    let grown = broker.status("VmRSS").saturating_sub(before);
+    let grown = broker.status("RssAnon").saturating_sub(before);
     assert!(grown < 32 * 1024, "{grown} KiB for a client that does not read");
     assert_eq!(client.produce_values("t", &["others go on"]).0, 0);
 }

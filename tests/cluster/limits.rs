@@ -89,12 +89,11 @@ fn two_thousand_connections_cost_little_and_leave_nothing() {
     let mut client = broker.client();
     assert_eq!(client.create("t", 1, &[]), 0);
     let files = broker.open_files();
-    let memory = broker.status("VmRSS");
-    // The rest is the program's code, whose size depends on the build's optimization.
+    // The rest of the resident memory is the program's code, whose size depends on the build and on the page cache.
     let allocated = broker.status("RssAnon");
     assert!(allocated < 6 * 1024, "{allocated} KiB when idle");
     let count = (rustix::process::getrlimit(rustix::process::Resource::Nofile).current.unwrap_or(4096) / 2).min(2000);
-    for round in 0..3 {
+    for round in 0..6 {
         let mut clients: Vec<Client> = (0..count).map(|_| broker.client()).collect();
         for client in &mut clients {
             client.send::<kq::api::api_versions::ApiVersions>(0, &Default::default()).unwrap();
@@ -103,8 +102,10 @@ fn two_thousand_connections_cost_little_and_leave_nothing() {
             client.receive().unwrap();
         }
         assert_eq!(broker.metric("kqd_connections"), Some(count as f64 + 1.0));
-        let grown = broker.status("VmRSS").saturating_sub(memory);
-        assert!(grown < 8 * 1024 + count * 2, "round {round}: {grown} KiB for {count} idle connections");
+        let grown = broker.status("RssAnon").saturating_sub(allocated);
+        // The allocator may keep an earlier round's memory for the threads that used it. A leak would go on growing.
+        let bound = (2 * 1024 + count * 2) * if round == 0 { 1 } else { 3 };
+        assert!(grown < bound, "round {round}: {grown} KiB for {count} idle connections");
         drop(clients);
         eventually("the connections are closed", || broker.metric("kqd_connections") == Some(1.0));
         eventually("their file descriptors are closed", || broker.open_files() <= files + 2);
