@@ -91,18 +91,29 @@ fn the_event_loop_leaves_an_uncached_log_to_other_threads() {
 
 #[test]
 fn damage_in_the_bytes_that_are_read_ahead_is_not_served() {
-    const DAMAGED_OFFSET: i64 = 1_200;
+    read_up_to_damage("28000000", 1_200);
+}
+
+/// No job reads ahead there, but the kernel does.
+#[test]
+fn damage_just_before_the_log_end_is_not_served() {
+    for damaged_offset in [BATCHES - 100, BATCHES - 20] {
+        read_up_to_damage("100000000", damaged_offset);
+    }
+}
+
+fn read_up_to_damage(segment_bytes: &str, damaged_offset: i64) {
     let dir = tempfile::tempdir().unwrap();
     let partition = dir.path().join("data/t-0");
     let broker = Broker::start(dir.path(), &[]);
     let mut client = broker.client();
-    assert_eq!(client.create("t", 1, &[("segment.bytes", "28000000"), ("retention.ms", "-1")]), 0);
+    assert_eq!(client.create("t", 1, &[("segment.bytes", segment_bytes), ("retention.ms", "-1")]), 0);
     let batch = batch_at(1000, &[&"x".repeat(VALUE_BYTES)]);
     for offset in 0..BATCHES {
         assert_eq!(client.produce("t", 0, 1, &batch), (0, offset));
     }
     let segment = File::options().write(true).open(partition.join("00000000000000000000.log")).unwrap();
-    segment.write_all_at(b"y", DAMAGED_OFFSET as u64 * batch.len() as u64 + 1_000).unwrap();
+    segment.write_all_at(b"y", damaged_offset as u64 * batch.len() as u64 + 1_000).unwrap();
     evict(&partition, false);
 
     let mut offset = 0;
@@ -115,5 +126,5 @@ fn damage_in_the_bytes_that_are_read_ahead_is_not_served() {
     }
     // Where nothing can be evicted, as on tmpfs, no read is verified.
     let was_evicted = broker.metric("kqd_cold_reads_total").unwrap() > 0.0;
-    assert_eq!(offset, if was_evicted { DAMAGED_OFFSET } else { BATCHES });
+    assert_eq!(offset, if was_evicted { damaged_offset } else { BATCHES });
 }

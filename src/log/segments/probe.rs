@@ -100,6 +100,9 @@ impl<D: Disk> CacheProbe<'_, D> {
         if is_inherited && self.segments.read_positions.verified.end(base, position) < read_end {
             return Err(CacheMiss::NotLoaded);
         }
+        if self.segments.read_positions.loads.is_left_by(base, position..read_end) {
+            return Err(CacheMiss::NotLoaded);
+        }
 
         let needed = usable_end.min(read_end + ahead_bytes / 2);
         let probed = self.segments.read_positions.cached.end(now, (base, LOG), position).unwrap_or(position);

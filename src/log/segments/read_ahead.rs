@@ -2,8 +2,8 @@
 //! still fetches the previous one, so that the disk and the network work at the same time.
 //!
 //! The job reads sequentially, and so leaves the loading to the kernel's readahead, which is twice as fast as
-//! [`DiskFile::prefetch`](crate::disk::DiskFile::prefetch). The kernel also loads bytes after the job's. The reader does not
-//! meet those before the next job has verified them, because that job begins where the verified bytes end.
+//! [`DiskFile::prefetch`](crate::disk::DiskFile::prefetch). The kernel also loads bytes after the job's, which nobody has
+//! verified. A read that leaves its reader's load therefore counts as missing, until a load has reached the segment's end.
 //!
 //! A log reads ahead for one reader at a time. Its other readers wait for the disk when they [need it](super::probe).
 
@@ -31,9 +31,13 @@ pub(super) struct Loads {
 }
 
 impl Loads {
-    /// Replaces the overlapping loads, which are the reader's earlier ones or may have left the page cache.
-    pub(super) fn insert(&mut self, segment: Offset, new: Range<u64>) {
-        self.ended.retain(|(base, old)| *base != segment || old.end <= new.start || new.end <= old.start);
+    /// Replaces the loads that `new` overlaps or continues, which are the reader's earlier ones or may have left the page
+    /// cache. A load that has reached `segment_bytes` is forgotten, because later appends go through the page cache.
+    pub(super) fn insert(&mut self, segment: Offset, new: Range<u64>, segment_bytes: u64) {
+        self.ended.retain(|(base, old)| *base != segment || old.end < new.start || new.end < old.start);
+        if new.end >= segment_bytes {
+            return;
+        }
         if self.ended.len() == RANGES_MAX {
             self.ended.remove(0);
         }
@@ -44,6 +48,11 @@ impl Loads {
     fn end(&self, segment: Offset, position: u64) -> Option<u64> {
         let (_, bytes) = self.ended.iter().find(|(base, bytes)| *base == segment && bytes.contains(&position))?;
         Some(bytes.end)
+    }
+
+    /// Whether `read` begins in a load or at its end, and reaches beyond it.
+    pub(super) fn is_left_by(&self, segment: Offset, read: Range<u64>) -> bool {
+        self.ended.iter().any(|(base, load)| *base == segment && load.start <= read.start && read.contains(&load.end))
     }
 
     /// The start of the bytes that are being read ahead in `segment`, unless `position` is past their end.

@@ -221,7 +221,8 @@ impl<D: Disk> Segments<D> {
         let found = regions.map(|region| region.offsets.clone()).collect();
         for (segment, bytes) in &snapshot.loaded {
             self.read_positions.verified.insert(*segment, bytes.clone());
-            self.read_positions.loads.insert(*segment, bytes.clone());
+            let segment_bytes = snapshot.segments.list[snapshot.segments.floor(*segment)].size;
+            self.read_positions.loads.insert(*segment, bytes.clone(), u64::from(segment_bytes));
         }
         found
     }
