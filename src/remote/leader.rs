@@ -86,8 +86,7 @@ pub struct Safeguards {
     pub suspect: Option<Offset>,
     /// A compacted log replaces its backup if it is smaller at all, so that deleted values leave the bucket.
     pub is_rewrite_due: bool,
-    /// A log that is compacted beyond this offset may lack values of the last restore point.
-    pub rewrite_limit: Option<Offset>,
+    pub rewrite_limit: RewriteLimit,
     /// `None` leaves the grace copies as they are.
     pub grace: Option<GraceRules>,
     /// An operator erases records, so a backup that the log does not continue is replaced at once.
@@ -102,6 +101,28 @@ pub struct Safeguards {
     pub longest_retention: Option<Retention>,
     /// Only the local log lacks the records from this offset up to its start, so the bucket keeps them until they expire.
     pub lost_from: Option<Offset>,
+}
+
+/// Whether a compacted log may replace its backup, in which a restore to the last restore point may abort transactions.
+#[derive(Clone, Copy, Debug, Default)]
+pub enum RewriteLimit {
+    #[default]
+    Unlimited,
+    /// A log that is compacted beyond this offset may lack values of the point.
+    CleanedTo(Offset),
+    /// The leader has not completed a point yet. Its cleaner offset says too little, because it is unset in a copied log,
+    /// and a crash can precede its checkpoint.
+    AwaitsPoint,
+}
+
+impl RewriteLimit {
+    fn allows(self, cleaned_to: Offset) -> bool {
+        match self {
+            RewriteLimit::Unlimited => true,
+            RewriteLimit::CleanedTo(limit) => cleaned_to <= limit,
+            RewriteLimit::AwaitsPoint => false,
+        }
+    }
 }
 
 /// The size of a local log, and of its closed segments that are not uploaded.
@@ -315,7 +336,7 @@ impl LeaderTask {
                 let Safeguards { is_rewrite_due, rewrite_limit, .. } = self.safeguards;
                 let is_wasteful = stored.bytes() > covered * if is_rewrite_due { 1 } else { REWRITE_RATIO };
                 let is_whole = self.safeguards.lost_from.is_none();
-                is_stale || (is_wasteful && is_whole && rewrite_limit.is_none_or(|limit| local.cleaned_to() <= limit))
+                is_stale || (is_wasteful && is_whole && rewrite_limit.allows(local.cleaned_to()))
             }
             Mode::Tiered => self.would_serve_compacted_values(stored, local),
             Mode::Backup => false,

@@ -50,7 +50,7 @@ pub use damage::{Gap, add_lost_end, lacks_manifest, load_or_rebuild};
 pub use delete::delete_obsolete;
 pub use follower::FollowerTask;
 pub use join::join_all;
-pub use leader::{Backlog, LeaderTask, Mode, Progress, Safeguards};
+pub use leader::{Backlog, LeaderTask, Mode, Progress, RewriteLimit, Safeguards};
 pub use manifest::MANIFEST_NAME;
 pub use read::{RemoteLog, RemoteRead};
 pub use truncate::TruncationTask;

@@ -5,6 +5,7 @@ use super::{HostedReplica, Replicas};
 use crate::broker::context::NodeState;
 use kq_base::types::{LogId, Millis, Offset};
 use kq_log::removal::CommittedLog;
+use kq_remote::RewriteLimit;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -35,7 +36,7 @@ pub(crate) struct PointHolds {
     requested_start: Offset,
     /// At the latest restore point, and at the latest complete one.
     latest: Limits,
-    complete: Limits,
+    complete: Option<Limits>,
 }
 
 impl HostedReplica {
@@ -73,8 +74,14 @@ impl HostedReplica {
 
     /// How far the log may be compacted when it replaces its backup. Followers compact freely, so a new leader must
     /// complete a point of its own first.
-    pub(crate) fn rewrite_limit(&self) -> Option<Offset> {
-        if self.may_roll_back() { Some(self.remote.holds.complete.compaction) } else { None }
+    pub(crate) fn rewrite_limit(&self) -> RewriteLimit {
+        if !self.may_roll_back() {
+            return RewriteLimit::Unlimited;
+        }
+        match self.remote.holds.complete {
+            Some(complete) => RewriteLimit::CleanedTo(complete.compaction),
+            None => RewriteLimit::AwaitsPoint,
+        }
     }
 }
 
@@ -91,7 +98,7 @@ pub(crate) fn hold_for_point(replicas: &mut Replicas, now: Millis, log: LogId, m
 
 pub(crate) fn on_point_complete(replicas: &mut Replicas, now: Millis, log: LogId) {
     if let Some(holds) = replicas.hosted_mut(log).map(|hosted| &mut hosted.remote.holds) {
-        holds.complete = holds.latest;
+        holds.complete = Some(holds.latest);
         holds.deletion_until = Some(now + DELETION_HOLD_MS_MAX);
     }
 }
@@ -107,5 +114,5 @@ pub(crate) fn limit_deletion(state: &NodeState, replicas: &mut Replicas, log: Lo
     let holds = &mut hosted.remote.holds;
     holds.requested_start = start;
     let is_held = has_space && state.now < *holds.deletion_until.get_or_insert(state.now + DELETION_HOLD_MS_MAX);
-    if is_held { start.min(holds.complete.deletion.max(log_start)) } else { start }
+    if is_held { start.min(holds.complete.unwrap_or_default().deletion.max(log_start)) } else { start }
 }

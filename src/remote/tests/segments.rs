@@ -290,3 +290,32 @@ fn turning_tiering_on_replaces_a_backup_only_if_its_log_was_compacted() {
         assert_eq!(orphans(&bucket), 0);
     }
 }
+
+#[test]
+fn a_smaller_log_replaces_its_backup_only_within_the_limit_of_a_restore_point() {
+    use RewriteLimit::{AwaitsPoint, CleanedTo, Unlimited};
+    let cases = [(Unlimited, 9, true), (CleanedTo(4), 4, true), (CleanedTo(4), 9, false), (AwaitsPoint, 0, false)];
+    for (limit, cleaned_to, replaces) in cases {
+        let bucket = Rc::default();
+        let [mut leader, mut successor] = [(); 2].map(|()| Replica::new(&bucket, 4));
+        for replica in [&mut leader, &mut successor] {
+            replica.set(&[("remote.storage.enable", "false"), ("cleanup.policy", "compact")]);
+        }
+        leader.produce(9);
+        leader.try_run(&LeaderTask { is_overdue: true, ..leader.task() }).unwrap();
+        let first = manifest(&bucket).segments.remove(0);
+
+        // It has the same offsets in far fewer bytes, as after a compaction.
+        let mut builder = Builder::new(Codec::None, None);
+        for _ in 0..9 {
+            builder.push(FIRST_TIME, None, None, &[]);
+        }
+        successor.append(&builder.finish());
+        successor.log.compactor.set_cleaned_to(cleaned_to);
+        successor.epoch = 1;
+        let mut task = LeaderTask { is_overdue: true, ..successor.task() };
+        task.safeguards.rewrite_limit = limit;
+        successor.try_run(&task).unwrap();
+        assert_ne!(manifest(&bucket).segments.contains(&first), replaces, "{limit:?} at {cleaned_to}");
+    }
+}
