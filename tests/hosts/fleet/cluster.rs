@@ -105,6 +105,23 @@ fn planned_restarts(stage: &Stage) -> Vec<String> {
     restarts.filter_map(|line| line.split('\t').nth(1)).map(str::to_owned).collect()
 }
 
+/// Every command attributes an edit on a host to that host, and `apply` undoes it.
+fn edit_on_a_host(stage: &Stage) {
+    let path = stage.machines[0].path("/opt/kq/config/server.properties");
+    let text = std::fs::read_to_string(&path).expect("the configuration");
+    std::fs::write(&path, format!("{text}num.io.threads=3\n")).expect("an edit");
+    for (line, effect) in [
+        ("cluster status", "the next start or restart puts these values into effect"),
+        ("cluster start --dry-run", "the next start or restart puts these values into effect"),
+        ("cluster restart --rolling --dry-run", "this restart puts these values into effect"),
+        ("cluster apply", "this command restores the values of"),
+    ] {
+        let finding = format!("server.properties was edited on kq1 (num.io.threads: added 3); {effect}");
+        let said = stage.run(line).exits_with(0).prints(&finding);
+        assert!(!said.stderr.contains("the hosts lack"), "{}", said.stderr);
+    }
+}
+
 /// A dynamic setting takes effect without a restart, and an override that hides it is reported.
 fn apply_dynamic_setting(stage: &Stage) {
     let before = pids(stage);
@@ -160,6 +177,7 @@ fn apply(stage: &mut Stage) {
     let after = pids(stage);
     let same: Vec<bool> = before.iter().zip(&after).map(|(old, new)| old == new).collect();
     assert_eq!(same, [true, false, true], "{before:?} {after:?}");
+    edit_on_a_host(stage);
     apply_dynamic_setting(stage);
     // A crashed kqd is restarted automatically.
     let crashed = stage.machines[2].signal("bin/kqd --config", rustix::process::Signal::KILL);

@@ -136,7 +136,7 @@ fn data_dirs(stage: &mut Stage) {
             "{line}"
         );
     };
-    expect("cluster start", 0, "(log.dirs on kq1, kq2, kq3); this command does not deploy them");
+    expect("cluster start", 0, "(log.dirs on kq1, kq2, kq3); `kq cluster apply` deploys them");
     expect("cluster status", 0, "has changes that the hosts lack");
     for line in ["cluster apply", "cluster deploy --start", "dist"] {
         expect(line, 3, "/var/lib/kq contains partitions but is no longer listed");

@@ -7,9 +7,10 @@ use kq_cli_base::failure::{Failure, Kind};
 use kq_client::admin::quorum::ZOOKEEPER_HINT;
 use kq_fleet::agent::health::{Health, HealthReport};
 use kq_fleet::agent::service::{InspectCertificate, InspectData, ServiceStatus, State, StoredData};
+use kq_fleet::config_change::{Action, Differences, NodeSettings};
 use kq_fleet::host::each;
 use kq_fleet::plan::start_agent_read_only;
-use kq_fleet::revision::{Deployed, Edits, RevisionArgs};
+use kq_fleet::revision::{Deployed, RevisionArgs};
 use kq_fleet::survey::{HostData, RECOVER_HINT, Responses, Survey, cluster_id};
 use kq_fleet::topology::{HostArgs, Node, Topology};
 use serde_json::json;
@@ -43,6 +44,7 @@ struct NodeReport {
     /// `None` with ZooKeeper, or if the data directories cannot be inspected.
     stored: Option<StoredData>,
     deployed: Deployed,
+    settings: NodeSettings,
 }
 
 struct ClusterSummary {
@@ -154,12 +156,7 @@ pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let answers = each(&nodes, args.hosts.concurrency(), |node| query_node(args, &topology, node));
     let deployed =
         nodes.iter().zip(&answers).filter_map(|(node, report)| Some((*node, report.as_ref().ok()?.deployed.clone())));
-    let is_edited = args.revision.compare(ui, &topology, deployed.clone().collect())?;
-    let pending = Edits::of(&topology).pending(deployed.filter_map(|(node, host)| Some((node, host.config?))));
-    let unnamed = is_edited.then(|| format!("{} has changes that the hosts lack", topology.path.display()));
-    if let Some(changes) = pending.or(unnamed) {
-        ui.note(format!("{changes}; `kq cluster apply` deploys them"));
-    }
+    let is_edited = args.revision.compare(ui, &topology, deployed.collect())?;
     if topology.security.as_ref().is_some_and(|security| security.secrets.is_rotating()) {
         ui.warn("the old CA is still trusted: finish `kq cluster rotate-ca`, whose last step is `drop`");
     }
@@ -167,9 +164,11 @@ pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let mut failures = Vec::new();
     let mut health = None::<HealthReport>;
     let mut responses = Responses::new();
+    let mut all_settings = Vec::new();
     for (node, answer) in nodes.iter().zip(answers) {
         let service = match answer {
-            Ok(NodeReport { service, health: seen, certificate_problem, stored, .. }) => {
+            Ok(NodeReport { service, health: seen, certificate_problem, stored, settings, .. }) => {
+                all_settings.push((*node, settings));
                 if let Some(stored) = stored {
                     responses.insert(node.id, Ok(HostData { service: service.clone(), stored }));
                 }
@@ -185,6 +184,14 @@ pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
             }
         };
         rows.push(Row { node: (*node).clone(), service, load: None });
+    }
+    let differences = Differences::of(&topology, &all_settings);
+    differences.report(ui, Action::Inspect);
+    if is_edited && !differences.has_undeployed() {
+        ui.note(format!(
+            "{} has changes that the hosts lack; `kq cluster apply` deploys them",
+            topology.path.display()
+        ));
     }
     for row in &mut rows {
         let load = health.as_ref().and_then(|p| p.load.iter().find(|(id, ..)| *id == row.node.id));
@@ -221,6 +228,7 @@ fn query_node(args: &Args, topology: &Topology, node: &Node) -> Result<NodeRepor
     let service = agent.call(&State(deployment.clone()))?;
     let stored = if topology.zookeeper().is_none() { agent.call(&InspectData(deployment.clone())).ok() } else { None };
     let deployed = Deployed::read(topology, &mut agent, &deployment);
+    let mut settings = NodeSettings::read(&mut agent, &deployment)?;
     let certificate_problem = if topology.security.is_some() && service.whole {
         agent.call(&InspectCertificate { deployment, names: node.certificate_names() })?.problem
     } else {
@@ -229,7 +237,10 @@ fn query_node(args: &Args, topology: &Topology, node: &Node) -> Result<NodeRepor
     let brokers = topology.nodes.iter().filter(|node| node.is(kq_fleet::topology::Role::Broker)).map(|node| node.id);
     let question = Health { access: topology.access(node), brokers: brokers.collect(), within: Duration::ZERO };
     let health = if service.running.is_some() { agent.call(&question).ok() } else { None };
-    Ok(NodeReport { service, health, certificate_problem, stored, deployed })
+    if health.is_some() {
+        settings.list_overrides(&mut agent, topology, node);
+    }
+    Ok(NodeReport { service, health, certificate_problem, stored, deployed, settings })
 }
 
 fn verdict(

@@ -127,6 +127,8 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
         service::RecordConfig::NAME => one::<service::RecordConfig>(question, link),
         service::Drain::NAME => one::<service::Drain>(question, link),
         service::ReloadConfig::NAME => one::<service::ReloadConfig>(question, link),
+        service::KeepDeployed::NAME => one::<service::KeepDeployed>(question, link),
+        service::ReadConfigs::NAME => one::<service::ReadConfigs>(question, link),
         service::ListOverrides::NAME => one::<service::ListOverrides>(question, link),
         service::StartAcceptingLostLogs::NAME => one::<service::StartAcceptingLostLogs>(question, link),
         service::AcceptsLostLogs::NAME => one::<service::AcceptsLostLogs>(question, link),

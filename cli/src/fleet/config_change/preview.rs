@@ -1,15 +1,17 @@
-//! Prints each host's pending changes of settings, and warns about dynamic overrides that hide values of its file.
+//! Prints each host's pending changes of settings, and which side has changed.
 
-use super::diff;
-use crate::agent::service::{ConfigStatus, InspectConfig, ListOverrides, Overrides};
+use super::{Action, Differences, NodeSettings, diff};
+use crate::agent::service::{ConfigStatus, InspectConfig};
 use crate::host::each;
 use crate::plan::start_agent_read_only;
-use crate::topology::{HostArgs, Node, Role, Topology, by_hosts};
+use crate::topology::{HostArgs, Node, Topology, by_hosts};
 use kq_cli_base::failure::Failure;
 use kq_cli_base::report::Reporter;
 use kq_config::guard_rails::is_retention_default;
-use kq_config::{Entry, table};
-use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// Time limit for listing the dynamic overrides.
+const OVERRIDES_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reports the preview without changing anything. With `write_only`, no running kqd is going to be updated. Hosts that
 /// cannot be inspected are left out, because the plan that follows reports them. With `folds`, hosts with equal
@@ -23,25 +25,23 @@ pub fn preview(
     folds: bool,
 ) {
     let inspected = each(nodes, hosts.concurrency(), |node| inspect(hosts, topology, node));
-    // A set, because a cluster-wide override hides the same setting on many hosts.
-    let mut warnings = BTreeSet::new();
+    let mut warnings = Vec::new();
+    let mut all = Vec::new();
     let mut changes = Vec::new();
     for (node, inspection) in nodes.iter().zip(inspected) {
-        let Ok((status, overrides)) = inspection else { continue };
+        let Ok((status, settings, listed)) = inspection else { continue };
         let wanted = topology.server_properties(node);
         if status.current().is_none() {
-            warnings.insert(format!(
+            warnings.push(format!(
                 "this command does not install kqd on {0}; for that, run `kq cluster deploy --start -N {0}`",
                 node.host
             ));
         }
         changes.push((node.host.as_str(), describe_changes(&status, &wanted, write_only)));
-        match overrides {
-            Ok(overrides) => warnings.extend(override_warnings(topology, node, &overrides)),
-            Err(failure) => {
-                reporter.warn(&format!("{}: cannot check for dynamic overrides: {}", node.host, failure.message))
-            }
+        if let Err(failure) = listed {
+            reporter.warn(&format!("{}: cannot check for dynamic overrides: {}", node.host, failure.message));
         }
+        all.push((*node, settings));
     }
     for (hosts, changes) in by_hosts(changes.into_iter(), folds) {
         match changes {
@@ -55,16 +55,17 @@ pub fn preview(
     for warning in warnings {
         reporter.warn(&warning);
     }
+    Differences::of(topology, &all).report(reporter, Action::Deploy);
 }
 
-type Inspection = (ConfigStatus, Result<Overrides, Failure>);
+type Inspection = (ConfigStatus, NodeSettings, Result<(), Failure>);
 
 fn inspect(hosts: &HostArgs, topology: &Topology, node: &Node) -> Result<Inspection, Failure> {
     let (mut agent, deployment) = start_agent_read_only(topology, node, hosts.connect_options())?;
+    let mut settings = NodeSettings::read(&mut agent, &deployment)?;
     let status = agent.call(&InspectConfig(deployment))?;
-    let request = ListOverrides { access: topology.access(node), broker: node.is(Role::Broker).then_some(node.id) };
-    let overrides = if status.in_effect.is_some() { agent.call(&request) } else { Ok(Overrides::default()) };
-    Ok((status, overrides))
+    let listed = settings.list_overrides_within(&mut agent, topology, node, OVERRIDES_TIMEOUT);
+    Ok((status, settings, listed))
 }
 
 #[derive(Debug, PartialEq)]
@@ -93,46 +94,10 @@ fn describe_changes(status: &ConfigStatus, wanted: &str, write_only: bool) -> Ch
     Changes::Lines(lines)
 }
 
-fn override_warnings(topology: &Topology, node: &Node, overrides: &Overrides) -> Vec<String> {
-    let entries = topology.entries(node);
-    let layers = [
-        (&overrides.cluster, "the cluster-wide dynamic override".to_owned(), "cluster".to_owned()),
-        (&overrides.broker, format!("{}: the dynamic override", node.host), format!("broker {}", node.id)),
-    ];
-    let mut warnings = Vec::new();
-    for (names, subject, entity) in layers {
-        for name in names {
-            warnings.extend(hidden_by(name, &entries).map(|hidden| {
-                format!(
-                    "{subject} of {name} hides {hidden} in {}; remove it with `kq config unset -C {} {entity} {name}`",
-                    topology.path.display(),
-                    topology.profile_name()
-                )
-            }));
-        }
-    }
-    warnings
-}
-
-/// The settings of a file that a dynamic override of `name` hides: that setting and its synonyms.
-fn hidden_by<'a>(name: &'a str, entries: &'a [Entry]) -> impl Iterator<Item = &'a str> {
-    let synonyms = table::family(name).unwrap_or_default();
-    entries.iter().map(|entry| entry.key.as_str()).filter(move |key| *key == name || synonyms.contains(key))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::agent::service::InEffect;
-    use kq_config::parse_properties;
-
-    #[test]
-    fn an_override_hides_its_setting_and_the_synonyms() {
-        let entries = parse_properties("log.retention.hours=1\nnum.io.threads=2").unwrap();
-        assert_eq!(hidden_by("log.retention.ms", &entries).collect::<Vec<_>>(), ["log.retention.hours"]);
-        assert_eq!(hidden_by("num.io.threads", &entries).collect::<Vec<_>>(), ["num.io.threads"]);
-        assert_eq!(hidden_by("max.connections", &entries).count(), 0);
-    }
 
     #[test]
     fn a_dynamic_setting_is_live_only_if_kqd_runs_and_can_reload() {

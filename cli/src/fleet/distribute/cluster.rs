@@ -88,7 +88,7 @@ impl<'a> ClusterFiles<'a> {
                     .map_err(|failure| failure.and_hint("nothing was changed"))?;
             }
             let edits = Edits::of(self.topology);
-            edits.check_run(reporter, hosts, &node_ids(nodes))?;
+            edits.check_run(reporter, hosts, &node_ids(nodes), &[], false)?;
             reporter.accept(losses(self.topology, hosts, &node_ids(nodes), &[])?, &run.consent)?;
             let mut publisher = Publisher::begin(self.topology, hosts, run)?;
             let deliver = |host: &mut HostContext<'_>| {

@@ -118,9 +118,11 @@ impl Run<'_> {
             failure
         })?;
         tracing::debug!("connected in {:?}", connecting.elapsed());
-        Edits::of(&plan.cluster).check_run(reporter, &hosts, &plan.deployed_nodes())?;
-        reporter
-            .accept(losses(&plan.cluster, &hosts, &plan.deployed_nodes(), &plan.restarted_nodes())?, &order.consent)?;
+        let deploying = plan.deployed_nodes();
+        let restarting = plan.restarted_nodes();
+        let starts_kqd = plan.steps.iter().any(|planned| planned.step.starts_kqd());
+        Edits::of(&plan.cluster).check_run(reporter, &hosts, &deploying, &restarting, starts_kqd)?;
+        reporter.accept(losses(&plan.cluster, &hosts, &deploying, &restarting)?, &order.consent)?;
         if plan.checks_peers {
             check_before_start(reporter, &plan.cluster, &hosts, order)?;
         }
@@ -138,7 +140,7 @@ impl Run<'_> {
         if is_new && !order.dry_run {
             record_new_cluster(reporter, &plan.cluster, order.hosts);
         }
-        publisher.finish(reporter, &hosts, plan.steps.iter().any(|planned| planned.step.starts_kqd()))
+        publisher.finish(reporter, &hosts, starts_kqd)
     }
 
     fn perform_steps(

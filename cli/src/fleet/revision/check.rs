@@ -20,8 +20,6 @@ pub struct RevisionArgs {
 /// What a host has of the topology.
 #[derive(Clone)]
 pub struct Deployed {
-    /// Its `server.properties`.
-    pub config: Option<String>,
     revision: Result<Option<Revision>, Failure>,
     /// Set if the node is deployed in another `deploy_dir` than the file's.
     refusal: Option<Failure>,
@@ -32,7 +30,7 @@ impl Deployed {
         let revision = agent.call(&ReadRevision(deployment.deploy_dir.clone()));
         let config = agent.call(&Config(deployment.clone())).ok().flatten();
         let refusal = if config.is_none() { deploy_dir::refusal(topology, agent, deployment) } else { None };
-        Deployed { config, revision, refusal }
+        Deployed { revision, refusal }
     }
 }
 
@@ -81,7 +79,7 @@ impl RevisionArgs {
     ) -> Result<bool, Failure> {
         let mut nodes = Vec::new();
         let mut stored = Vec::new();
-        for (node, Deployed { revision, refusal, .. }) in responses {
+        for (node, Deployed { revision, refusal }) in responses {
             if let Some(refusal) = refusal {
                 return Err(refusal);
             }

@@ -3,7 +3,7 @@
 
 use super::Revision;
 use crate::agent::service::{Config, InspectData, InspectRunAs};
-use crate::config_change::diff;
+use crate::config_change::{Action, Differences, NodeSettings, diff};
 use crate::host::split_results;
 use crate::known_cluster::KnownCluster;
 use crate::plan::{HostContext, Hosts};
@@ -25,7 +25,7 @@ const UNRENDERED: [(&str, &str); 4] =
 const ROLES: &str = kq_config::declared!(Broker, "process.roles");
 
 /// The edits of a topology file.
-pub struct Edits<'a> {
+pub(crate) struct Edits<'a> {
     topology: &'a Topology,
     /// Those of [`UNRENDERED`] that differ from the latest revision.
     keys: BTreeSet<&'static str>,
@@ -33,12 +33,13 @@ pub struct Edits<'a> {
 
 impl<'a> Edits<'a> {
     /// Must follow [`RevisionArgs::compare`](super::RevisionArgs::compare), which finds the latest revision.
-    pub fn of(topology: &'a Topology) -> Edits<'a> {
+    pub(crate) fn of(topology: &'a Topology) -> Edits<'a> {
         let keys = KnownCluster::load(topology).latest.and_then(|latest| edited_keys(topology, &latest).ok());
         Edits { topology, keys: keys.unwrap_or_default() }
     }
 
-    /// Checks a run before its first step. It writes the configuration of the nodes in `deploying`.
+    /// Checks a run before its first step. It writes the configuration of the nodes in `deploying`, and restarts those in
+    /// `restarting`.
     ///
     /// # Errors
     /// One of those nodes cannot take an edit.
@@ -47,24 +48,33 @@ impl<'a> Edits<'a> {
         reporter: &dyn Reporter,
         hosts: &Hosts<'_>,
         deploying: &[i32],
+        restarting: &[i32],
+        starts_kqd: bool,
     ) -> Result<(), Failure> {
         let results = hosts.each(|host| {
             // A node that is leaving the cluster is no longer in the topology.
             let Some(node) = self.topology.node(&host.node.host) else { return Ok(None) };
-            let Some(config) = host.agent.call(&Config(host.deployment.clone()))? else { return Ok(None) };
             if !deploying.contains(&node.id) {
-                return Ok(Some((node, config)));
+                let mut settings = NodeSettings::read(&mut host.agent, &host.deployment)?;
+                if starts_kqd {
+                    settings.list_overrides(&mut host.agent, self.topology, node);
+                }
+                return Ok(Some((node, settings)));
             }
+            let Some(config) = host.agent.call(&Config(host.deployment.clone()))? else { return Ok(None) };
             self.require_applicable(host, &config).map(|()| None)
         });
         let count = results.len();
         let (unchanged, refusals) = split_results(results);
         Failure::of_hosts(reporter, refusals, count)?;
 
+        let (restarted, others): (Vec<_>, Vec<_>) =
+            unchanged.into_iter().flatten().partition(|(node, _)| restarting.contains(&node.id));
+        Differences::of(self.topology, &restarted).report(reporter, Action::Restart);
+        let action = if starts_kqd { Action::Inspect } else { Action::Other };
+        Differences::of(self.topology, &others).report(reporter, action);
+
         let path = self.topology.path.display();
-        if let Some(pending) = self.pending(unchanged.into_iter().flatten()) {
-            reporter.warn(&format!("{pending}; this command does not deploy them, but `kq cluster apply` does"));
-        }
         if self.keys.contains(CERTIFICATE_DAYS) && self.topology.security.is_some() {
             reporter.warn(&format!(
                 "the new {CERTIFICATE_DAYS} in {path} applies only to new certificates, which `kq cluster rotate-certs` \
@@ -89,27 +99,9 @@ impl<'a> Edits<'a> {
         }
     }
 
-    /// Describes the edits that `kq cluster apply` would deploy to nodes with these `server.properties`.
-    pub fn pending(&self, configs: impl Iterator<Item = (&'a Node, String)>) -> Option<String> {
-        let mut names = BTreeSet::new();
-        let mut hosts = Vec::new();
-        for (node, config) in configs {
-            let mut own = self.edited_settings(node, &config);
-            own.extend([USER, SERVICE].into_iter().filter(|key| self.keys.contains(key)).map(str::to_owned));
-            if !own.is_empty() {
-                hosts.push(node.host.as_str());
-                names.extend(own);
-            }
-        }
-        if hosts.is_empty() {
-            return None;
-        }
-        Some(format!(
-            "{} has changes that the hosts lack ({} on {})",
-            self.topology.path.display(),
-            Vec::from_iter(names).join(", "),
-            hosts.join(", ")
-        ))
+    /// The edited keys that `kq cluster apply` deploys to every host's service.
+    pub(crate) fn service_keys(&self) -> Vec<&'static str> {
+        [USER, SERVICE].into_iter().filter(|key| self.keys.contains(key)).collect()
     }
 
     fn edited_settings(&self, node: &Node, config: &str) -> Vec<String> {
@@ -224,7 +216,8 @@ mod tests {
         let topology = &Topology::read(Path::new("file"), text).unwrap();
         let edits = Edits { topology, keys: edited_keys(topology, &Revision::of(FILE, None).unwrap()).unwrap() };
         let configs = deployed.nodes.iter().map(|node| deployed.server_properties(node));
-        edits.pending(topology.nodes.iter().zip(configs)).is_some() || !edits.keys.is_empty()
+        let mut nodes = topology.nodes.iter().zip(configs);
+        nodes.any(|(node, config)| !edits.edited_settings(node, &config).is_empty()) || !edits.keys.is_empty()
     }
 
     #[test]

@@ -8,7 +8,7 @@ mod publish;
 pub mod pull;
 
 pub use check::{Deployed, RevisionArgs};
-pub use edits::Edits;
+pub(crate) use edits::Edits;
 pub(crate) use publish::Publisher;
 
 use super::plan::operator;

@@ -1,7 +1,7 @@
 //! Step: write each node's `server.properties`, generated from the topology.
 
 use super::certificate::check_stage;
-use crate::agent::service::{CONFIG_MODE, Chown, Config, RecordConfig};
+use crate::agent::service::{CONFIG_MODE, Chown, Config, KeepDeployed, RecordConfig};
 use crate::config_change::diff;
 use crate::plan::{HostContext, Step, TopologyChange};
 use crate::sync::{CompareIdentity, Identity, IdentityChange, put};
@@ -60,6 +60,7 @@ impl Step for PushConfig {
         site.agent.call(&RecordConfig(site.deployment.clone()))?;
         put(&mut site.agent, &path, text.as_bytes(), CONFIG_MODE)?;
         site.agent.call(&Chown { place: site.deployment.clone(), path: path.clone() })?;
+        site.agent.call(&KeepDeployed { deployment: site.deployment.clone(), text: text.clone() })?;
         Ok(match before {
             Some(before) => format!("changed {}", differing(&before, &text)),
             None => path.display().to_string(),

@@ -3,6 +3,7 @@
 mod boot;
 mod certificate;
 mod cluster_id;
+mod deployed;
 mod drain;
 pub(super) mod http;
 mod in_effect;
@@ -26,6 +27,7 @@ mod unit;
 pub use certificate::InspectCertificate;
 pub(crate) use certificate::{AwaitCertificate, CertificateStatus, InstallCertificate, InstallTrust};
 pub(crate) use cluster_id::{KeepClusterId, ReplaceClusterId};
+pub(crate) use deployed::{Configs, KeepDeployed, ReadConfigs};
 pub(crate) use drain::Drain;
 pub(crate) use http::BAD_CONFIG;
 pub(crate) use in_effect::InEffect;

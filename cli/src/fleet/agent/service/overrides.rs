@@ -10,15 +10,14 @@ use kq_config::Source::{DynamicBroker, DynamicDefaultBroker};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 
-/// Time limit for all requests to the brokers.
-const TIMEOUT: Duration = Duration::from_secs(5);
-
 /// Request: list the dynamic broker configs.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ListOverrides {
     pub access: BrokerAccess,
     /// The node's id, if it is a broker.
     pub broker: Option<i32>,
+    /// Time limit for all requests to the brokers.
+    pub within: Duration,
 }
 
 /// The names of the settings that are set dynamically.
@@ -35,8 +34,8 @@ impl AgentRequest for ListOverrides {
     type Response = Overrides;
 
     fn handle(self, _: &mut Link) -> Result<Overrides, Failure> {
-        let mut kafka = self.access.client(TIMEOUT)?;
-        kafka.set_deadline(Instant::now() + TIMEOUT);
+        let mut kafka = self.access.client(self.within)?;
+        kafka.set_deadline(Instant::now() + self.within);
         let cluster = names(&mut kafka, Entity::Cluster, Source(DynamicDefaultBroker as i8))?;
         let broker = self.broker.map(|id| names(&mut kafka, Entity::Broker(id), Source(DynamicBroker as i8)));
         Ok(Overrides { cluster, broker: broker.transpose()?.unwrap_or_default() })
