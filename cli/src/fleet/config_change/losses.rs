@@ -1,7 +1,7 @@
 //! Finds what the hosts' new configurations would cost, before any of them is written.
 
 use crate::agent::losses::{CountRetentionLoss, ListPlaintextClients};
-use crate::agent::service::{ConfigStatus, InspectConfig, InspectData};
+use crate::agent::service::{Configs, InspectData, ReadConfigs};
 use crate::plan::{HostContext, Hosts};
 use crate::topology::{BrokerAccess, Role, SecurityStage, Topology};
 use kq_cli_base::failure::Failure;
@@ -25,11 +25,12 @@ pub(crate) fn losses(
         return Ok(Vec::new());
     }
     let configs = hosts.each(|host| {
-        let ConfigStatus { file, in_effect, .. } = host.agent.call(&InspectConfig(host.deployment.clone()))?;
+        let Configs { file, deployed, in_effect, .. } = host.agent.call(&ReadConfigs(host.deployment.clone()))?;
         Ok(HostConfig {
             node: host.node.id,
             is_running: in_effect.is_some(),
-            in_effect: in_effect.and_then(|it| it.text).or(file.clone()),
+            // After an edit on the host, kqd most likely runs with the file that kq wrote.
+            in_effect: in_effect.and_then(|it| it.text.or(deployed)).or(file.clone()),
             file,
         })
     });
