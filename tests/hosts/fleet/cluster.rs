@@ -112,6 +112,7 @@ fn edit_on_a_host(stage: &Stage) {
     std::fs::write(&path, format!("{text}num.io.threads=3\n")).expect("an edit");
     for (line, effect) in [
         ("cluster status", "the next start or restart puts these values into effect"),
+        ("config diff -C prod broker 1 -o table", "the next start or restart puts these values into effect"),
         ("cluster start --dry-run", "the next start or restart puts these values into effect"),
         ("cluster restart --rolling --dry-run", "this restart puts these values into effect"),
         ("cluster apply", "this command restores the values of"),

@@ -6,14 +6,20 @@ use crate::cmd::Ctx;
 use crate::output::{Column, OutputSchema, Ui};
 use kq_base::collections::{CollectMap, CollectSet};
 use kq_cli_base::failure::Failure;
-use kq_client::admin::configs::{Documented, Source, describe_configs};
+use kq_client::admin::configs::{Documented, Entity, Source, describe_configs};
+use kq_fleet::addressing::profile_topology;
+use kq_fleet::config_change::{Action, Differences, NodeSettings};
+use kq_fleet::topology::{Node, Topology};
 use serde_json::json;
 use std::collections::BTreeMap;
 
 /// Compare the settings of two topics or brokers, or of one against the defaults
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Examples:\n  kq config diff topic orders payments\n  kq config diff broker 1 2\n  kq config diff \
+    after_help = "For brokers of a profile with a topology file, kq also connects to their hosts with ssh, and warns where that \
+         file, server.properties, the running broker and the dynamic configuration differ. Only the table output \
+         does this.\n\n\
+         Examples:\n  kq config diff topic orders payments\n  kq config diff broker 1 2\n  kq config diff \
          topic orders        # against the defaults"
 )]
 pub(crate) struct Args {
@@ -76,5 +82,28 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if rows.is_empty() && ui.is_for_people() {
         ui.note("no difference");
     }
+    if matches!(kind, Kind::Broker | Kind::Cluster)
+        && ui.is_for_people()
+        && ui.prints_notices()
+        && let Some(topology) = profile_topology(kafka.settings())
+    {
+        ui.flush()?;
+        compare_hosts(ui, &topology, &entities);
+    }
     Ok(())
+}
+
+/// The comparison of the entities is complete without the hosts, so a failure is only a warning.
+fn compare_hosts(ui: &Ui, topology: &Topology, entities: &[Entity]) {
+    let is_selected = |node: &&Node| {
+        entities.iter().any(|entity| match entity {
+            Entity::Broker(id) => *id == node.id,
+            _ => true,
+        })
+    };
+    let nodes: Vec<&Node> = topology.nodes.iter().filter(is_selected).collect();
+    match NodeSettings::read_all(ui, topology, &nodes) {
+        Ok(settings) => Differences::of(topology, &settings).report(ui, Action::Inspect),
+        Err(failure) => ui.warn(format!("the hosts' files are not compared: {}", failure.message)),
+    }
 }

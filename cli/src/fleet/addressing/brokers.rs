@@ -80,6 +80,13 @@ pub fn cluster_label(settings: &Settings) -> String {
     }
 }
 
+/// The topology of the profile that has supplied the address, if it has a valid one.
+pub fn profile_topology(settings: &Settings) -> Option<Topology> {
+    let name = source_profile(settings, BOOTSTRAP_SETTING)?;
+    let profiles = Profiles::load().ok()?.profiles;
+    Topology::load(profiles.get(name)?.topology.as_ref()?).ok()
+}
+
 /// The cluster of a nearby topology file, if the command line names no cluster and `settings` lead to another.
 pub fn other_nearby_cluster(sources: &SettingSources, settings: &Settings) -> Option<Topology> {
     let is_default = match source_profile(settings, BOOTSTRAP_SETTING) {

@@ -11,7 +11,8 @@ mod login;
 mod ssh;
 
 pub use brokers::{
-    client_settings, cluster_label, fallback_topology, other_nearby_cluster, registry_settings, topology_settings,
+    client_settings, cluster_label, fallback_topology, other_nearby_cluster, profile_topology, registry_settings,
+    topology_settings,
 };
 pub use locate::{default_cluster, find, known_files};
 pub use login::save_password;

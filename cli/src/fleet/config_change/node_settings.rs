@@ -1,9 +1,12 @@
 //! Reads a node's settings from its host: the file, the running kqd and the dynamic configuration.
 
 use crate::agent::service::{Configs, Deployment, ListOverrides, Overrides, ReadConfigs};
-use crate::host::Agent;
-use crate::topology::{Node, Role, Topology};
+use crate::host::{Agent, each, split_results};
+use crate::plan::start_agent_read_only;
+use crate::revision::RevisionArgs;
+use crate::topology::{HostArgs, Node, Role, Topology};
 use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
 use std::time::Duration;
 
 /// Time limit for listing the dynamic overrides in passing. It is short, because the command may be the remedy for a
@@ -24,6 +27,31 @@ impl NodeSettings {
     /// The host does not respond.
     pub fn read(agent: &mut Agent, deployment: &Deployment) -> Result<NodeSettings, Failure> {
         Ok(NodeSettings { configs: agent.call(&ReadConfigs(deployment.clone()))?, overrides: Overrides::default() })
+    }
+
+    /// Reads the settings of `nodes` for a command that has no flags for hosts. Warns of the hosts that do not respond.
+    ///
+    /// # Errors
+    /// An ssh setting is invalid, or the topology file is outdated.
+    pub fn read_all<'a>(
+        reporter: &dyn Reporter,
+        topology: &Topology,
+        nodes: &[&'a Node],
+    ) -> Result<Vec<(&'a Node, NodeSettings)>, Failure> {
+        let hosts = HostArgs::default();
+        hosts.ssh.resolve()?;
+        RevisionArgs::default().check(reporter, topology, &hosts)?;
+        let results = each(nodes, hosts.concurrency(), |node| -> Result<(&'a Node, NodeSettings), Failure> {
+            let (mut agent, deployment) = start_agent_read_only(topology, node, hosts.connect_options())?;
+            let mut settings = NodeSettings::read(&mut agent, &deployment)?;
+            settings.list_overrides(&mut agent, topology, node);
+            Ok((*node, settings))
+        });
+        let (all, failures) = split_results(results);
+        for failure in failures {
+            reporter.warn(&format!("a host's file is not compared: {}", failure.message_with_host()));
+        }
+        Ok(all)
     }
 
     /// Adds the dynamic overrides, if the brokers list them promptly.
