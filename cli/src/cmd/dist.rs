@@ -24,7 +24,8 @@ use std::path::PathBuf;
 replaced atomically; permissions, symlinks and times are preserved. Broker data directories, local or remote, are never copied, \
 overwritten or deleted, and a broker with data keeps a configuration file whose copy has another ID or other log directories. The hosts only need sshd. Without paths, the hosts receive \
 DIR/releases/VERSION, DIR/current and DIR/config/server.properties, where DIR is `deploy_dir` in cluster.toml. Missing \
-directories, certificates and the service are set up too, so that `kq cluster start` can follow.
+directories, certificates and the service are set up too, so that `kq cluster start` can follow. A running kqd is not \
+restarted; a warning names the changes that it lacks.
 
 Exit codes: 0 the hosts are in sync, 1 something could not be copied, 2 usage error, 3 a preflight check failed, 4 a host is unreachable.
 
@@ -144,7 +145,8 @@ fn copy_cluster_files(ui: &mut Ui, ctx: &Ctx, args: &Args, options: &Options) ->
     }
 }
 
-fn report(ui: &mut Ui, args: &Args, Copied { sources, rows, mut failures }: Copied) -> Result<(), Failure> {
+fn report(ui: &mut Ui, args: &Args, copied: Copied) -> Result<(), Failure> {
+    let Copied { sources, rows, mut failures, differences, awaits_start } = copied;
     let hosts = rows.len() + failures.len();
     print_changes(ui, args, &rows)?;
     ui.rows(COLUMNS, &rows)?;
@@ -169,7 +171,11 @@ fn report(ui: &mut Ui, args: &Args, Copied { sources, rows, mut failures }: Copi
     let file_errors: Vec<Failure> = sources.iter().flat_map(|source| source.read_failures()).collect();
     file_errors.iter().for_each(|file_error| ui.error(file_error));
     failures.extend(rows.iter().filter_map(|row| row.outcome.failure(ui, &row.host)));
+    differences.iter().for_each(|difference| ui.warn(difference));
     Failure::of_hosts(ui, failures, hosts)?;
+    if awaits_start {
+        ui.note("next: kq cluster start");
+    }
     match file_errors.len() {
         0 => Ok(()),
         count => {

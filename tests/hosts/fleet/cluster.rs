@@ -115,6 +115,7 @@ fn edit_on_a_host(stage: &Stage) {
         ("config diff -C prod broker 1 -o table", "the next start or restart puts these values into effect"),
         ("cluster start --dry-run", "the next start or restart puts these values into effect"),
         ("cluster restart --rolling --dry-run", "this restart puts these values into effect"),
+        ("dist --config-only --dry-run", "this command restores the values of"),
         ("cluster apply", "this command restores the values of"),
     ] {
         let finding = format!("server.properties was edited on kq1 (num.io.threads: added 3); {effect}");
@@ -173,6 +174,7 @@ fn apply(stage: &mut Stage) {
     stage.write("cluster.toml", &changed);
     assert_eq!(planned_restarts(stage), ["kq2"]);
     stage.kq(&["cluster", "apply", "--no-restart"]).exits_with(0).prints("changed log.retention.hours");
+    stage.run("dist --config-only").exits_with(0).prints("kqd needs a restart on kq2 (log.retention.hours: added 72)");
     stage.kq(&["cluster", "status"]).exits_with(0).prints("outdated");
     stage.kq(&["cluster", "apply"]).exits_with(0).prints("log.retention.hours: added 72  (needs a restart)");
     let after = pids(stage);

@@ -61,6 +61,11 @@ impl NodeSettings {
         }
     }
 
+    /// Whether kqd is deployed and stopped.
+    pub(crate) fn awaits_start(&self) -> bool {
+        self.configs.service.whole && self.configs.service.running.is_none()
+    }
+
     pub(super) fn list_overrides_within(
         &mut self,
         agent: &mut Agent,

@@ -2,9 +2,9 @@
 
 use super::{Copied, Row, with_progress};
 use crate::agent::service::{CONFIG_MODE, KeepClusterId};
-use crate::config_change::{hide_secrets, losses};
+use crate::config_change::{Action, Differences, NodeSettings, hide_secrets, losses};
 use crate::host::split_results;
-use crate::plan::{HostContext, Plan, PlanReporter, Record, RunOptions, Step, with_hosts};
+use crate::plan::{HostContext, Hosts, Plan, PlanReporter, Record, RunOptions, Step, with_hosts};
 use crate::release::{Home, Release};
 use crate::release_change::check_release;
 use crate::revision::{Edits, Publisher};
@@ -81,6 +81,8 @@ impl<'a> ClusterFiles<'a> {
         let scan = |release: &Release| release.scan(&self.topology.global.deploy_dir, options, nodes.len());
         let sources = self.release.as_ref().map(scan).transpose()?.unwrap_or_default();
         let plan = Plan::new(self.title(), self.topology, nodes);
+        let mut differences = Vec::new();
+        let mut awaits_start = false;
         let (rows, failures) = with_hosts(reporter, &plan, run, record, |hosts, mut failures| {
             let (_, unfit) = split_results(hosts.each(|host| self.check(host)));
             if !unfit.is_empty() || failures.iter().any(|failure| failure.kind == Kind::Preflight) {
@@ -89,6 +91,7 @@ impl<'a> ClusterFiles<'a> {
             }
             let edits = Edits::of(self.topology);
             edits.check_run(reporter, hosts, &node_ids(nodes), &[], false)?;
+            Differences::of(self.topology, &self.settings(hosts, false)).report(reporter, Action::Deploy);
             reporter.accept(losses(self.topology, hosts, &node_ids(nodes), &[])?, &run.consent)?;
             let mut publisher = Publisher::begin(self.topology, hosts, run)?;
             let deliver = |host: &mut HostContext<'_>| {
@@ -105,10 +108,28 @@ impl<'a> ClusterFiles<'a> {
                 publisher.publish(reporter, hosts)?;
             }
             edits.report_release(reporter, hosts);
+            if !run.dry_run {
+                let settings = self.settings(hosts, true);
+                differences = Differences::of(self.topology, &settings).lines(Action::Inspect);
+                awaits_start = settings.iter().any(|(_, settings)| settings.awaits_start());
+            }
             failures.extend(failed);
             Ok::<_, Failure>((rows, failures))
         })?;
-        Ok(Copied { sources, rows, failures })
+        Ok(Copied { sources, rows, failures, differences, awaits_start })
+    }
+
+    /// The settings of the hosts that respond. The copy reports the others.
+    fn settings(&self, hosts: &Hosts<'_>, with_overrides: bool) -> Vec<(&'a Node, NodeSettings)> {
+        let topology = self.topology;
+        let results = hosts.each(|host| {
+            let mut settings = NodeSettings::read(&mut host.agent, &host.deployment)?;
+            if with_overrides {
+                settings.list_overrides(&mut host.agent, topology, host.node);
+            }
+            Ok(topology.node(&host.node.host).map(|node| (node, settings)))
+        });
+        results.into_iter().flatten().flatten().collect()
     }
 
     fn check(&self, host: &mut HostContext<'_>) -> Result<(), Failure> {

@@ -28,6 +28,10 @@ pub struct Copied {
     pub rows: Vec<Row>,
     /// One failure for each host that has no row.
     pub failures: Vec<Failure>,
+    /// Where the running brokers differ from the cluster's files after the copy, with the next step.
+    pub differences: Vec<String>,
+    /// Whether a host now has all that it needs to start kqd, and kqd is not running there.
+    pub awaits_start: bool,
 }
 
 /// Scans the local files once and copies them to every selected host.
@@ -58,7 +62,7 @@ pub fn copy(
     // A scan failure affects all hosts, so it is reported once.
     let source = source.into_inner().expect("the scan thread has finished")?;
     let (rows, failures) = split_results(results);
-    Ok(Copied { sources: vec![source], rows, failures })
+    Ok(Copied { sources: vec![source], rows, failures, differences: Vec::new(), awaits_start: false })
 }
 
 /// Runs `work` while another thread gets the sources and shows how much of them has been sent.
