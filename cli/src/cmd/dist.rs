@@ -33,7 +33,7 @@ Examples:
   kq dist
   kq dist /etc/hosts /opt/tools -N kq[1-3]
   kq dist --delete --dry-run --exclude-path '*.log' /srv/app
-  kq dist --diff -N kq2 /etc/sysctl.d/kq.conf"
+  kq dist --diff --dry-run -N kq2 /etc/sysctl.d/kq.conf"
 )]
 pub(crate) struct Args {
     /// Local files and directories to copy
@@ -55,7 +55,8 @@ pub(crate) struct Args {
     /// Show what would be copied without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Show a diff of the text files that differ on the hosts
+    /// Show a diff of the text files that differ on the hosts, and copy them. On a terminal, kq asks before it
+    /// overwrites; --dry-run only shows the diff
     #[arg(long)]
     pub diff: bool,
     /// Limit the total bytes per second sent to all hosts: 500K, 20M (K is 1024)
@@ -100,25 +101,36 @@ pub(crate) fn schema() -> OutputSchema {
 }
 
 pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+    let asks = args.diff && !args.dry_run && ui.can_prompt() && ctx.resumes.is_none();
     let options = Options {
         checksum: args.checksum,
         delete: args.delete,
         dry_run: args.dry_run,
         bytes_per_s: args.bwlimit,
-        diff: args.diff,
+        diff: args.diff && !asks,
     };
+    let preview = if asks { Some(Options { dry_run: true, diff: true, ..options }) } else { None };
     if args.paths.is_empty() {
-        return copy_cluster_files(ui, ctx, args, &options);
+        return copy_cluster_files(ui, ctx, args, &options, preview);
     }
     let items = distribute::items(&args.paths, args.to.as_deref())?;
     let targets = addressing::hosts(ui, &args.hosts)?;
     ctx.begin_plan(ui);
+    if let Some(preview) = preview {
+        confirm(ui, &distribute::copy(ui, &args.hosts, &targets, &items, &args.exclude_path, &preview)?)?;
+    }
     let copied = distribute::copy(ui, &args.hosts, &targets, &items, &args.exclude_path, &options)?;
     report(ui, args, copied)
 }
 
 /// Changes to the cluster's own files take the cluster lock and are recorded in the journal.
-fn copy_cluster_files(ui: &mut Ui, ctx: &Ctx, args: &Args, options: &Options) -> Result<(), Failure> {
+fn copy_cluster_files(
+    ui: &mut Ui,
+    ctx: &Ctx,
+    args: &Args,
+    options: &Options,
+    preview: Option<Options>,
+) -> Result<(), Failure> {
     let cluster = &addressing::topology(ui, &args.hosts)?;
     ctx.begin_plan(ui);
     cluster.warnings.iter().for_each(|warning| ui.warn(warning));
@@ -133,6 +145,10 @@ fn copy_cluster_files(ui: &mut Ui, ctx: &Ctx, args: &Args, options: &Options) ->
     args.revision.check(ui, cluster, &args.hosts)?;
     let nodes = args.hosts.nodes(cluster)?;
     let resumes = ctx.resumes.as_deref();
+    if let Some(preview) = preview {
+        let run = RunOptions { hosts: &args.hosts, dry_run: true, resumes, consent: args.loss.consent(true) };
+        confirm(ui, &files.copy(ui, &nodes, &run, &preview, None)?)?;
+    }
     let steps = vec![(STEP.to_owned(), nodes.iter().map(|node| node.host.clone()).collect())];
     let intent = Intent { cluster, title: &files.title(), steps, resume_args: &[] };
     let record = if args.dry_run { None } else { Some(Record::open(intent, resumes)?) };
@@ -145,10 +161,23 @@ fn copy_cluster_files(ui: &mut Ui, ctx: &Ctx, args: &Args, options: &Options) ->
     }
 }
 
+/// Shows the result of a dry run, and asks before the real one unless every host is known to be up to date.
+fn confirm(ui: &Ui, preview: &Copied) -> Result<(), Failure> {
+    print_changes(ui, true, &preview.rows);
+    for failure in &preview.failures {
+        ui.warn(format!("a host's files are not compared: {}", failure.message_with_host()));
+    }
+    let is_current = |row: &Row| row.outcome.changed + row.outcome.deleted + row.outcome.failed == 0;
+    if preview.failures.is_empty() && preview.rows.iter().all(is_current) {
+        return Ok(());
+    }
+    ui.confirm("make these changes on the hosts?")
+}
+
 fn report(ui: &mut Ui, args: &Args, copied: Copied) -> Result<(), Failure> {
     let Copied { sources, rows, mut failures, differences, awaits_start } = copied;
     let hosts = rows.len() + failures.len();
-    print_changes(ui, args, &rows)?;
+    print_changes(ui, args.dry_run, &rows);
     ui.rows(COLUMNS, &rows)?;
     ui.flush()?;
     for dir in sources.iter().flat_map(|source| &source.data_dirs) {
@@ -185,10 +214,10 @@ fn report(ui: &mut Ui, args: &Args, copied: Copied) -> Result<(), Failure> {
 }
 
 /// Prints the per-path changes and diffs, if requested.
-fn print_changes(ui: &mut Ui, args: &Args, rows: &[Row]) -> Result<(), Failure> {
+fn print_changes(ui: &Ui, is_dry_run: bool, rows: &[Row]) {
     for Row { host, outcome, .. } in rows {
         for path in &outcome.paths {
-            if args.dry_run {
+            if is_dry_run {
                 ui.note(format!("{host}  {path}"));
             } else {
                 tracing::debug!("{host}  {path}");
@@ -198,7 +227,6 @@ fn print_changes(ui: &mut Ui, args: &Args, rows: &[Row]) -> Result<(), Failure> 
             ui.note_lines(format!("{host}\n{}", diff.trim_end()));
         }
     }
-    Ok(())
 }
 
 /// Parses a rate in bytes per second: `500K`, `20M`, `1G` or a plain number.

@@ -2,6 +2,7 @@
 
 use crate::private::run;
 use crate::programs::kq_path;
+use crate::rolling::on_terminal;
 use crate::stage::{HANG, Stage};
 use crate::{Story, tree};
 use rustix::process::Signal;
@@ -134,6 +135,9 @@ fn kinds(stage: &mut Stage) {
     fs::write(there.join("conf"), "a=1\nb=2\n").expect("a remote file");
     symlink("/etc/passwd", there.join("was a link")).expect("a remote symlink");
     run("mkfifo", &["/mnt/pipe"]).expect("a pipe");
+
+    on_terminal(stage, "dist /mnt/kinds/conf -N kq1 --diff", "n\n").exits_with(2).prints("+b=two").prints("[y/N]");
+    assert_eq!(fs::read_to_string(there.join("conf")).expect("the remote file"), "a=1\nb=2\n");
 
     let dist = ["dist", "/mnt/kinds", "/mnt/pipe", "-N", "kq1", "--diff"];
     let said = stage.kq(&dist).exits_with(1).prints("cannot write /mnt/kinds/was a folder: a directory is in the way");
