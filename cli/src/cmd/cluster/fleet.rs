@@ -76,7 +76,12 @@ impl FleetArgs {
 
     /// Reports controllers that are not voters. A controller that joins an existing cluster starts as an observer.
     pub(crate) fn report_observers(&self, ui: &Ui, topology: &Topology) {
-        let observers = self.cluster_state(topology).map(|picture| picture.health.observers).unwrap_or_default();
+        FleetArgs::report_observers_in(ui, topology, self.cluster_state(topology).as_ref());
+    }
+
+    /// Like [`FleetArgs::report_observers`], with a state that is already known.
+    pub(crate) fn report_observers_in(ui: &Ui, topology: &Topology, state: Option<&HealthReport>) {
+        let observers = state.map(|report| report.health.observers.clone()).unwrap_or_default();
         for node in topology.nodes.iter().filter(|node| node.is(Role::Controller) && observers.contains(&node.id)) {
             ui.note(format!(
                 "controller {0} is not a voter yet; next: kq quorum add -C {1} {0}",

@@ -6,6 +6,7 @@ use crate::output::Ui;
 use kq_cli_base::failure::Failure;
 use kq_config::Entry;
 use kq_config::setting::parse_bool;
+use kq_fleet::agent::health::HealthReport;
 use kq_fleet::host::{each, is_down};
 use kq_fleet::known_cluster::KnownCluster;
 use kq_fleet::plan::Plan;
@@ -153,13 +154,23 @@ pub(crate) fn is_first_start(topology: &Topology) -> bool {
 
 /// Prints the suggested next steps.
 pub(crate) fn print_next_steps(ui: &Ui, fleet: &FleetArgs, topology: &Topology, is_first: bool) {
-    fleet.report_observers(ui, topology);
+    let state = fleet.cluster_state(topology);
+    FleetArgs::report_observers_in(ui, topology, state.as_ref());
     let profile = announce_profile(ui, topology);
     if is_first {
         ui.note(format!("to start kqd whenever a host boots, run `kq cluster enable -C {profile}`"));
     }
     ui.note(format!("cluster {} is running at {}", topology.name, topology.bootstrap()));
-    ui.note(format!("next: kq topic create -C {profile} orders"));
+    ui.note(format!("next: {}", next_command(state.as_ref(), &profile, is_first)));
+}
+
+/// The command that fits the cluster's state. A new cluster may already have internal topics.
+fn next_command(state: Option<&HealthReport>, profile: &str, is_first: bool) -> String {
+    match state.filter(|report| report.reasons.is_empty()) {
+        None => format!("kq cluster status -C {profile}"),
+        Some(report) if is_first || report.health.topics == 0 => format!("kq topic create -C {profile} orders"),
+        Some(_) => format!("kq topic list -C {profile}"),
+    }
 }
 
 /// Returns the name of the cluster's profile, with a warning if it is not the cluster's name.
@@ -170,4 +181,21 @@ pub(crate) fn announce_profile(ui: &Ui, topology: &Topology) -> String {
         ui.warn(format!("this cluster's profile is {profile}, because another cluster had the name {name} first"));
     }
     profile
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kq_client::procedures::health::Health;
+
+    #[test]
+    fn the_next_command_fits_the_state() {
+        let empty = HealthReport::default();
+        let used = HealthReport { health: Health { topics: 1, ..Health::default() }, ..HealthReport::default() };
+        let unhealthy = HealthReport { reasons: vec!["a broker is down".to_owned()], ..HealthReport::default() };
+        assert_eq!(next_command(Some(&empty), "p", false), "kq topic create -C p orders");
+        assert_eq!(next_command(Some(&used), "p", false), "kq topic list -C p");
+        assert_eq!(next_command(Some(&unhealthy), "p", true), "kq cluster status -C p");
+        assert_eq!(next_command(None, "p", true), "kq cluster status -C p");
+    }
 }
