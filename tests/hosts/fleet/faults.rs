@@ -148,6 +148,9 @@ fn two_operators(stage: &mut Stage) {
         .kq(&["cluster", "stop", "-N", "kq1"])
         .exits_with(3)
         .prints("holds the lock on cluster prod: update cluster prod to match");
+    // The locks are taken in order, so a command for all hosts ends at the first.
+    let refused = stage.run("cluster start").exits_with(3).prints("wait for that run to finish");
+    assert!(!refused.stderr.contains("exclude them"), "{}", refused.stderr);
     // A run in progress is not reported as interrupted and cannot be resumed.
     let runs = stage.kq(&["audit", "-o", "json"]).exits_with(0);
     let runs: serde_json::Value = serde_json::from_str(&runs.stdout).expect("JSON");
@@ -156,6 +159,11 @@ fn two_operators(stage: &mut Stage) {
     stage.kq(&["resume", running]).exits_with(3).prints("is still in progress: update cluster prod to match");
     kill(first);
     stage.kq(&["cluster", "stop"]).exits_with(0);
+
+    // Of two commands that start at once, one gets all locks.
+    let stop = || stage.command(kq_path()).args(["cluster", "stop"]).stderr(Stdio::null()).spawn().expect("kq");
+    let codes = [stop(), stop()].map(|mut run| run.wait().expect("the process exits").code());
+    assert!(codes.contains(&Some(0)), "{codes:?}");
 }
 
 /// Hosts hang in different ways while an upgrade inspects them. Every wait must time out and name the host and the

@@ -18,6 +18,9 @@ pub(crate) const STALE: Duration = Duration::from_secs(30);
 /// Interval between renewals.
 pub(crate) const RENEW: Duration = Duration::from_secs(8);
 
+/// The code of the failure if another run holds the lock.
+pub(crate) const LOCKED: &str = "LOCKED";
+
 /// Request: acquire the lock. The agent replies at once with a `true` frame or fails the request. After that, each
 /// `true` frame from the client renews the lock and `false` releases it.
 #[derive(Debug, Serialize, Deserialize)]
@@ -77,7 +80,7 @@ fn locked_failure(cluster: &str, other: &Holder) -> Failure {
         "{} holds the lock on cluster {cluster}: {} (run {}, since {since} UTC)",
         other.who, other.title, other.run
     );
-    Failure { kind: Kind::Preflight, ..Failure::new("LOCKED", message) }
+    Failure { kind: Kind::Preflight, ..Failure::new(LOCKED, message) }
         .hint("wait for that run to finish; an abandoned lock expires after 30 seconds")
 }
 

@@ -184,18 +184,16 @@ fn check_same_cluster(mut agent: Agent, deployment: Deployment) -> Result<(Agent
 }
 
 impl<'a> HostContext<'a> {
-    /// Connects to the host, and takes its lock if `holder` is given.
+    /// Connects to the host.
     pub(super) fn open(
         cluster: &'a Topology,
         node: &'a Node,
         begin: RunParams<'_>,
-        holder: Option<&Holder>,
         progress: &'a dyn RunProgress,
         interrupt: &'a Interrupt,
     ) -> Result<HostContext<'a>, Failure> {
         let host = connect(&node.host, begin.reach)?;
         let (agent, deployment) = start_agent(cluster, node, &host)?;
-        let lock = holder.map(|holder| HostLock::take(&host, &cluster.name, holder)).transpose()?;
         let of_host = begin.earlier.iter().filter(|outcome| outcome.host == node.host);
         let through = of_host.filter(|outcome| matches!(outcome.result, StepResult::Done | StepResult::Already));
         let through = through.map(|outcome| outcome.step.clone()).collect();
@@ -209,10 +207,16 @@ impl<'a> HostContext<'a> {
             planned: PlannedChanges::default(),
             completed_steps: through,
             began_ms: begin.at_ms,
-            lock,
+            lock: None,
             progress,
             interrupt,
         })
+    }
+
+    /// Takes the host's lock through a second agent, and holds it until the context is dropped.
+    pub(super) fn take_lock(&mut self, agent: Agent, holder: &Holder) -> Result<(), Failure> {
+        self.lock = Some(HostLock::take(agent, &self.cluster.name, holder)?);
+        Ok(())
     }
 
     /// The status of kqd on the host. In a dry run, includes the simulated effects of earlier steps.

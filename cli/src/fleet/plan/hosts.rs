@@ -4,12 +4,14 @@ use super::host_context::{HostContext, RunParams};
 use super::interrupt::Interrupt;
 use super::progress::{PlanReporter, RunProgress};
 use super::{Plan, Record, RunOptions};
+use crate::agent::lock::{Holder, LOCKED};
 use crate::agent::service::KeepClusterId;
-use crate::host::{each, split_results};
+use crate::host::{Agent, each, split_results};
+use kq_base::collections::SharedSort;
 use kq_cli_base::failure::Failure;
 use kq_cli_base::report::Reporter;
 use kq_cli_base::time::now_ms;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The hosts that could be opened, in the order of the plan.
 pub(crate) struct Hosts<'a> {
@@ -32,6 +34,8 @@ pub(crate) fn with_hosts<T>(
 }
 
 impl<'a> Hosts<'a> {
+    /// Connects to the hosts, and locks them if there is a `record`. If another run holds a lock, no host is opened, and that
+    /// is the only failure.
     pub(super) fn open(
         plan: &'a Plan,
         options: &RunOptions<'_>,
@@ -47,12 +51,16 @@ impl<'a> Hosts<'a> {
         };
         let nodes: Vec<_> = plan.nodes.iter().collect();
         let concurrency = options.hosts.concurrency();
-        let holder = record.map(|record| &record.holder);
-        let (contexts, failures) = split_results(each(&nodes, concurrency, |node| {
-            let opened = HostContext::open(&plan.cluster, node, begin, holder, progress, interrupt);
-            opened.map(Mutex::new).map_err(|failure| failure.on(&node.host))
+        let (mut contexts, mut failures) = split_results(each(&nodes, concurrency, |node| {
+            HostContext::open(&plan.cluster, node, begin, progress, interrupt).map_err(|failure| failure.on(&node.host))
         }));
-        (Hosts { contexts, concurrency }, failures)
+        if let Some(record) = record {
+            match lock_in_order(&mut contexts, &record.holder, concurrency) {
+                Ok(failed) => failures.extend(failed),
+                Err(locked) => return (Hosts { contexts: Vec::new(), concurrency }, vec![locked]),
+            }
+        }
+        (Hosts { contexts: contexts.into_iter().map(Mutex::new).collect(), concurrency }, failures)
     }
 
     pub(crate) fn get(&self, index: usize) -> MutexGuard<'_, HostContext<'a>> {
@@ -83,4 +91,38 @@ impl<'a> Hosts<'a> {
             work(&mut host).map_err(|failure| failure.on(&host.node.host))
         })
     }
+}
+
+/// Takes the locks one at a time, in the order of the node IDs. Two runs thus meet at their first common host, where the
+/// loser holds no lock that the winner needs. Removes the hosts that fail for another reason, and returns their failures.
+///
+/// # Errors
+/// Another run holds a lock.
+fn lock_in_order(
+    contexts: &mut Vec<HostContext<'_>>,
+    holder: &Holder,
+    concurrency: usize,
+) -> Result<Vec<Failure>, Failure> {
+    // The agents start in parallel, so that each lock costs only one round trip.
+    let hosts: Vec<_> = contexts.iter().map(|context| Arc::clone(context.agent.host())).collect();
+    let mut agents: Vec<_> = each(&hosts, concurrency, Agent::start).into_iter().map(Some).collect();
+    let mut order: Vec<usize> = (0..contexts.len()).collect();
+    order.shared_sort_by_key(|at| contexts[*at].node.id);
+
+    let mut failures = Vec::new();
+    let mut failed_ids = Vec::new();
+    for at in order {
+        let context = &mut contexts[at];
+        let agent = agents[at].take().expect("each host is visited once");
+        match agent.and_then(|agent| context.take_lock(agent, holder)) {
+            Ok(()) => {}
+            Err(failure) if failure.code == LOCKED => return Err(failure),
+            Err(failure) => {
+                failures.push(failure.on(&context.node.host));
+                failed_ids.push(context.node.id);
+            }
+        }
+    }
+    contexts.retain(|context| !failed_ids.contains(&context.node.id));
+    Ok(failures)
 }

@@ -1,7 +1,7 @@
 //! The client side of a host's lock. A thread renews the lock over a dedicated connection during the run.
 
 use crate::agent::lock::{Holder, Lock, RENEW};
-use crate::host::{Agent, Host};
+use crate::host::Agent;
 use kq_cli_base::failure::Failure;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -20,12 +20,11 @@ pub struct HostLock {
 }
 
 impl HostLock {
-    /// Acquires the lock.
+    /// Acquires the lock through `agent`, which then serves nothing else.
     ///
     /// # Errors
     /// Another run holds the lock. The failure names it.
-    pub fn take(host: &Arc<dyn Host>, cluster: &str, holder: &Holder) -> Result<HostLock, Failure> {
-        let mut agent = Agent::start(host)?;
+    pub fn take(mut agent: Agent, cluster: &str, holder: &Holder) -> Result<HostLock, Failure> {
         agent.begin(&Lock { cluster: cluster.to_owned(), holder: holder.clone() })?;
         granted(&mut agent)?;
         let (keep, kept) = channel::<()>();

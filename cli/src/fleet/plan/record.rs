@@ -5,7 +5,7 @@ use super::journal::{Entry, Journal, Outcome, RunHeader, StepResult};
 use super::lock::HostLock;
 use crate::agent::facts::Facts;
 use crate::agent::lock::Holder;
-use crate::host::Host;
+use crate::host::{Agent, Host};
 use crate::topology::Topology;
 use kq_cli_base::failure::Failure;
 use kq_cli_base::time::now_ms;
@@ -76,7 +76,7 @@ impl Record {
     /// # Errors
     /// Another run holds the lock. The failure names it.
     pub fn lock(&self, host: &Arc<dyn Host>, cluster: &Topology) -> Result<HostLock, Failure> {
-        HostLock::take(host, &cluster.name, &self.holder)
+        HostLock::take(Agent::start(host)?, &cluster.name, &self.holder)
     }
 
     /// Records the outcome of a step on a host.

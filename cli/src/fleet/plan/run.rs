@@ -7,6 +7,7 @@ use super::journal::{Entry, Outcome, StepResult};
 use super::progress::{PlanReporter, RunProgress};
 use super::record::{Intent, Record};
 use super::{Hosts, Plan, Planned, TopologyChange};
+use crate::agent::lock::LOCKED;
 use crate::agent::spare::NOT_SPARE;
 use crate::config_change::losses;
 use crate::host::open_files::batch_max;
@@ -99,6 +100,10 @@ impl Run<'_> {
         progress.plan(&plan.title, &plan.outline(), record.map(|record| record.journal.id.as_str()));
         let connecting = Instant::now();
         let (hosts, mut failures) = Hosts::open(plan, order, record, progress, interrupt);
+        if failures.iter().any(|failure| failure.code == LOCKED) {
+            // This is the only failure, and no fault of the host. It keeps its own hint.
+            return Failure::of_hosts(reporter, failures, 1);
+        }
         let (_, unfit) = split_results(hosts.each(|host| {
             let id = host.node.id;
             let mut own = plan.steps.iter().filter(|planned| planned.on.iter().any(|at| plan.nodes[*at].id == id));
