@@ -50,7 +50,10 @@ fn unreachable_hosts(stage: &mut Stage) {
     let config = fs::read_to_string(stage.home.join("ssh_config")).expect("an ssh configuration");
     stage.write("ssh_config", &format!("StrictHostKeyChecking yes\n{config}"));
     stage.kq(&["ps", "-N", "kq2"]).exits_with(4).prints("cannot reach kq2 over ssh");
-    stage.write("ssh_config", &config);
+    // kq works while the user's own tunnel has its port.
+    let tunnel = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let port = tunnel.local_addr().expect("an address");
+    stage.write("ssh_config", &format!("LocalForward {port} 127.0.0.1:22\nExitOnForwardFailure yes\n{config}"));
     stage.kq(&["ps", "-N", "kq2"]).exits_with(0);
 }
 

@@ -169,6 +169,8 @@ fn launch_master(
     ssh.args(["-M", "-f", "-N", "-S"]).arg(&socket).arg("-E").arg(&log).args(policy.options());
     ssh.args([
         "-oBatchMode=yes".to_owned(),
+        // The ports of the user's `LocalForward` lines belong to the user's own sessions.
+        "-oClearAllForwardings=yes".to_owned(),
         format!("-oControlPersist={IDLE_S}s"),
         format!("-oConnectTimeout={}", connect_timeout.as_secs()),
         format!("-oServerAliveInterval={KEEPALIVE_INTERVAL_S}"),
