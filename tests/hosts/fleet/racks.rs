@@ -97,6 +97,7 @@ fn jump_host(stage: &mut Stage) {
     let config = stage.read("ssh_config");
     for (options, reason) in [
         ("Host kq2\n  ProxyJump nobody@kq1:2222", "the jump host: nobody@"),
+        ("Host kq2\n  ProxyCommand ssh -F ssh_config -q -oBatchMode=yes -p 2222 -W %h:%p nobody@kq1", "remove its -q"),
         ("Host kq2\n  Port 1", "the jump host: channel 0: open failed: connect failed: Connection refused"),
     ] {
         let logins = || stage.machines[0].read("/root/jump.log").matches("Connection from").count();

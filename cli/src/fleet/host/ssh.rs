@@ -219,6 +219,9 @@ fn launch_master(
         Verdict::ClosedInLogin => ConnectError::Other(failure.hint(format!(
             "sshd ended the login, as it does for an account that has expired or that PAM denies; see its log, and try `{test_command}`"
         ))),
+        Verdict::SilentProxy => ConnectError::Other(failure.hint(format!(
+            "the ProxyCommand ended without a message: remove its -q, if it has one, and try `{test_command}`"
+        ))),
         Verdict::Other => ConnectError::Other(failure),
     })
 }
@@ -273,6 +276,9 @@ fn ssh_failure(name: &str, test_command: &str, why: &str) -> Failure {
     let hint = match why {
         why if why.contains("Permission denied") => {
             format!("kq never prompts for a password: make `{test_command}` work without one (ssh-copy-id, ssh-add)")
+        }
+        why if why.contains("Too many authentication failures") => {
+            "ssh offered too many keys: name the right one with --ssh-key".to_owned()
         }
         why if why.contains("verification failed") => {
             format!(
