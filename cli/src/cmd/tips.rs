@@ -1,5 +1,7 @@
-//! Replaces clap's tips for an unknown argument, which go by spelling alone, where they would mislead.
+//! Replaces clap's tips for an unknown argument or command, which go by spelling alone, where they would mislead.
 
+use super::Cli;
+use clap::CommandFactory;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use std::ffi::OsString;
 
@@ -24,7 +26,54 @@ const HABITS: &[(&[&str], &str, &str)] = &[
     (SEEK, "--all-topics", "all topics with a committed offset are the default, so leave the flag out"),
 ];
 
-pub(crate) fn correct(mut error: clap::Error, words: &[OsString]) -> clap::Error {
+/// Commands of tiup that kq has under another name, and what to do instead.
+const TIUP_COMMANDS: &[(&str, &str)] = &[
+    ("display", "use `kq cluster status`"),
+    ("edit-config", "edit cluster.toml, then run `kq cluster apply`"),
+    ("exec", "use `kq xcall`"),
+    ("import", "use `kq cluster init --from server.properties`"),
+    ("list", "use `kq cluster list` for clusters, `kq topic list` for topics, or `kq releases`"),
+    ("patch", "use `kq cluster upgrade`"),
+    ("push", "use `kq dist`"),
+    ("reload", "use `kq cluster apply`"),
+    ("replay", "use `kq resume`"),
+    ("show-config", "use `kq cluster show`"),
+    ("template", "use `kq cluster init`"),
+    ("tls", "use `kq cluster init --secure-existing`"),
+];
+
+pub(crate) fn correct(error: clap::Error, words: &[OsString]) -> clap::Error {
+    match error.kind() {
+        ErrorKind::InvalidSubcommand => correct_command(error, words),
+        _ => correct_argument(error, words),
+    }
+}
+
+fn correct_command(mut error: clap::Error, words: &[OsString]) -> clap::Error {
+    let typed = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string);
+    if let Some(tip) = typed.and_then(|typed| command_tip(&typed, words)) {
+        error.remove(ContextKind::SuggestedSubcommand);
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
+}
+
+/// The tip for a word after `kq` or `kq cluster` that is tiup's, or that belongs after the other of the two.
+fn command_tip(typed: &str, words: &[OsString]) -> Option<String> {
+    let root = Cli::command();
+    let (other, prefix) = match words {
+        [_, word, ..] if word == typed => (root.find_subcommand("cluster")?, "kq cluster"),
+        [_, group, word, ..] if group == "cluster" && word == typed => (&root, "kq"),
+        _ => return None,
+    };
+    if let Some((_, tip)) = TIUP_COMMANDS.iter().find(|(name, _)| *name == typed) {
+        return Some((*tip).to_owned());
+    }
+    let command = other.find_subcommand(typed)?;
+    Some(format!("use `{prefix} {}`", command.get_name()))
+}
+
+fn correct_argument(mut error: clap::Error, words: &[OsString]) -> clap::Error {
     let typed = error.get(ContextKind::InvalidArg).map(ToString::to_string);
     let Some(typed) = typed.filter(|_| error.kind() == ErrorKind::UnknownArgument) else { return error };
 
@@ -70,6 +119,12 @@ mod tests {
             ("kq produce -t orders hello", "--value", "multiple times"),
             ("kq consume orders --follow", "unless you pass -e", "--color"),
             ("kq group reset-offsets g --to-earliest", "--to beginning", "--broker-list"),
+            ("kq start", "`kq cluster start`", "transactions"),
+            ("kq -C prod status", "`kq cluster status`", "set-aside"),
+            ("kq cluster display prod", "`kq cluster status`", "disable"),
+            ("kq cluster reload", "`kq cluster apply`", "replace"),
+            ("kq cluster audit", "`kq audit`", "similar"),
+            ("kq cluster statsu", "'status'", "use `"),
             ("kq consume orders --from-begining", "--from-beginning", "--color"),
         ] {
             let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
