@@ -96,6 +96,7 @@ fn insecure(stage: &mut Stage) {
     stage.run(&format!("topic create orders --wait {client}")).exits_with(0);
     on(stage, "kq2", "! bash -c ': </dev/tcp/127.0.0.1/9092' && ! bash -c ': </dev/tcp/127.0.0.1/9093'");
 
+    stage.run("cluster init --secure").prints("run `kq cluster init --secure-existing`");
     stage.run("cluster init --secure-existing").exits_with(0);
     stage.run("cluster apply").exits_with(0);
     stage.edit("cluster.toml", "\"add-listeners\"", "\"secured\"");

@@ -4,6 +4,7 @@ use crate::args::VerbosityArgs;
 use crate::output::{Format, Settings, Ui};
 use kq_cli_base::failure::{Failure, TOPOLOGY_ERROR};
 use kq_cli_base::password;
+use kq_cli_base::shell::quoted;
 use kq_client::connection::zookeeper::parse_connect;
 use kq_config::table::is_sensitive;
 use kq_fleet::topology::{Bind, FILE, Starter, Topology, begin_migration, expand_hosts, host_ranges, import};
@@ -187,9 +188,7 @@ pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     written.map_err(|error| {
         let failure = Failure::new(TOPOLOGY_ERROR, format!("cannot write {}", args.file.display()));
         match error.kind() {
-            ErrorKind::AlreadyExists => {
-                failure.because("the file already exists").hint("remove it, or choose another path with --file")
-            }
+            ErrorKind::AlreadyExists => failure.because("the file already exists").hint(existing_file_hint(args)),
             _ => failure.because(error),
         }
     })?;
@@ -207,6 +206,17 @@ pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     };
     ui.note(format!("wrote {} with hosts {hosts}; next: {next}", args.file.display()));
     Ok(())
+}
+
+/// A new, secured file would not fit a cluster that runs without security.
+fn existing_file_hint(args: &Args) -> String {
+    let start_over = "remove it, or choose another path with --file";
+    if !args.secure {
+        return start_over.to_owned();
+    }
+    let path = args.file.to_string_lossy();
+    let file = if path == FILE { String::new() } else { format!(" --file {}", quoted(&path)) };
+    format!("if its cluster is deployed, run `kq cluster init --secure-existing{file}`; otherwise {start_over}")
 }
 
 /// Closes the cluster as far as the flags allow. An imported file keeps its own listeners and user.
