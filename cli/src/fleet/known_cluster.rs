@@ -3,7 +3,7 @@
 
 use super::profile_values::ProfileValues;
 use super::revision::Revision;
-use super::topology::Topology;
+use super::topology::{DEPLOY_DIR, Topology};
 use kq_cli_base::failure::Failure;
 use kq_client::connection::profile::{config_home, write_private};
 use serde::{Deserialize, Serialize};
@@ -44,6 +44,16 @@ impl KnownCluster {
     /// The latest revision of each cluster that this file has described, whatever hosts the file lists now.
     pub(crate) fn revisions_of_file(topology: &Topology) -> Vec<Revision> {
         records_of_file(topology).into_iter().filter_map(|(_, known)| known.latest).collect()
+    }
+
+    /// The default `deploy_dir`, and that of each cluster that this machine knows.
+    pub(crate) fn deploy_dirs() -> Vec<PathBuf> {
+        let mut dirs = vec![PathBuf::from(DEPLOY_DIR)];
+        for location in records().flat_map(|(.., known)| known.locations) {
+            dirs.extend(location.rsplit_once(":/").map(|(_, dir)| PathBuf::from(format!("/{dir}"))));
+        }
+        dirs.dedup();
+        dirs
     }
 
     /// Keeps the record of a cluster whose hosts all have new addresses, at which they hold `revision`. The file must be

@@ -88,6 +88,7 @@ fn lifecycle(stage: &mut Stage) {
     for path in ["/opt/kq", "/var/lib/kq", "/var/log/kq"] {
         assert!(stage.machines.iter().all(|machine| !machine.path(path).exists()), "{path} was not removed");
     }
+    assert!(!stage.machines.iter().any(|machine| machine.has_agent()));
 }
 
 /// Checks that every number was written. A retried batch may appear twice.

@@ -99,6 +99,12 @@ impl Machine {
         symlink(kq, cache.join(name)).expect("a link");
     }
 
+    /// Whether root's cache has an agent.
+    pub fn has_agent(&self) -> bool {
+        let mut files = fs::read_dir(self.path("/root/.cache/kq")).into_iter().flatten().flatten();
+        files.any(|file| file.file_name().to_string_lossy().starts_with("agent-"))
+    }
+
     /// Puts a shell script before a program of the machine in the `PATH`.
     pub fn shadow(&self, program: &str, script: &str) {
         let path = self.path("/usr/local/bin").join(program);

@@ -93,6 +93,7 @@ fn on_zookeeper(stage: &mut Stage) {
     for path in ["/opt/kq", "/var/lib/kq"] {
         assert!(!stage.machines[3].path(path).exists(), "{path} was not removed");
     }
+    assert!(stage.machines[0].has_agent() && !stage.machines[3].has_agent());
     loads.into_iter().for_each(|load| load.check(stage));
 }
 

@@ -12,8 +12,8 @@ use kq_fleet::topology::Topology;
 
 /// Stop the cluster and remove it from its hosts, including all data
 #[derive(clap::Args, Debug)]
-#[command(after_help = "Removes the releases, configuration, service, data and server logs. The user account and \
-         unrelated files are kept. If all nodes are destroyed with their data, the cluster's metadata in ZooKeeper is \
+#[command(after_help = "Removes the releases, configuration, service, data and server logs, and kq's agent unless \
+         another cluster uses it. The user account and unrelated files are kept. If all nodes are destroyed with their data, the cluster's metadata in ZooKeeper is \
          removed too.\n\nExamples:\n  kq cluster destroy --dry-run\n  kq cluster destroy --yes-name prod")]
 pub(crate) struct Args {
     /// Keep the data directories

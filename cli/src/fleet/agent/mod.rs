@@ -24,6 +24,7 @@ pub(crate) mod remote_store;
 pub mod service;
 pub(crate) mod spare;
 pub mod tail;
+pub(crate) mod uninstall;
 pub(crate) mod zookeeper;
 
 pub(crate) use link::Link;
@@ -113,6 +114,7 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
         service::VerifyRelease::NAME => one::<service::VerifyRelease>(question, link),
         service::LastLines::NAME => one::<service::LastLines>(question, link),
         service::Remove::NAME => one::<service::Remove>(question, link),
+        uninstall::Uninstall::NAME => one::<uninstall::Uninstall>(question, link),
         crate::sync::ReceiveFiles::NAME => one::<crate::sync::ReceiveFiles>(question, link),
         inspect::Inspect::NAME => one::<inspect::Inspect>(question, link),
         inspect::InspectNetwork::NAME => one::<inspect::InspectNetwork>(question, link),

@@ -2,6 +2,7 @@
 
 use super::elf::strip_symbols;
 use super::{Platform, required_platform};
+use crate::agent::uninstall::FILE_PREFIX;
 use crate::release::{Home, Version};
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -21,7 +22,7 @@ pub(crate) fn name() -> Result<String, Failure> {
     let meta = fs::metadata(OWN).map_err(|error| unreadable(Path::new(OWN), &error))?;
     let size = meta.size();
     let changed = meta.mtime() * 1_000_000_000 + meta.mtime_nsec();
-    Ok(format!("agent-{}-{size:x}-{changed:x}", env!("CARGO_PKG_VERSION")))
+    Ok(format!("{FILE_PREFIX}{}-{size:x}-{changed:x}", env!("CARGO_PKG_VERSION")))
 }
 
 /// The compressed executable, computed once for all hosts of a platform.

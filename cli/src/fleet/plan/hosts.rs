@@ -6,7 +6,9 @@ use super::progress::{PlanReporter, RunProgress};
 use super::{Plan, Record, RunOptions};
 use crate::agent::lock::{Holder, LOCKED};
 use crate::agent::service::KeepClusterId;
+use crate::agent::uninstall::Uninstall;
 use crate::host::{Agent, each, split_results};
+use crate::known_cluster::KnownCluster;
 use kq_base::collections::SharedSort;
 use kq_cli_base::failure::Failure;
 use kq_cli_base::report::Reporter;
@@ -79,6 +81,18 @@ impl<'a> Hosts<'a> {
     pub(crate) fn keep_cluster_id(&self, reporter: &dyn Reporter) -> Result<(), Failure> {
         let (_, failures) = split_results(self.each(|host| host.agent.call(&KeepClusterId(host.deployment.clone()))));
         Failure::of_hosts(reporter, failures, self.contexts.len())
+    }
+
+    /// Removes the agent from the hosts of these nodes, unless another cluster uses it. A failure is only a warning.
+    pub(super) fn uninstall_agents(&self, reporter: &dyn Reporter, ids: &[i32]) {
+        if ids.is_empty() {
+            return;
+        }
+        let request = Uninstall { deploy_dirs: KnownCluster::deploy_dirs() };
+        let results = self.each(|host| if ids.contains(&host.node.id) { host.agent.call(&request) } else { Ok(()) });
+        for failure in results.into_iter().filter_map(Result::err) {
+            reporter.warn(&failure.message_with_host());
+        }
     }
 
     /// Runs `work` on all hosts in parallel.

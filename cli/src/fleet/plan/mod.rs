@@ -72,6 +72,11 @@ pub trait Step: Send + Sync {
         false
     }
 
+    /// Whether the host leaves the cluster. The run then removes the agent there, after its last request.
+    fn removes_node(&self) -> bool {
+        false
+    }
+
     /// Performs the step and returns a short description of the result.
     ///
     /// # Errors

@@ -145,7 +145,11 @@ impl Run<'_> {
         if is_new && !order.dry_run {
             record_new_cluster(reporter, &plan.cluster, order.hosts);
         }
-        publisher.finish(reporter, &hosts, starts_kqd)
+        publisher.finish(reporter, &hosts, starts_kqd)?;
+        if !order.dry_run {
+            hosts.uninstall_agents(reporter, &plan.nodes_with(|step| step.removes_node()));
+        }
+        Ok(())
     }
 
     fn perform_steps(

@@ -27,6 +27,10 @@ impl Step for Remove {
         }
     }
 
+    fn removes_node(&self) -> bool {
+        true
+    }
+
     fn done(&self, _: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
         Ok(None)
     }
