@@ -48,6 +48,7 @@ fn lifecycle(stage: &mut Stage) {
     let has_effect = |line: &&str| !line.contains("every partition is") && !line.contains("nothing to do");
     let changes = again.stderr.lines().filter(|line| line.contains("  done  ")).filter(has_effect);
     assert!(changes.count() <= 1, "{}", again.stderr);
+    stage.run("cluster deploy").exits_with(0).prints("is deployed, and no restart is needed");
 
     stage.kq(&["topic", "create", "-C", "prod", "load", "-p", "6"]).exits_with(0);
     let lines = (0..RECORDS).fold(String::new(), |mut text, number| {

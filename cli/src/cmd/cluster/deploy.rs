@@ -11,6 +11,7 @@ use kq_fleet::release::Release;
 use kq_fleet::release_change::check_release;
 use kq_fleet::step::certificate::check_other_hosts;
 use kq_fleet::step::{Check, CheckSecurity, IssueCertificate, Prepare, PushConfig, PushRelease, Service, Switch};
+use kq_fleet::survey::command_after_deploy;
 
 /// Install the release, configuration and service on the hosts
 #[derive(clap::Args, Debug)]
@@ -69,6 +70,9 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         start::print_next_steps(ui, &args.fleet, &topology, is_first);
         return Ok(());
     }
-    ui.note(format!("cluster {} is deployed; next: kq cluster start", topology.name));
+    match command_after_deploy(&topology, &nodes, &args.fleet.hosts) {
+        Some(command) => ui.note(format!("cluster {} is deployed; next: {command}", topology.name)),
+        None => ui.note(format!("cluster {} is deployed, and no restart is needed", topology.name)),
+    }
     Ok(())
 }

@@ -3,12 +3,14 @@
 
 pub mod cluster_id;
 mod guard;
+mod next_step;
 mod running;
 #[cfg(test)]
 mod tests;
 
 pub use guard::RECOVER_HINT;
 pub(crate) use guard::{check_start, moved_data_hint, record_new_cluster};
+pub use next_step::command_after_deploy;
 pub use running::is_seen_running;
 
 use crate::agent::health::Health;
