@@ -97,7 +97,7 @@ fn insecure(stage: &mut Stage) {
     on(stage, "kq2", "! bash -c ': </dev/tcp/127.0.0.1/9092' && ! bash -c ': </dev/tcp/127.0.0.1/9093'");
 
     stage.run("cluster init --secure").prints("run `kq cluster init --secure-existing`");
-    stage.run("cluster init --secure-existing").exits_with(0);
+    stage.run("cluster init --secure-existing").exits_with(0).prints("next: kq cluster apply");
     stage.run("cluster apply").exits_with(0);
     stage.edit("cluster.toml", "\"add-listeners\"", "\"secured\"");
     under_load(stage, &["-b", &format!("{}:9092", address(2))], || {

@@ -105,7 +105,7 @@ fn deploy(stage: &mut Stage) {
 
     // Neither another CA nor a missing section reaches a running cluster.
     stage.edit("cluster.toml", "[security]\n", "[security]\ndir = \"other\"\n");
-    stage.kq(&["cluster", "init", "--secure-existing"]).exits_with(0);
+    stage.kq(&["cluster", "init", "--secure-existing"]).exits_with(0).prints("is secured already");
     stage.kq(&["cluster", "rotate-certs"]).exits_with(3).prints("kqd trusts another CA");
     stage.edit("cluster.toml", "[security]\ndir = \"other\"\nmetrics_login", "# metrics_login");
     stage.kq(&["cluster", "apply", "-q"]).exits_with(3).prints("from security stage secured to plaintext");

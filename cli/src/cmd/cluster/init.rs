@@ -7,7 +7,7 @@ use kq_cli_base::password;
 use kq_cli_base::shell::quoted;
 use kq_client::connection::zookeeper::parse_connect;
 use kq_config::table::is_sensitive;
-use kq_fleet::topology::{Bind, FILE, Starter, Topology, begin_migration, expand_hosts, host_ranges, import};
+use kq_fleet::topology::{Bind, FILE, Security, Starter, Topology, begin_migration, expand_hosts, host_ranges, import};
 use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -126,11 +126,13 @@ const RACKS: [&str; 3] = ["a", "b", "c"];
 
 pub(crate) fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if args.secure_existing {
-        create_secrets(ui, &begin_migration(&args.file)?)?;
-        ui.note(format!(
-            "{} has a [security] section; next: kq cluster apply, unless it is secured already",
-            args.file.display()
-        ));
+        let topology = begin_migration(&args.file)?;
+        create_secrets(ui, &topology)?;
+        let file = args.file.display();
+        match topology.security.as_ref().is_some_and(Security::is_migrating) {
+            true => ui.note(format!("{file} has a [security] section; next: kq cluster apply")),
+            false => ui.note(format!("{file} is secured already; `kq cluster status` compares it with the hosts")),
+        }
         return Ok(());
     }
     let count = match args.template {

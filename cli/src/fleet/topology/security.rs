@@ -133,6 +133,11 @@ impl SecurityTable {
 }
 
 impl Security {
+    /// Whether the file is at a stage that still has plaintext listeners.
+    pub fn is_migrating(&self) -> bool {
+        self.stage != SecurityStage::Secured
+    }
+
     /// Checks that the section fits a node. The error has a line.
     pub(super) fn check(&self, node: &Node) -> Result<(), ConfigError> {
         let refuse = |line: usize, what: String, hint: &str| Err(ConfigError::new(what).at(line).hint(hint));
