@@ -68,6 +68,7 @@ pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, String> {
         return Ok(now_ms.saturating_sub(i64::try_from(ago.as_millis()).unwrap_or(i64::MAX)).max(0));
     }
     if !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit()) {
+        refuse_compact_date(text)?;
         return text.parse().map_err(|_| format!("`{text}` milliseconds is out of range"));
     }
     // Negative timestamps have special meanings in ListOffsets: -1 is the end of the log.
@@ -98,6 +99,26 @@ pub fn refuse_seconds(text: &str) -> Result<(), String> {
             "`{text}` looks like seconds, but kq counts milliseconds: write @{ms} or {}",
             format_time(ms).replace(".000Z", "Z")
         )),
+        None => Ok(()),
+    }
+}
+
+/// # Errors
+/// `text` is a date or time without separators, such as `20270104` or `202701040800`. As milliseconds, it would be
+/// decades or centuries away from that date.
+pub fn refuse_compact_date(text: &str) -> Result<(), String> {
+    let digits = text.strip_prefix('@').unwrap_or(text);
+    let is_number = digits.bytes().all(|byte| byte.is_ascii_digit());
+    if !is_number || !matches!(digits.len(), 8 | 12 | 14) || !matches!(&digits[..2], "19" | "20") {
+        return Ok(());
+    }
+    let mut date = digits[..4].to_owned();
+    for (separator, at) in "--T::".chars().zip((4..digits.len()).step_by(2)) {
+        date.push(separator);
+        date.push_str(&digits[at..at + 2]);
+    }
+    match parse_date(&date) {
+        Some(_) => Err(format!("`{text}` looks like a date, but a number counts milliseconds: write {date}")),
         None => Ok(()),
     }
 }
@@ -157,6 +178,20 @@ mod tests {
             assert_eq!(parse_date(&format_time(ms)), Some(ms), "{}", format_time(ms));
         }
         assert_eq!(format_time(951_782_400_000), "2000-02-29T00:00:00.000Z");
+    }
+
+    #[test]
+    fn a_date_without_separators_is_not_milliseconds() {
+        for (text, date) in [
+            ("20270104", "2027-01-04"),
+            ("@20270104", "2027-01-04"),
+            ("202701040830", "2027-01-04T08:30"),
+            ("20270104083059", "2027-01-04T08:30:59"),
+        ] {
+            assert!(parse_time(text, 0).unwrap_err().ends_with(date), "{text}");
+        }
+        assert_eq!(parse_time("20000000", 0), Ok(20_000_000));
+        assert_eq!(parse_time("86400000", 0), Ok(86_400_000));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The grammar of positions in a log, which all commands and the web console share.
 
-use kq_cli_base::time::{iso_age_ms, parse_position_time, parse_time, refuse_seconds};
+use kq_cli_base::time::{iso_age_ms, parse_position_time, parse_time, refuse_compact_date, refuse_seconds};
 use kq_config::excerpt;
 
 /// The forms that every command accepts.
@@ -57,6 +57,7 @@ impl Range {
         }
         if text.contains('@') {
             text.split(':').try_for_each(refuse_seconds)?;
+            text.split(':').try_for_each(refuse_compact_date)?;
         }
         Err(format!(
             "invalid position `{}`: expected {POSITIONS}, -10 (before the end), +10 (after the start), or A:B",
@@ -140,6 +141,8 @@ mod tests {
         for seconds in ["@1767225600", "@1767225600:end", "@5:1767225600"] {
             assert!(range(seconds).unwrap_err().contains("@1767225600000 or 2026-01-01T00:00:00Z"), "{seconds}");
         }
+        assert!(range("@20270104:end").unwrap_err().contains("write 2027-01-04"));
+        assert!(Point::parse_as_time("20270104", 0).is_err());
         for wrong in ["-1.5", "", "soon", "--1", "5:soon", "1.5", "99999999999999999999"] {
             assert!(range(wrong).is_err(), "{wrong}");
         }
