@@ -57,6 +57,8 @@ def test_tail_counts_records(broker, topic):
     assert output(broker, "consume", topic, "--tail", 1, "--isolation-level", "read_uncommitted")[0] == "aborted\n"
     assert output(broker, "consume", topic, "--tail", 2)[0] == "a\nb\n"
     assert output(broker, "consume", topic, "--tail", 1, "--grep", "v:^a$")[0] == ""
+    assert output(broker, "consume", topic, "--tail", 2, "--grep", " v:'a|b'&&v:b")[0] == "b\n"
+    assert "only && joins" in output(broker, "consume", topic, "--grep", "v:a || v:b", code=2)[1]
 
 
 def test_reading_from_a_group_leaves_it_where_it_is(broker, topic):

@@ -107,7 +107,7 @@ def test_records_are_decoded_and_filtered_through_the_registry(console, server):
     assert json.loads(first) == {"total": 5, "customer": "ann"} and json.loads(second)["note"] == MARKUP
     assert (text, unknown) == ("text", "00 00 00 00 63 ff")
     for query, expected in (("v.total>5", [second]), ("v.total>=5 && v.customer=ann", [first]), ('"bob"', [second]),
-                            ("v.missing=1", [])):
+                            (" v.total>=5&&v.customer='ann'", [first]), ("v.missing=1", [])):
         assert console.previews("orders", q=query) == expected
     assert console.previews("orders", value_as="hex")[0] == "00 00 00 00 01 0a 06 61 6e 6e"
     record = {"name": "orders", "partition": 0}
@@ -115,7 +115,7 @@ def test_records_are_decoded_and_filtered_through_the_registry(console, server):
     assert "Not decoded" in console.get("record", capture="record-undecoded", offset=3, **record)
     consumed = server.kq("consume", "orders", "--from-beginning", "-e", "--output", "json", "--grep", "v.total>5")
     assert console.export("orders", format="jsonl", q="v.total>5") == ("orders.jsonl", consumed)
-    for query in ({"q": "v.total~("}, {"key_as": MARKUP}):
+    for query in ({"q": "v.total~("}, {"q": "v.total=5 || v.total=500"}, {"key_as": MARKUP}):
         console.get("records", 400, name="orders", **query)
 
 

@@ -12,7 +12,7 @@ use kq_client::admin::share::wait_settings::WaitOptions;
 use kq_client::connection::Settings;
 use kq_client::push::parse_reject_exit_code;
 use kq_client::records::console::{Properties, Template};
-use kq_client::records::consumer::filter::{Condition, whole_name};
+use kq_client::records::consumer::filter::{Filter, whole_name};
 use kq_client::records::consumer::output::{Output, Text};
 use kq_client::records::consumer::range::{Point, Range};
 use kq_client::records::registry::{Decoder, Registry};
@@ -150,9 +150,9 @@ pub(crate) struct ConsumerArgs {
     #[arg(long, value_name = "LEVEL", value_enum, hide_possible_values = true, help_heading = "Filters")]
     pub isolation_level: Option<Isolation>,
     /// Print only records that match k:REGEX (key), v:REGEX (value), h:NAME=REGEX (header) or a test of a JSON field,
-    /// such as 'v.total>100'; if repeated, all must match
+    /// such as 'v.total>100'; if repeated or joined with &&, all must match
     #[arg(long, value_name = "WHAT:REGEX", help_heading = "Filters")]
-    pub grep: Vec<Condition>,
+    pub grep: Vec<Filter>,
 
     /// Output format: text, json (one object per line), pretty, hex or raw (values without separators)
     #[arg(long, value_name = "FORM", value_enum, hide_possible_values = true, help_heading = "Output")]

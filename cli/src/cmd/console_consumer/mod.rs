@@ -95,7 +95,7 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Fai
             let mut show = |fetched: Fetched<'_>| {
                 come += 1;
                 let mut decoded = decoder.decode(ui, fetched.topic, fetched.record).map_err(undecoded)?;
-                if !args.grep.iter().all(|condition| condition.holds(&decoded.apply(fetched.record))) {
+                if !args.grep.iter().all(|filter| filter.holds(&decoded.apply(fetched.record))) {
                     return Ok(Next::More);
                 }
                 if args.embed_json {

@@ -11,8 +11,7 @@ use kq_base::types::ErrorCode;
 use kq_cli_base::failure::Failure;
 use kq_client::connection::{Kafka, TopicPartition};
 use kq_client::records::consumer::fetcher::Fetched;
-use kq_client::records::consumer::field_test::FieldTest;
-use kq_client::records::consumer::filter::Condition;
+use kq_client::records::consumer::filter::Filter;
 use kq_client::records::consumer::range::Point;
 use kq_client::records::consumer::scan::{Cursor, HiddenReason, Scan, Scanned};
 use kq_client::records::offsets::select_partitions;
@@ -26,42 +25,13 @@ const PARTITIONS_MAX: usize = 500;
 const LISTED_BYTES_MAX: usize = 8 << 10;
 const SINGLE_BYTES_MAX: usize = 1 << 20;
 const HEADERS_SHOWN_MAX: usize = 100;
-/// Maximum number of conditions in a filter.
-const CONDITIONS_MAX: usize = 16;
 /// The parameters that choose decoders, and those that select records.
 const DECODER_PARAMS: [&str; 2] = ["key_as", "value_as"];
 const SELECTION_PARAMS: [&str; 5] = ["name", "from", "at", "partition", "q"];
 
-enum Filter<'a> {
-    /// Text that the key, the value or a header contains.
-    Text(&'a str),
-    /// All must hold.
-    Conditions(Vec<Condition>),
-}
-
-impl<'a> Filter<'a> {
-    fn parse(text: Option<&'a str>) -> Result<Filter<'a>, Failure> {
-        let Some(text) = text else { return Ok(Filter::Conditions(Vec::new())) };
-        if !matches!(text.split_once(':'), Some(("k" | "v" | "h", _))) && !FieldTest::has_form(text) {
-            return Ok(Filter::Text(text));
-        }
-        if text.split(" && ").count() > CONDITIONS_MAX {
-            return Err(Failure::usage(format!("filter: it has more than {CONDITIONS_MAX} conditions")));
-        }
-        let conditions: Result<Vec<Condition>, String> = text.split(" && ").map(str::parse).collect();
-        conditions.map(Filter::Conditions).map_err(|why| Failure::usage(format!("filter: {why}")))
-    }
-
-    fn accepts(&self, record: &Record<'_>) -> bool {
-        match self {
-            Filter::Conditions(conditions) => conditions.iter().all(|condition| condition.holds(record)),
-            Filter::Text(text) => {
-                let headers = record.headers.clone().flat_map(|(name, value)| [Some(name), value]);
-                let mut fields = [record.key, record.value].into_iter().chain(headers).flatten();
-                fields.any(|bytes| String::from_utf8_lossy(bytes).contains(*text))
-            }
-        }
-    }
+fn parse_filter(text: Option<&str>) -> Result<Filter, Failure> {
+    let Some(text) = text.filter(|text| !text.trim().is_empty()) else { return Ok(Filter::default()) };
+    Filter::with_plain_text(text).map_err(|why| Failure::usage(format!("filter: {why}")))
 }
 
 /// Parses `PARTITION.OFFSET` pairs that are separated by underscores. Neither character needs escaping in a URL.
@@ -140,7 +110,7 @@ pub(crate) struct Selection<'a> {
     cursor: Cursor,
     /// Exclusive offsets that replace the log ends of a forward scan.
     limit: Cursor,
-    filter: Filter<'a>,
+    filter: Filter,
     partitions: Vec<TopicPartition>,
     /// Says which partitions are left out.
     pub warning: Option<String>,
@@ -152,7 +122,7 @@ impl<'a> Selection<'a> {
         let name = request.require("name")?;
         let mode = request.get("from").unwrap_or("newest");
         let start = start_point(request, mode)?;
-        let filter = Filter::parse(request.get("q"))?;
+        let filter = parse_filter(request.get("q"))?;
         let cursor = parse_cursor(request.get("cursor"))?;
         let decoders = DECODER_PARAMS.map(|param| request.get("hex").map(|_| "hex").or(request.get(param)));
         let decoding = Decoding::new(registry(kafka)?, decoders)?;
@@ -207,7 +177,7 @@ impl<'a> Selection<'a> {
                 value: readings[1].text.as_deref().or(fetched.record.value),
                 ..fetched.record.clone()
             };
-            filter.accepts(&record).then(|| keep(&Match { fetched, record: &record, readings: &readings, mark }))
+            filter.holds(&record).then(|| keep(&Match { fetched, record: &record, readings: &readings, mark }))
         })
     }
 }

@@ -49,15 +49,15 @@ impl std::str::FromStr for FieldTest {
         if path.len() > PATH_STEPS_MAX {
             return Err(format!("the path of `{}` has more than {PATH_STEPS_MAX} steps", excerpt(text)));
         }
-        let operand = unquoted(parts["operand"].trim_end());
+        let written = parts["operand"].trim_end();
         let test = match &parts["operator"] {
-            "~" => Test::Matches(compile(&parts["operand"])?),
-            "!=" => Test::Differs(operand),
-            "<" => Test::Ordered(operand, [Ordering::Less; 2]),
-            ">" => Test::Ordered(operand, [Ordering::Greater; 2]),
-            "<=" => Test::Ordered(operand, [Ordering::Less, Ordering::Equal]),
-            ">=" => Test::Ordered(operand, [Ordering::Greater, Ordering::Equal]),
-            _ => Test::Equals(operand),
+            "~" => Test::Matches(compile(between_quotes(written).unwrap_or(written))?),
+            "!=" => Test::Differs(parse_operand(written)?),
+            "<" => Test::Ordered(parse_operand(written)?, [Ordering::Less; 2]),
+            ">" => Test::Ordered(parse_operand(written)?, [Ordering::Greater; 2]),
+            "<=" => Test::Ordered(parse_operand(written)?, [Ordering::Less, Ordering::Equal]),
+            ">=" => Test::Ordered(parse_operand(written)?, [Ordering::Greater, Ordering::Equal]),
+            _ => Test::Equals(parse_operand(written)?),
         };
         Ok(FieldTest { is_of_key: text.starts_with('k'), path, test })
     }
@@ -110,6 +110,30 @@ impl Test {
             }
             Test::Ordered(operand, orders) => json.starts_with('"') && orders.contains(&text.cmp(operand)),
         }
+    }
+}
+
+/// The text inside single or double quotes, if one pair of them encloses all of `text`.
+pub(super) fn between_quotes(text: &str) -> Option<&str> {
+    let quote = text.chars().next().filter(|first| matches!(first, '"' | '\''))?;
+    text[1..].strip_suffix(quote).filter(|inner| !inner.contains(quote))
+}
+
+/// The operand of a comparison: a JSON string, other text in quotes, or bare text.
+fn parse_operand(written: &str) -> Result<String, String> {
+    if let Ok(text) = serde_json::from_str::<String>(written) {
+        return Ok(text);
+    }
+    match between_quotes(written) {
+        Some(text) => Ok(text.to_owned()),
+        None if written.starts_with(['"', '\'']) => {
+            Err(format!("the operand `{}` does not end at its closing quote", excerpt(written)))
+        }
+        None if written.starts_with(['=', '<', '>', '~']) => Err(format!(
+            "the operators are =, !=, <, <=, >, >= and ~; if `{}` is the operand, put it in quotes",
+            excerpt(written)
+        )),
+        None => Ok(written.to_owned()),
     }
 }
 
