@@ -88,11 +88,12 @@ def test_browsing_returns_each_record_once(browser, playground):
         assert seen == expected
     for query, expected in (({"from": "offset", "at": 38, "partition": 1}, [(1, 38), (1, 39)]),
                             ({"from": "time", "at": playground.start_ms + 116_500}, written[117:]),
+                            ({"at": f"@{playground.start_ms + 116_500}"}, written[:116:-1]),
                             ({"q": '"order": 5,'}, [written[5]]),
                             ({"q": "k:-3$", "from": "oldest"}, written[3::7]),
                             ({"q": MARKUP}, [])):
         assert browser.open("records", name="orders", **query).positions() == expected
-    for query in ({"from": "time", "at": MARKUP}, {"q": "v:("}, {"cursor": MARKUP}, {"partition": 3}):
+    for query in ({"from": "time", "at": MARKUP}, {"at": "soon"}, {"q": "v:("}, {"cursor": MARKUP}, {"partition": 3}):
         assert browser.open("records", name="orders", **query).texts("#failure")
 
 

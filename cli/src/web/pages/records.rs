@@ -57,11 +57,12 @@ fn query_at(request: &Request, cursor: &Cursor) -> String {
     if pairs.is_empty() { kept } else { format!("{kept}&cursor={}", pairs.join("_")) }
 }
 
+/// The oldest position to read. A typed one applies in every order.
 fn start_point(request: &Request, from: &str) -> Result<Point, Failure> {
-    let missing = || Failure::usage(format!("enter the {from} to start at"));
+    let typed = request.position("at", from == "time")?;
     match from {
-        "newest" | "oldest" | "tail" => Ok(Point::Start),
-        "offset" | "time" => request.position("at", from == "time")?.ok_or_else(missing),
+        "newest" | "oldest" | "tail" => Ok(typed.unwrap_or(Point::Start)),
+        "offset" | "time" => typed.ok_or_else(|| Failure::usage(format!("enter the {from} to start at"))),
         _ => Err(Failure::usage("from: expected newest, oldest, offset, time or tail")),
     }
 }
@@ -272,6 +273,8 @@ pub(crate) fn browse(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fail
         is_backward,
         name => selection.name,
         mode => selection.mode,
+        start_offset => if let Point::At(offset) = selection.start { Some(offset) } else { None },
+        start_time => if let Point::Time(ms) = selection.start { Some(ms) } else { None },
         warning => selection.warning,
         undecoded => selection.decoding.failure,
         has_registry => selection.decoding.has_registry(),
