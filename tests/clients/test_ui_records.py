@@ -265,6 +265,7 @@ def test_decoders_and_export(plain, broker, topic):
     name, text = plain.export(topic, format="csv", **decoders)
     cells = [(row["key"], row["value"]) for row in csv.DictReader(io.StringIO(text))]
     assert name == f"{topic}.csv" and cells == [("-1", "'=1+1"), ("0", values[1]), ("1", str(identifier)), ("2", "")]
+    assert plain.export(topic, format="csv", cursor="0.1")[0] == f"{topic}-partial.csv"
 
 
 def test_an_incomplete_export_says_so(plain, broker, topic):

@@ -33,7 +33,8 @@ pub(crate) fn export(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fail
     if let Some(failure) = selection.decoding.failure {
         return Err(failure.and_hint("the decoder Hex exports the bytes as they are"));
     }
-    let suffix = if unread_offsets(&scanned) > 0 || selection.warning.is_some() { "-partial" } else { "" };
+    let is_partial = selection.is_continued() || unread_offsets(&scanned) > 0 || selection.warning.is_some();
+    let suffix = if is_partial { "-partial" } else { "" };
     let topic = selection.name.replace(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c), "_");
     let body = match format {
         "csv" => to_csv(&scanned.records).map_err(|error| internal_failure().because(error))?,

@@ -131,6 +131,11 @@ impl<'a> Selection<'a> {
         Ok(Selection { name, mode, start, cursor, limit: Cursor::new(), filter, partitions, warning, decoding })
     }
 
+    /// Whether earlier pages cover a part of the selection.
+    pub(crate) fn is_continued(&self) -> bool {
+        !self.cursor.is_empty()
+    }
+
     /// Reads the record at the request's partition and offset.
     pub(crate) fn read_one<T>(
         &mut self,
