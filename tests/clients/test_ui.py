@@ -126,6 +126,11 @@ def test_record_contents_stay_text(browser, playground):
         playground.produce("contents", [{"value": MARKUP}])
         until(lambda offset=offset: (0, offset) in browser.positions())
     assert browser.checked().capture("records-tail").positions() == [(0, offset) for offset in range(6, -1, -1)]
+    playground.kq("topic", "delete", "contents", "-y")
+    playground.kq("topic", "create", "contents", "-p", "1", "--wait")
+    playground.produce("contents", [{"value": "new"}])
+    until(lambda: browser.positions()[0] == (0, 0))
+    assert "created again" in browser.text("#records > .alert")
 
 
 def test_groups(browser, playground):

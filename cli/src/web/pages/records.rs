@@ -7,7 +7,7 @@ use crate::web::clients::registry;
 use crate::web::request::{Request, encode};
 use crate::web::route::Reply;
 use kq_base::record::Record;
-use kq_base::types::ErrorCode;
+use kq_base::types::{ErrorCode, TopicId};
 use kq_cli_base::failure::Failure;
 use kq_client::connection::{Kafka, TopicPartition};
 use kq_client::records::consumer::fetcher::Fetched;
@@ -50,11 +50,12 @@ fn query(request: &Request, names: &[&str]) -> String {
     encode(&names.iter().filter_map(|&name| Some((name, request.get(name)?))).collect::<Vec<_>>())
 }
 
-/// The query for the same selection of records, at a cursor or at its beginning.
-fn query_at(request: &Request, cursor: &Cursor) -> String {
+/// The query for the same selection of records, at a cursor or at its beginning. A cursor comes with the ID of its
+/// topic, because its offsets mean nothing in a new topic of the same name.
+fn query_at(request: &Request, topic_id: TopicId, cursor: &Cursor) -> String {
     let kept = query(request, &[&SELECTION_PARAMS[..], &DECODER_PARAMS[..]].concat());
     let pairs: Vec<String> = cursor.iter().map(|(partition, offset)| format!("{partition}.{offset}")).collect();
-    if pairs.is_empty() { kept } else { format!("{kept}&cursor={}", pairs.join("_")) }
+    if pairs.is_empty() { kept } else { format!("{kept}&topic_id={}&cursor={}", topic_id.to_text(), pairs.join("_")) }
 }
 
 /// The oldest position to read. A typed one applies in every order.
@@ -105,6 +106,9 @@ pub(crate) struct Match<'a> {
 /// The records that a request selects.
 pub(crate) struct Selection<'a> {
     pub name: &'a str,
+    topic_id: TopicId,
+    /// Whether the request's cursor was dropped, because it belongs to an earlier topic of this name.
+    is_recreated: bool,
     /// The value of the parameter `from`.
     mode: &'a str,
     start: Point,
@@ -124,11 +128,29 @@ impl<'a> Selection<'a> {
         let mode = request.get("from").unwrap_or("newest");
         let start = start_point(request, mode)?;
         let filter = parse_filter(request.get("q"))?;
-        let cursor = parse_cursor(request.get("cursor"))?;
+        let mut cursor = parse_cursor(request.get("cursor"))?;
         let decoders = DECODER_PARAMS.map(|param| request.get("hex").map(|_| "hex").or(request.get(param)));
         let decoding = Decoding::new(registry(kafka)?, decoders)?;
         let (partitions, warning) = readable_partitions(kafka, name, request.number("partition")?)?;
-        Ok(Selection { name, mode, start, cursor, limit: Cursor::new(), filter, partitions, warning, decoding })
+
+        let topic_id = kafka.topic(name)?.id;
+        let is_recreated = request.get("topic_id").is_some_and(|earlier| earlier != topic_id.to_text());
+        if is_recreated {
+            cursor.clear();
+        }
+        Ok(Selection {
+            name,
+            topic_id,
+            is_recreated,
+            mode,
+            start,
+            cursor,
+            limit: Cursor::new(),
+            filter,
+            partitions,
+            warning,
+            decoding,
+        })
     }
 
     /// Whether earlier pages cover a part of the selection.
@@ -281,6 +303,7 @@ pub(crate) fn browse(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fail
         start_offset => if let Point::At(offset) = selection.start { Some(offset) } else { None },
         start_time => if let Point::Time(ms) = selection.start { Some(ms) } else { None },
         warning => selection.warning,
+        is_recreated => selection.is_recreated,
         undecoded => selection.decoding.failure,
         has_registry => selection.decoding.has_registry(),
         decoders => decoder_options(),
@@ -289,9 +312,9 @@ pub(crate) fn browse(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fail
         rows => scanned.records.iter().map(Row::lay_out).collect::<Vec<_>>(),
         examined => scanned.examined,
         ended_early => scanned.ended_early,
-        first_url => format!("records?{}", query_at(request, &Cursor::new())),
-        next_url => format!("records?{}", query_at(request, &next)),
-        export_url => format!("records-export?{}", query_at(request, &selection.cursor)),
+        first_url => format!("records?{}", query_at(request, selection.topic_id, &Cursor::new())),
+        next_url => format!("records?{}", query_at(request, selection.topic_id, &next)),
+        export_url => format!("records-export?{}", query_at(request, selection.topic_id, &selection.cursor)),
     };
     Ok(Reply::page("records.html", page))
 }
