@@ -91,6 +91,7 @@ def test_browsing_returns_each_record_once(browser, playground):
                             ({"at": f"@{playground.start_ms + 116_500}"}, written[:116:-1]),
                             ({"q": '"order": 5,'}, [written[5]]),
                             ({"q": "k:-3$", "from": "oldest"}, written[3::7]),
+                            ({"with_key": MARKUP, "last": "on"}, []),
                             ({"q": MARKUP}, [])):
         assert browser.open("records", name="orders", **query).positions() == expected
     for query in ({"from": "time", "at": MARKUP}, {"at": "soon"}, {"q": "v:("}, {"cursor": MARKUP}, {"partition": 3}):

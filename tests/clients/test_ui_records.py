@@ -8,10 +8,12 @@ import json
 import os
 import re
 import struct
+import time
 import urllib.parse
 import uuid
 
 import pytest
+from clients import kq
 from confluent_kafka import Consumer, Producer, TopicPartition
 from console import HTTP, MARKUP, SCREENSHOTS, chromium, fetch, running, until
 from registry import RegistryBroker, avro_record
@@ -266,6 +268,27 @@ def test_decoders_and_export(plain, broker, topic):
     cells = [(row["key"], row["value"]) for row in csv.DictReader(io.StringIO(text))]
     assert name == f"{topic}.csv" and cells == [("-1", "'=1+1"), ("0", values[1]), ("1", str(identifier)), ("2", "")]
     assert plain.export(topic, format="csv", cursor="0.1")[0] == f"{topic}-partial.csv"
+
+
+def test_a_key_is_found_in_every_partition(plain, broker, topic):
+    def consume(*flags):
+        result = kq(broker, "consume", topic, *flags)
+        assert result.returncode == 0, result.stderr
+        return result.stdout.decode().split()
+
+    assert kq(broker, "topic", "create", topic, "-p", "3", "--wait").returncode == 0
+    now = int(time.time() * 1000)
+    # Offsets decide within a partition, although "b" has the latest timestamp.
+    placed = [(2, "o-1", "a", 9), (0, "o-1", "b", 1), (0, "o-1", "c", 5), (1, "o-1", "d", 7), (1, "o-10", "e", 0)]
+    write(broker, topic, [{"partition": partition, "key": key, "value": value, "timestamp": now - age}
+                          for partition, key, value, age in placed])
+    assert sorted(consume("--key", "o-1")) == sorted(plain.previews(topic, with_key="o-1")) == ["a", "b", "c", "d"]
+    assert consume("--key", "o-1", "--last") == plain.previews(topic, with_key="o-1", last="on") == ["c"]
+    assert consume("--key", "o", "--last") == plain.previews(topic, with_key="o", last="on") == []
+    assert "Partitions 0, 1, 2 have this key" in plain.get("records", name=topic, with_key="o-1", last="on")
+    assert plain.export(topic, format="csv", with_key="o-1", last="on")[0] == f"{topic}.csv"
+    plain.get("records", 400, name=topic, last="on")
+    assert kq(broker, "consume", topic, "--key", "o-1", "-g", topic).returncode == 2
 
 
 def test_an_incomplete_export_says_so(plain, broker, topic):

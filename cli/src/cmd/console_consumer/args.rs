@@ -15,7 +15,7 @@ use kq_client::records::console::{Properties, Template};
 use kq_client::records::consumer::filter::{Filter, whole_name};
 use kq_client::records::consumer::output::{Output, Text};
 use kq_client::records::consumer::range::{Point, Range};
-use kq_client::records::registry::{Decoder, Registry};
+use kq_client::records::registry::{Decoder, Part, Registry};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -64,6 +64,7 @@ Examples:
   kq consume orders --from-beginning -e      read all records, then exit
   kq consume orders --tail 10                the last ten of each partition
   kq consume orders -o -1h --grep v:refund   search the last hour
+  kq consume orders --key o-17 --last        the latest value of a key
   kq consume orders -o json --embed-json     one JSON object per line, for jq
   kq consume orders -g billing               join a group, and commit offsets
   kq consume orders --from-group billing -e  see what a group has not read";
@@ -149,6 +150,13 @@ pub(crate) struct ConsumerArgs {
     /// read_committed (the default), which hides aborted records and stops at the oldest open transaction, or read_uncommitted
     #[arg(long, value_name = "LEVEL", value_enum, hide_possible_values = true, help_heading = "Filters")]
     pub isolation_level: Option<Isolation>,
+    /// Print only the records with exactly this key. Without a start position, kq searches all partitions from the
+    /// beginning, then exits
+    #[arg(long, value_name = "KEY", allow_negative_numbers = true, conflicts_with_all = ["group", "queue"], help_heading = "Filters")]
+    pub key: Option<String>,
+    /// With --key, print only the newest record, then exit
+    #[arg(long, requires = "key", conflicts_with_all = ["group", "queue", "include", "max_messages", "timeout_ms"], help_heading = "Filters")]
+    pub last: bool,
     /// Print only records that match k:REGEX (key), v:REGEX (value), h:NAME=REGEX (header) or a test of a JSON field,
     /// such as 'v.total>100'; if repeated or joined with &&, all must match
     #[arg(long, value_name = "WHAT:REGEX", help_heading = "Filters")]
@@ -240,10 +248,17 @@ impl ConsumerArgs {
     /// # Errors
     /// Returns a usage error for an invalid setting of the registry.
     pub(crate) fn decoder(&self, settings: &Settings, output: &Output) -> Result<Decoder, Failure> {
+        self.decoder_of(settings, &output.parts_to_decode(!self.grep.is_empty() || self.exec.is_some()))
+    }
+
+    /// The decoder for these parts of a record.
+    ///
+    /// # Errors
+    /// Returns a usage error for an invalid setting of the registry.
+    pub(crate) fn decoder_of(&self, settings: &Settings, parts: &[Part]) -> Result<Decoder, Failure> {
         let registry = if self.no_registry { None } else { Registry::from_settings(settings)? };
         let plain = self.proto.messages(self.key_message.as_deref(), self.value_message.as_deref())?;
-        Ok(Decoder::new(registry, &output.parts_to_decode(!self.grep.is_empty() || self.exec.is_some()))
-            .with_plain(plain))
+        Ok(Decoder::new(registry, parts).with_plain(plain))
     }
 
     /// The consumer group to join, if any.
@@ -255,7 +270,7 @@ impl ConsumerArgs {
         if let Some((flag, ..)) = self.waits.given().first().filter(|_| self.queue.is_none()) {
             return Err(Failure::usage(format!("{flag} needs --queue, because it configures a share group")));
         }
-        let group_id = group_id.filter(|_| self.from_group.is_none());
+        let group_id = group_id.filter(|_| self.from_group.is_none() && self.key.is_none());
         let Some(group) = self.group.as_deref().or(group_id).filter(|group| !group.is_empty()) else { return Ok(None) };
         if let Some(id) = group_id.filter(|id| *id != group) {
             return Err(Failure::usage(format!("--group {group} conflicts with group.id={id}")));
@@ -320,6 +335,7 @@ impl ConsumerArgs {
             None if self.tail.is_some() => {
                 Range { from: Point::BeforeEnd(self.tail.unwrap_or(0).max(0)), to: Some(Point::End) }
             }
+            None if self.key.is_some() => Range { from: Point::Start, to: None },
             None => match auto_offset_reset {
                 Some("earliest") => Range { from: Point::Start, to: None },
                 None | Some("latest" | "none") => Range { from: Point::End, to: None },
@@ -328,10 +344,16 @@ impl ConsumerArgs {
                 }
             },
         };
-        if self.exit_at_end && range.to.is_none() {
+        if self.exits_at_end() && range.to.is_none() {
             range.to = Some(Point::End);
         }
         Ok(range)
+    }
+
+    /// Whether the command exits at the current end of the partitions.
+    pub(crate) fn exits_at_end(&self) -> bool {
+        let has_start = self.offset.is_some() || self.from_beginning || self.from_group.is_some();
+        self.exit_at_end || self.last || (self.key.is_some() && !has_start)
     }
 
     /// The output format selected by the flags.

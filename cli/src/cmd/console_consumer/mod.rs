@@ -4,6 +4,7 @@
 //! count to stderr on exit. With --queue, it is a member of a share group instead.
 
 mod args;
+mod by_key;
 mod held_back;
 mod queue;
 mod start;
@@ -14,6 +15,7 @@ use crate::cmd::Ctx;
 use crate::output::stdout::{OUT_BYTES, is_stdout_closed, write_out};
 use crate::output::{Ui, no_reader};
 use args::Isolation;
+use by_key::KeyFilter;
 use held_back::HeldBack;
 use kq::client::{Verdict, verdict};
 use kq_cli_base::failure::Failure;
@@ -29,6 +31,7 @@ use kq_client::records::console::Template;
 use kq_client::records::consumer::fetcher::{Fetched, Fetcher, Next};
 use kq_client::records::consumer::group_consumer::GroupConsumer;
 use kq_client::records::consumer::json;
+use kq_client::records::consumer::key_search::Newest;
 use kq_client::records::consumer::limits::Limits;
 use kq_client::records::consumer::offset_resolver::TopicPartition;
 use kq_client::records::consumer::output::OutputRecord;
@@ -58,6 +61,7 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Fai
     let range = args.range(settings.get(kq_config::declared!(Client, "auto.offset.reset")))?;
     let output = args.output()?;
     let mut decoder = args.decoder(settings, &output)?;
+    let mut key_filter = KeyFilter::from_args(args, settings, &output)?;
     let limits = limits(args, &kafka)?;
     let interrupted = stop_flag()?;
     let topic_partitions = partitions(args, &mut kafka, &interrupted)?;
@@ -90,10 +94,16 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Fai
         let mut last = Instant::now();
         let mut written = true;
         let mut held_back = HeldBack::default();
+        let mut newest = Newest::default();
         while matches!(result, Ok(Next::More)) && !interrupted.load(Ordering::Relaxed) {
             let before = come;
             let mut show = |fetched: Fetched<'_>| {
                 come += 1;
+                if let Some(filter) = &mut key_filter
+                    && !filter.accepts(ui, &fetched)?
+                {
+                    return Ok(Next::More);
+                }
                 let mut decoded = decoder.decode(ui, fetched.topic, fetched.record).map_err(undecoded)?;
                 if !args.grep.iter().all(|filter| filter.holds(&decoded.apply(fetched.record))) {
                     return Ok(Next::More);
@@ -113,6 +123,10 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Fai
                     }
                     return Err(Failure::new("DESERIALIZATION", format!("{location}: {why}"))
                         .hint("use --skip-message-on-error to skip such records"));
+                }
+                if args.last {
+                    newest.offer(&fetched, out.drain(length..).collect::<Vec<u8>>());
+                    return Ok(Next::More);
                 }
                 shown += 1;
                 if out.len() >= OUT_BYTES {
@@ -139,7 +153,7 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Fai
             }
             if let Some(fetcher) = reader.fetcher() {
                 held_back.observe(ui, fetcher);
-                if args.exit_at_end && fetcher.is_held_back() {
+                if args.exits_at_end() && fetcher.is_held_back() {
                     break;
                 }
             }
@@ -149,6 +163,10 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Fai
         let wants_more = result.is_ok() && !(has_all || has_own_end || interrupted.load(Ordering::Relaxed));
         if let Some(fetcher) = reader.fetcher().filter(|_| wants_more && limits.isolation_level == 1) {
             held_back.finish(&mut kafka, ui, fetcher);
+        }
+        // An incomplete search may have found only an older record.
+        if args.last && result.is_ok() && !interrupted.load(Ordering::Relaxed) {
+            shown = by_key::print_last(ui, newest)?;
         }
         if let Reader::Group(grouped) = &mut reader {
             let closed = grouped.close(&mut kafka, written);

@@ -12,6 +12,7 @@ use kq_cli_base::failure::Failure;
 use kq_client::connection::{Kafka, TopicPartition};
 use kq_client::records::consumer::fetcher::Fetched;
 use kq_client::records::consumer::filter::Filter;
+use kq_client::records::consumer::key_search::is_key;
 use kq_client::records::consumer::range::Point;
 use kq_client::records::consumer::scan::{Cursor, HiddenReason, Scan, Scanned};
 use kq_client::records::offsets::select_partitions;
@@ -27,7 +28,7 @@ const SINGLE_BYTES_MAX: usize = 1 << 20;
 const HEADERS_SHOWN_MAX: usize = 100;
 /// The parameters that choose decoders, and those that select records.
 const DECODER_PARAMS: [&str; 2] = ["key_as", "value_as"];
-const SELECTION_PARAMS: [&str; 5] = ["name", "from", "at", "partition", "q"];
+const SELECTION_PARAMS: [&str; 7] = ["name", "from", "at", "partition", "q", "with_key", "last"];
 
 fn parse_filter(text: Option<&str>) -> Result<Filter, Failure> {
     let Some(text) = text.filter(|text| !text.trim().is_empty()) else { return Ok(Filter::default()) };
@@ -116,6 +117,11 @@ pub(crate) struct Selection<'a> {
     /// Exclusive offsets that replace the log ends of a forward scan.
     limit: Cursor,
     filter: Filter,
+    key: Option<&'a str>,
+    /// Whether only the newest record of the key is selected.
+    is_last: bool,
+    /// Says how that record was chosen, once it has been read.
+    caveat: Option<String>,
     partitions: Vec<TopicPartition>,
     /// Says which partitions are left out.
     pub warning: Option<String>,
@@ -128,6 +134,14 @@ impl<'a> Selection<'a> {
         let mode = request.get("from").unwrap_or("newest");
         let start = start_point(request, mode)?;
         let filter = parse_filter(request.get("q"))?;
+        let key = request.get("with_key");
+        let is_last = request.get("last").is_some();
+        if is_last && key.is_none() {
+            return Err(Failure::usage("enter the key whose newest record to show"));
+        }
+        if is_last && mode == "tail" {
+            return Err(Failure::usage("a live tail cannot show only the newest record").hint("choose Newest first"));
+        }
         let mut cursor = parse_cursor(request.get("cursor"))?;
         let decoders = DECODER_PARAMS.map(|param| request.get("hex").map(|_| "hex").or(request.get(param)));
         let decoding = Decoding::new(registry(kafka)?, decoders)?;
@@ -147,15 +161,22 @@ impl<'a> Selection<'a> {
             cursor,
             limit: Cursor::new(),
             filter,
+            key,
+            is_last,
+            caveat: None,
             partitions,
             warning,
             decoding,
         })
     }
 
+    fn is_backward(&self) -> bool {
+        self.mode == "newest" || self.is_last
+    }
+
     /// Whether earlier pages cover a part of the selection.
     pub(crate) fn is_continued(&self) -> bool {
-        !self.cursor.is_empty()
+        !self.cursor.is_empty() && !self.is_last
     }
 
     /// Reads the record at the request's partition and offset.
@@ -170,6 +191,7 @@ impl<'a> Selection<'a> {
             return Err(Failure::usage("partition and offset are required"));
         };
         self.mode = "offset";
+        self.is_last = false;
         self.cursor = Cursor::from([(partition, offset)]);
         self.limit = Cursor::from([(partition, offset.saturating_add(1))]);
         let name = self.name;
@@ -186,7 +208,7 @@ impl<'a> Selection<'a> {
         records_max: usize,
         keep: impl Fn(&Match<'_>) -> (T, usize),
     ) -> Result<Scanned<T>, Failure> {
-        let is_backward = self.mode == "newest";
+        let is_backward = self.is_backward();
         let scan = Scan {
             partitions: &self.partitions,
             from: self.start,
@@ -198,15 +220,25 @@ impl<'a> Selection<'a> {
         };
         let decoding = &mut self.decoding;
         let filter = &self.filter;
-        scan.run(kafka, &mut |fetched: &Fetched<'_>, mark: Option<HiddenReason>| {
+        let key = self.key;
+        let mut select = |fetched: &Fetched<'_>, mark: Option<HiddenReason>| {
             let readings = decoding.read(fetched.topic, fetched.record);
+            if key.is_some_and(|key| !is_key(key, fetched.record.key, readings[0].text.as_deref())) {
+                return None;
+            }
             let record = Record {
                 key: readings[0].text.as_deref().or(fetched.record.key),
                 value: readings[1].text.as_deref().or(fetched.record.value),
                 ..fetched.record.clone()
             };
             filter.holds(&record).then(|| keep(&Match { fetched, record: &record, readings: &readings, mark }))
-        })
+        };
+        if !self.is_last {
+            return scan.run(kafka, &mut select);
+        }
+        let (scanned, caveat) = scan.run_for_newest(kafka, &mut select)?;
+        self.caveat = caveat;
+        Ok(scanned)
     }
 }
 
@@ -287,7 +319,7 @@ pub(crate) fn browse(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fail
     let mut selection = Selection::new(request, kafka)?;
     let scanned = selection.read(kafka, PAGE_RECORDS, |found| Row::copy(found, LISTED_BYTES_MAX))?;
     let is_tail = selection.mode == "tail";
-    let is_backward = selection.mode == "newest";
+    let is_backward = selection.is_backward();
     let mut next = selection.cursor.clone();
     if is_tail {
         next.extend(&scanned.ends);
@@ -303,6 +335,7 @@ pub(crate) fn browse(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fail
         start_offset => if let Point::At(offset) = selection.start { Some(offset) } else { None },
         start_time => if let Point::Time(ms) = selection.start { Some(ms) } else { None },
         warning => selection.warning,
+        caveat => selection.caveat,
         is_recreated => selection.is_recreated,
         undecoded => selection.decoding.failure,
         has_registry => selection.decoding.has_registry(),

@@ -7,6 +7,7 @@ pub mod field_test;
 pub mod filter;
 pub mod group_consumer;
 pub mod json;
+pub mod key_search;
 pub mod limits;
 pub(crate) mod member;
 pub mod offset_commits;

@@ -107,6 +107,15 @@ impl Output {
         };
         [Part::Key, Part::Value].into_iter().filter(is_wanted).collect()
     }
+
+    /// The text of a key, if a key deserializer other than the default is chosen and accepts it.
+    pub fn deserialized_key(&self, key: Option<&[u8]>) -> Option<Vec<u8>> {
+        let Output::Text(text) = self else { return None };
+        let key = key.filter(|_| text.key != Decoder::Bytes)?;
+        let mut written = Vec::new();
+        text.key.write(key, &mut written).ok()?;
+        Some(written)
+    }
 }
 
 /// Writing to a `Vec` cannot fail.

@@ -8,6 +8,7 @@
 //! round therefore reads the offsets below that with one fetcher, and the rest with another.
 
 use super::fetcher::{Fetched, Fetcher, Next};
+use super::key_search::Newest;
 use super::limits::Limits;
 use super::offset_resolver::{OffsetResolver, TopicPartition};
 use super::range::Point;
@@ -230,6 +231,40 @@ impl Scan<'_> {
         let mut queues: Vec<_> = states.into_values().map(|state| state.found.into_iter()).collect();
         let records = order.into_iter().filter_map(|at| queues[at].next()).map(|found| found.kept).collect();
         Ok(Scanned { records, unread, ends, examined, ended_early })
+    }
+
+    /// Finds the newest selected record, except those of aborted and open transactions. Also returns the
+    /// [`Newest::caveat`]. If the scan ends early, a newer record may exist, and a scan of the unread ranges continues
+    /// the search: they include the candidates so far.
+    ///
+    /// # Errors
+    /// See [`Scan::run`].
+    pub fn run_for_newest<T>(
+        self,
+        kafka: &mut Kafka,
+        select: &mut Select<'_, T>,
+    ) -> Result<(Scanned<T>, Option<String>), Failure> {
+        let mut newest = Newest::default();
+        // Each partition is read backwards to its first match.
+        let scan = Scan { newest_first: true, records_max: 1, ..self };
+        let scanned = scan.run(kafka, &mut |fetched: &Fetched<'_>, mark: Option<HiddenReason>| {
+            if matches!(mark, Some(HiddenReason::Aborted | HiddenReason::Uncommitted)) {
+                return None;
+            }
+            let (kept, size) = select(fetched, mark)?;
+            newest.offer(fetched, kept);
+            Some(((), size))
+        })?;
+
+        let Scanned { mut unread, ends, examined, ended_early, .. } = scanned;
+        for candidate in newest.candidates() {
+            if let Some(range) = unread.get_mut(&candidate.partition) {
+                range.end = if ended_early { range.end.max(candidate.offset + 1) } else { range.start };
+            }
+        }
+        let caveat = newest.caveat();
+        let records = newest.finish().into_iter().map(|candidate| candidate.kept).collect();
+        Ok((Scanned { records, unread, ends, examined, ended_early }, caveat))
     }
 
     /// Looks up the range of offsets to scan in each partition.
