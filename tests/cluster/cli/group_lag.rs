@@ -34,11 +34,14 @@ fn top_sums_the_lag_by_topic_and_by_group() {
     run_with_stdin(broker, "console-producer -t b -p 1 -q", "1\n2\n3\n");
     run(broker, "group seek one --to earliest --topic a --topic b:0 -y");
     run(broker, "group seek two --to 1 --topic a:0 -y");
+    run(broker, "group seek up-to-date --to latest --topic a -y");
     let top: Value = serde_json::from_str(&run(broker, "top --once --interval 10ms --sort lag -o json")).unwrap();
     let rows = |section: &str, name: &str| -> Value {
         let rows = top["data"][section].as_array().unwrap().iter();
         rows.take(2).map(|row| json!([row[name], row["lag"], row["records_s"]])).collect()
     };
     assert_eq!(rows("topics", "topic"), json!([["a", 3, 0.0], ["b", 3, 0.0]]));
-    assert_eq!(rows("groups", "group"), json!([["one", 5, 0.0], ["two", 1, 0.0]]));
+    // A group with lag may be working between two commits.
+    assert_eq!(rows("groups", "group"), json!([["one", 5, null], ["two", 1, null]]));
+    assert_eq!(top["data"]["groups"][2]["records_s"], json!(0.0));
 }

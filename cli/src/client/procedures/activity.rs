@@ -2,7 +2,7 @@
 
 use super::throughput::{Meter, growth};
 use crate::admin::brokers;
-use crate::admin::groups::lag::sum;
+use crate::admin::groups::lag::{LagSummary, sum};
 use crate::admin::groups::positions::{fetch_group_offsets, named_or_all};
 use crate::connection::{Kafka, TopicPartition};
 use kq_cli_base::failure::Failure;
@@ -54,7 +54,9 @@ pub struct Group {
     pub name: String,
     pub state: String,
     pub members: usize,
-    pub lag: i64,
+    /// `None` if nothing shows what the group reads.
+    pub lag: Option<i64>,
+    /// `None` if the commits do not show whether the group makes progress.
     pub records_s: Option<f64>,
 }
 
@@ -77,6 +79,16 @@ impl Commits {
     fn rate_since(&self, before: &Commits, group: &str) -> f64 {
         let offsets = before.groups.get(group).zip(self.groups.get(group));
         offsets.map_or(0.0, |(before, now)| growth(before, now)) / (self.at - before.at).as_secs_f64()
+    }
+
+    /// The rate of a group, if it is known. A consumer works between its commits, so a group without a new commit is
+    /// idle only if it has nothing to read, or has no members. Consumers that assign their own partitions are not
+    /// members, so the second case needs a whole [`COMMIT_RATE_WINDOW`] without a commit.
+    fn known_rate(&self, before: &Commits, summary: &LagSummary) -> Option<f64> {
+        let rate = self.rate_since(before, &summary.group);
+        let is_caught_up = summary.lag == 0 && !summary.is_unknown;
+        let is_abandoned = summary.members == 0 && self.at - before.at >= COMMIT_RATE_WINDOW;
+        if rate > 0.0 || is_caught_up || is_abandoned { Some(rate) } else { None }
     }
 }
 
@@ -130,11 +142,11 @@ impl Sampler {
             }
         });
         let group_rows = groups.iter().map(sum).map(|summary| Group {
-            records_s: before.map(|before| commits.rate_since(before, &summary.group)),
+            records_s: before.and_then(|before| commits.known_rate(before, &summary)),
             name: summary.group,
             state: summary.state.to_string(),
             members: summary.members,
-            lag: summary.lag,
+            lag: if summary.is_unknown { None } else { Some(summary.lag) },
         });
         let sample =
             Sample { brokers: broker_rows.collect(), topics: topic_rows.collect(), groups: group_rows.collect() };

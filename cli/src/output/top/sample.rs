@@ -71,8 +71,12 @@ pub(crate) const GROUPS: &[Column<Group>] = &[
     Column::new("group", "string: group id", |g| json!(g.name)),
     Column::new("state", "string: Stable, Empty, …", |g| json!(g.state)),
     Column::new("members", "integer: number of members", |g| json!(g.members)),
-    Column::new("lag", "integer: records left to read", |g| json!(g.lag)),
-    Column::new("records_s", "number or null: records committed per second", |g| rate(g.records_s)),
+    Column::new("lag", "integer or null: records left to read", |g| json!(g.lag)),
+    Column::new(
+        "records_s",
+        "number or null: records committed per second; null while a group with lag has not committed",
+        |g| rate(g.records_s),
+    ),
 ];
 
 /// Sorts each table by its closest equivalent of `sort`, largest first. Ties are broken by name or id.
@@ -99,7 +103,7 @@ pub(crate) fn sort_tables(sample: &mut Sample, sort: Sort) {
     sample.groups.shared_sort_by(|a, b| {
         let first = |group: &Group| match sort {
             Sort::BytesIn => most(group.records_s),
-            Sort::Lag | Sort::Size => -group.lag,
+            Sort::Lag | Sort::Size => -group.lag.unwrap_or(0),
             Sort::Name => 0,
         };
         (first(a), &a.name).cmp(&(first(b), &b.name))

@@ -214,7 +214,7 @@ mod tests {
     fn screen_shows_brokers_topics_and_groups() {
         let broker = Broker { id: 1, host: "kq1".into(), state: "up", bytes: Some(5 << 30), ..Broker::default() };
         let topic = Topic { name: "orders".into(), partitions: 6, records_s: Some(1_234.5), ..Topic::default() };
-        let group = Group { name: "billing".into(), state: "Stable".into(), lag: 70_000, ..Group::default() };
+        let group = Group { name: "billing".into(), state: "Stable".into(), lag: Some(70_000), ..Group::default() };
         let picture = Sample { brokers: vec![broker], topics: vec![topic], groups: vec![group] };
         let screen = Screen { sample: picture, sort: Sort::Lag, scroll: 3, error: None };
         let mut terminal = Terminal::new(TestBackend::new(110, 12)).unwrap();
