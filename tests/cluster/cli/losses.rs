@@ -159,7 +159,7 @@ fn the_producer_refuses_a_likely_typo_and_unintended_tombstones() {
          'key\\nk\\n' | console-producer -t invoices-1 --input csv -Z -q
          'k:7\\n' | console-producer -t invoices-1 -f %k:%V -q
          'k\\n' | console-producer -t invoices-1 -f %k -Z -q
-         topic list -o tsv",
+         topic list",
         expect![[r#"
             $ kq 'a\n' | console-producer -t invoicse-1
             ! error: topic invoicse-1 does not exist, and would be created; nothing was changed
@@ -187,10 +187,11 @@ fn the_producer_refuses_a_likely_typo_and_unintended_tombstones() {
             exit 3
             $ kq 'k\n' | console-producer -t invoices-1 -f %k -Z -q
             exit 0
-            $ kq topic list -o tsv
-            invoice-1	1	1	0	0	false	THE-22-LETTERS-OF-A-ID
-            invoices-1	1	1	0	0	false	THE-22-LETTERS-OF-A-ID
-            invoices-2	1	1	0	0	false	THE-22-LETTERS-OF-A-ID
+            $ kq topic list
+            TOPIC       PARTITIONS  REPLICATION-FACTOR
+            invoice-1   1           1
+            invoices-1  1           1
+            invoices-2  1           1
             exit 0
         "#]],
     );

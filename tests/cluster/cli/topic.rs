@@ -57,7 +57,8 @@ fn create_describe_delete() {
                   "under_replicated": 0,
                   "leaderless": 0,
                   "internal": false,
-                  "id": "THE-22-LETTERS-OF-A-ID"
+                  "id": "THE-22-LETTERS-OF-A-ID",
+                  "leader_size_bytes": 0
                 },
                 {
                   "topic": "life2",
@@ -66,7 +67,8 @@ fn create_describe_delete() {
                   "under_replicated": 0,
                   "leaderless": 0,
                   "internal": false,
-                  "id": "THE-22-LETTERS-OF-A-ID"
+                  "id": "THE-22-LETTERS-OF-A-ID",
+                  "leader_size_bytes": 0
                 }
               ]
             }
@@ -213,7 +215,7 @@ fn a_dry_run_changes_nothing() {
             ! Plan for the cluster at BROKER
             exit 0
             $ kq topic list -r dry -o tsv
-            dry	2	1	0	0	false	THE-22-LETTERS-OF-A-ID
+            dry	2	1	0	0	false	THE-22-LETTERS-OF-A-ID	0
             exit 0
             $ kq topic delete dry -y
             TOPIC  RESULT
@@ -401,6 +403,7 @@ fn every_output_has_a_schema() {
             leaderless          integer: partitions without a leader
             internal            boolean: whether this is an internal topic
             id                  string: topic id, which never changes
+            leader_size_bytes   integer or null: size on the leaders' disks
             exit 0
             $ kq topic describe -o schema --section summary,size
             summary:

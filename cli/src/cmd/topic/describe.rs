@@ -8,6 +8,7 @@ use crate::output::{Column, Format, OutputSchema, Ui, printable_field, section};
 use clap::ValueEnum;
 use kq_base::collections::CollectSet;
 use kq_cli_base::failure::{Failure, unless_denied};
+use kq_cli_base::time::format_time;
 use kq_client::admin::applications::{Clients, Identity, Selection, clients_of, list_clients};
 use kq_client::admin::configs::Setting;
 use kq_client::admin::eligible::fetch_eligible;
@@ -18,6 +19,7 @@ use kq_client::admin::topics::describe::{
 };
 use kq_client::connection::{Kafka, TopicPartition};
 use kq_client::procedures::health::{broker_of_lost_replica, down_reason};
+use kq_client::procedures::retention::storage::{Storage, describe_storage};
 use kq_meta::election_waits::{describe_lost_replicas, describe_waits};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,6 +41,8 @@ enum Part {
     Remote,
     /// The applications that write or read each topic
     Clients,
+    /// Size and oldest record of each topic, and what retention or compaction waits for
+    Storage,
 }
 
 /// Show the partitions, settings and durability guarantee of topics
@@ -55,7 +59,7 @@ pub(crate) struct Args {
     /// Describe the topics whose full name matches this regex
     #[arg(short = 'r', long, value_name = "RE", conflicts_with = "names")]
     regex: Option<String>,
-    /// Only these sections: summary, partitions, configs, offsets, size, remote, clients
+    /// Only these sections: summary, partitions, configs, offsets, size, remote, clients, storage
     #[arg(long = "section", value_name = "PART", value_enum, value_delimiter = ',', hide_possible_values = true)]
     sections: Vec<Part>,
     /// Only partitions with out-of-sync replicas
@@ -89,7 +93,7 @@ impl Args {
         } else if self.filters() {
             vec![Part::Partitions]
         } else {
-            vec![Part::Summary, Part::Partitions, Part::Configs, Part::Remote, Part::Clients]
+            vec![Part::Summary, Part::Partitions, Part::Configs, Part::Remote, Part::Clients, Part::Storage]
         }
     }
 }
@@ -199,6 +203,17 @@ const CLIENTS: &[Column<(String, &'static str, Identity)>] = &[
     Column::new("library", "string: name and version of the library, if it sends them", |r| json!(r.2.software)),
 ];
 
+const STORAGE: &[Column<Storage>] = &[
+    Column::new("topic", "string: topic name", |r| json!(r.topic)),
+    Column::new("leader_size_bytes", "integer or null: size on the leaders' disks", |r| json!(r.leader_bytes)),
+    Column::new("oldest_record", "string or null: earliest time among the partitions' first records", |r| {
+        json!(r.oldest_ms.map(format_time))
+    }),
+    Column::new("cleanup", "string or null: what retention or compaction waits for", |r| {
+        json!(Some(r.cleanup.join("; ")).filter(|text| !text.is_empty()))
+    }),
+];
+
 pub(crate) fn schema(args: &Args) -> OutputSchema {
     let empty = |part| match part {
         Part::Summary => section("summary", SUMMARY, &[]),
@@ -208,6 +223,7 @@ pub(crate) fn schema(args: &Args) -> OutputSchema {
         Part::Size => section("size", SIZES, &[]),
         Part::Remote => section("remote", REMOTE, &[]),
         Part::Clients => section("clients", CLIENTS, &[]),
+        Part::Storage => section("storage", STORAGE, &[]),
     };
     let sections: Vec<_> = args.parts().into_iter().map(empty).collect();
     OutputSchema::sections(&sections)
@@ -280,6 +296,14 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
                     continue;
                 }
                 section("clients", CLIENTS, &rows)
+            }
+            Part::Storage => {
+                let mut unanswered = Vec::new();
+                let rows = describe_storage(kafka, &described, &mut unanswered);
+                if let Some(failure) = unanswered.first() {
+                    ui.warn(format!("some sizes or oldest records are unknown: {}", failure.message));
+                }
+                section("storage", STORAGE, &rows)
             }
         });
     }

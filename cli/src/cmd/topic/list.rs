@@ -6,9 +6,10 @@ use crate::output::{Column, Format, OutputSchema, Ui};
 use kq::client::Topic;
 use kq_cli_base::failure::Failure;
 use kq_cli_base::time::{format_time, now_ms, parse_duration};
-use kq_client::admin::moves::{Reassignments, moves_if_under_replicated, under_replicated};
+use kq_client::admin::moves::{moves_if_under_replicated, under_replicated};
 use kq_client::admin::topics::select::full_match_regex;
 use kq_client::connection::Kafka;
+use kq_client::procedures::retention::storage::leader_bytes;
 use kq_client::procedures::usage::{Query, Usage, topic_usage};
 use serde_json::json;
 use std::time::Duration;
@@ -20,7 +21,7 @@ use std::time::Duration;
         kq topic list -o tsv | cut -f1"
 )]
 pub(crate) struct Args {
-    /// Also show replica health and topic ids
+    /// Also show replica health, topic ids and sizes
     #[arg(short = 'd', long)]
     detailed: bool,
     /// Include internal topics
@@ -39,6 +40,7 @@ pub(crate) struct Args {
 struct Row {
     topic: Topic,
     under_replicated: usize,
+    leader_bytes: Option<i64>,
 }
 
 const COLUMNS: &[Column<Row>] = &[
@@ -53,6 +55,7 @@ const COLUMNS: &[Column<Row>] = &[
     }),
     Column::wide("internal", "boolean: whether this is an internal topic", |r| json!(r.topic.internal)),
     Column::wide("id", "string: topic id, which never changes", |r| json!(r.topic.id.to_text())),
+    Column::wide("leader_size_bytes", "integer or null: size on the leaders' disks", |r| json!(r.leader_bytes)),
 ];
 
 // The verdict comes first, so that a script cannot take an unknown topic for an unused one without reading it.
@@ -93,10 +96,11 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let names: Vec<String> = kafka.cluster.topics.values().filter(shown).map(|topic| topic.name.clone()).collect();
         return list_unused(ui, &mut kafka, &names, period);
     }
-    // Reassignments only affect the `under_replicated` column, which the default table omits.
-    let moves = if ui.format() == Format::Table { Reassignments::new() } else { moves_if_under_replicated(&mut kafka) };
-    let row = |topic: &Topic| Row { topic: topic.clone(), under_replicated: under_replicated(topic, &moves) };
-    let rows: Vec<Row> = kafka.cluster.topics.values().filter(shown).map(row).collect();
+    let row = |topic: &Topic| Row { topic: topic.clone(), under_replicated: 0, leader_bytes: None };
+    let mut rows: Vec<Row> = kafka.cluster.topics.values().filter(shown).map(row).collect();
+    if ui.format() != Format::Table {
+        add_details(ui, &mut kafka, &mut rows);
+    }
     ui.rows(COLUMNS, &rows)?;
     if rows.is_empty() && ui.is_for_people() {
         let none =
@@ -104,6 +108,21 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         ui.note(none);
     }
     Ok(())
+}
+
+/// Fills in the columns that need more requests, and that the default table omits.
+fn add_details(ui: &Ui, kafka: &mut Kafka, rows: &mut [Row]) {
+    let moves = moves_if_under_replicated(kafka);
+    let topics: Vec<&Topic> = rows.iter().map(|row| &row.topic).collect();
+    let mut failures = Vec::new();
+    let sizes = leader_bytes(kafka, &topics, &mut failures);
+    for (row, bytes) in rows.iter_mut().zip(sizes) {
+        row.under_replicated = under_replicated(&row.topic, &moves);
+        row.leader_bytes = bytes;
+    }
+    if let Some(failure) = failures.first() {
+        ui.warn(format!("some sizes are unknown: {}", failure.message));
+    }
 }
 
 fn list_unused(ui: &mut Ui, kafka: &mut Kafka, names: &[String], period: Duration) -> Result<(), Failure> {

@@ -20,6 +20,7 @@ mod schemas;
 mod settings;
 mod topic_consumers;
 mod topic_settings;
+mod topic_storage;
 mod topic_trim;
 mod topics;
 mod transactions;
@@ -131,6 +132,7 @@ pub(crate) const TEMPLATES: &[(&str, &str)] = templates![
     "topic_new.html",
     "topic_loss.html",
     "topic_settings.html",
+    "topic_storage.html",
     "topics.html",
     "transaction.html",
     "transactions.html",

@@ -4,6 +4,7 @@ use super::lookup::split;
 use super::select::full_match_regex;
 use crate::admin::configs::{Documented, Entity, Setting, Source, describe_configs, describe_named_configs};
 use crate::admin::eligible::Eligible;
+use crate::admin::guard_rails;
 use crate::admin::moves::{Reassignment, Reassignments, is_under_min_isr, is_under_replicated};
 use crate::connection::{Kafka, To, TopicPartition};
 use crate::records::offsets::{EARLIEST, LATEST, list_offsets};
@@ -26,6 +27,11 @@ pub struct TopicDescription {
 impl TopicDescription {
     fn setting(&self, name: &str) -> Option<&Setting> {
         self.settings.as_ref()?.iter().find(|setting| setting.name == name)
+    }
+
+    /// The effective settings by name, if the user may read them.
+    pub(crate) fn values(&self) -> Option<BTreeMap<String, String>> {
+        self.settings.as_deref().map(guard_rails::values)
     }
 
     pub fn changed(&self) -> impl Iterator<Item = &Setting> {

@@ -6,6 +6,7 @@
 
 mod count;
 mod policy;
+pub mod storage;
 
 pub use policy::file_keeps_fewer;
 

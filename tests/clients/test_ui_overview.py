@@ -1,0 +1,28 @@
+"""What `kq ui` says about topics, ACLs, clients and a cluster that has lost its majority, in headless Chromium.
+
+The tests share one playground, and the last one kills two of its brokers.
+"""
+import json
+
+import test_ui
+
+playground = test_ui.playground
+browser = test_ui.browser
+
+
+def test_a_topic_says_why_it_has_its_size(browser, playground):
+    def data(*args):
+        return json.loads(playground.kq("topic", *args, "-o", "json"))["data"]
+
+    playground.kq("topic", "create", "growing", "-p", "2", "-c", "retention.ms=1h", "--wait")
+    [empty] = data("describe", "growing")["storage"]
+    assert (empty["leader_size_bytes"], empty["oldest_record"]) == (0, None)
+    # The second record keeps the segment from expiring. The batch is written as a whole.
+    playground.produce("growing", [{"partition": 0, "value": "old", "timestamp": 1_600_000_000_000},
+                                   {"partition": 0, "value": "new"}], {"queue.buffering.max.ms": 1000})
+    [storage] = data("describe", "growing")["storage"]
+    assert storage["oldest_record"].startswith("2020-09-13") and "is past retention.ms (1h)" in storage["cleanup"]
+    [listed] = data("list", "-r", "growing")
+    assert listed["leader_size_bytes"] == storage["leader_size_bytes"] > 0
+    assert browser.open("topic", name="growing").texts("#storage dd") == [
+        f"{storage['leader_size_bytes']} B", storage["oldest_record"], storage["cleanup"]]
