@@ -26,3 +26,18 @@ def test_a_topic_says_why_it_has_its_size(browser, playground):
     assert listed["leader_size_bytes"] == storage["leader_size_bytes"] > 0
     assert browser.open("topic", name="growing").texts("#storage dd") == [
         f"{storage['leader_size_bytes']} B", storage["oldest_record"], storage["cleanup"]]
+
+
+def test_the_acls_of_a_user_are_those_of_the_command(browser, playground):
+    consumer = {"operation": "consumer", "kind": "TOPIC", "name": "orders"}
+    assert "Without a group" in browser.open("acls").submit("acl-add", principal="anna", **consumer).text("[role=status]")
+    browser.open("acls").submit("acl-add", principal="ann", group="billing", **{**consumer, "operation": "producer"})
+    assert "only the operations of a consumer" in browser.text()
+    browser.open("acls").submit("acl-add", principal="ann", group="billing", **consumer)
+    playground.kq("acl", "add", "*", "--deny", "--operation", "write", "--topic", "orders")
+    listed = json.loads(playground.kq("acl", "list", "ann", "-o", "json"))["data"]
+    expected = sorted([acl["principal"], acl["resource"]] for acl in listed)
+    assert expected == [["User:*", "orders"], ["User:ann", "billing"], ["User:ann", "orders"], ["User:ann", "orders"]]
+    browser.open("users").submit("user-create", name="ann", password="a-secret", repeated="a-secret")
+    cells = browser.click("Show ACLs").texts("td.name")
+    assert sorted(cells[index:index + 2] for index in range(0, len(cells), 2)) == expected

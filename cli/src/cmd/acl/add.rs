@@ -8,7 +8,7 @@ use kq_cli_base::failure::Failure;
 use kq_client::admin::acls::{check_principal, create_acls, list_acls};
 use kq_client::admin::configs::Bootstrap;
 use kq_client::connection::To;
-use kq_security::acl::{Acl, AclFilter, ResourceKind};
+use kq_security::acl::{Acl, AclFilter};
 
 /// Allow or deny operations on resources
 #[derive(clap::Args, Debug)]
@@ -34,7 +34,7 @@ pub(crate) fn schema() -> OutputSchema {
 pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let grant = args.grant.get();
     let wanted = grant.acls()?;
-    if grant.operations.consumer && wanted.iter().all(|acl| acl.kind != ResourceKind::Group) {
+    if grant.lacks_group() {
         ui.warn("without --group, these ACLs do not let the consumer join a group or commit offsets");
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;

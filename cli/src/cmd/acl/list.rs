@@ -5,10 +5,9 @@ use crate::args::CommonArgs;
 use crate::cmd::Ctx;
 use crate::output::{OutputSchema, Ui, without_result};
 use kq_cli_base::failure::Failure;
+use kq_client::admin::acls::acls_of;
 use kq_client::admin::acls::grant::{parse_principal, why_unmatched};
-use kq_client::admin::acls::list_acls;
 use kq_client::connection::To;
-use kq_security::acl::{AclFilter, WILDCARD_PRINCIPAL};
 
 /// List ACLs
 #[derive(clap::Args, Debug)]
@@ -30,10 +29,7 @@ pub(crate) fn schema() -> OutputSchema {
 
 pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let mut acls = list_acls(&mut kafka, To::Any, &AclFilter::default())?;
-    if !args.principals.is_empty() {
-        acls.retain(|acl| acl.principal == WILDCARD_PRINCIPAL || args.principals.contains(&acl.principal));
-    }
+    let mut acls = acls_of(&mut kafka, &args.principals)?;
     let resources = args.resources.get();
     if !resources.is_empty() {
         acls.retain(|acl| resources.iter().any(|(kind, name)| *kind == acl.kind && acl.covers(name)));

@@ -8,11 +8,11 @@ use kq_base::collections::SharedSort;
 use kq_base::types::ErrorCode;
 use kq_cli_base::failure::Failure;
 use kq_client::admin::acls::grant::{Grant, Operations, parse_host, parse_operation, parse_principal};
-use kq_client::admin::acls::{check_principal, create_acls, delete_acls, exactly, list_acls};
+use kq_client::admin::acls::{acls_of, check_principal, create_acls, delete_acls, exactly, list_acls};
 use kq_client::admin::configs::Bootstrap;
 use kq_client::connection::{Kafka, To};
 use kq_config::excerpt;
-use kq_security::acl::{Acl, AclFilter, CLUSTER_NAME, Operation, PatternType, Permission, ResourceKind};
+use kq_security::acl::{Acl, CLUSTER_NAME, Operation, PatternType, Permission, ResourceKind};
 use minijinja::{Value, context};
 
 /// Parses a parameter that names a variant of one of the ACL enums.
@@ -52,7 +52,9 @@ fn row(acl: &Acl) -> Value {
 }
 
 pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
-    let mut acls = match list_acls(kafka, To::Any, &AclFilter::default()) {
+    let principal = request.get("principal").map(parse_principal).transpose();
+    let principal = principal.map_err(|why| Failure::usage(format!("principal: {why}")))?;
+    let mut acls = match acls_of(kafka, principal.as_slice()) {
         Err(failure) if failure.is(ErrorCode::SecurityDisabled) => {
             return Ok(Reply::page("acls.html", context! { is_disabled => true }));
         }
@@ -62,6 +64,7 @@ pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failur
     acls.shared_sort_by(|a, b| a.principal.cmp(&b.principal));
     let (rows, pager) = table(request, acls, row)?;
     let page = context! {
+        principal,
         pager,
         rows,
         kinds => ResourceKind::VALUES.iter().map(|kind| kind.name()).collect::<Vec<_>>(),
@@ -86,9 +89,16 @@ pub(crate) fn add(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure
         "consumer" => operations.consumer = true,
         text => operations.listed.push(parse_operation(text).map_err(|why| invalid("operation", why))?),
     }
+    let mut resources = vec![(kind, name.to_owned())];
+    if let Some(group) = request.get("group") {
+        if !operations.consumer {
+            return Err(invalid("group", "only the operations of a consumer include a group".to_owned()));
+        }
+        resources.push((ResourceKind::Group, group.to_owned()));
+    }
     let grant = Grant {
         principals: vec![principal.clone()],
-        resources: vec![(kind, name.to_owned())],
+        resources,
         prefixed: variant(request, "pattern", PatternType::from_name)? == PatternType::Prefixed,
         operations,
         hosts: host.into_iter().collect(),
@@ -99,8 +109,11 @@ pub(crate) fn add(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure
     let warning = check_principal(kafka, &principal)?.map(|warning| format!(" Note that {warning}."));
     create_acls(kafka, Bootstrap::Brokers, &acls)?;
     let notice = if acls.len() == 1 { "Added the ACL.".to_owned() } else { format!("Added {} ACLs.", acls.len()) };
-    let notice = notice + warning.as_deref().unwrap_or_default();
-    Ok(Reply::redirect("acls", &[("q", principal.as_str())], &notice))
+    let mut notice = notice + warning.as_deref().unwrap_or_default();
+    if grant.lacks_group() {
+        notice += " Without a group, they do not let the consumer join one or commit offsets.";
+    }
+    Ok(Reply::redirect("acls", &[("principal", principal.as_str())], &notice))
 }
 
 pub(crate) fn remove(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {

@@ -109,6 +109,13 @@ impl Grant {
         Ok(acls)
     }
 
+    /// Whether the grant is for a consumer, but lets it neither join a group nor commit offsets.
+    pub fn lacks_group(&self) -> bool {
+        self.operations.consumer
+            && self.permission == Permission::Allow
+            && self.resources.iter().all(|(kind, _)| *kind != ResourceKind::Group)
+    }
+
     /// Whether an ACL is to be removed. Without resources, operations or hosts, the grant selects all of them.
     pub fn selects(&self, acl: &Acl) -> bool {
         let has_resource = if self.resources.is_empty() {

@@ -11,7 +11,9 @@ use kq::api::delete_acls::{DeleteAcls, DeleteAclsFilter, DeleteAclsRequest};
 use kq::api::describe_acls::{DescribeAcls, DescribeAclsRequest};
 use kq_cli_base::failure::Failure;
 use kq_config::excerpt;
-use kq_security::acl::{ANY, Acl, AclFilter, MATCH, Operation, PatternFilter, PatternType, Permission, ResourceKind};
+use kq_security::acl::{
+    ANY, Acl, AclFilter, MATCH, Operation, PatternFilter, PatternType, Permission, ResourceKind, WILDCARD_PRINCIPAL,
+};
 
 /// Maximum number of ACLs or filters in one request. A controller makes at most 10,000 changes per request.
 pub(crate) const ITEMS_PER_REQUEST_MAX: usize = 1000;
@@ -59,6 +61,19 @@ pub fn list_acls(kafka: &mut Kafka, to: To, filter: &AclFilter<'_>) -> Result<Ve
         }
     }
     acls.sort();
+    Ok(acls)
+}
+
+/// Returns the ACLs that apply to one of these principals, including those for all users. Without principals, returns
+/// all ACLs.
+///
+/// # Errors
+/// Those of [`list_acls`].
+pub fn acls_of(kafka: &mut Kafka, principals: &[String]) -> Result<Vec<Acl>, Failure> {
+    let mut acls = list_acls(kafka, To::Any, &AclFilter::default())?;
+    if !principals.is_empty() {
+        acls.retain(|acl| acl.principal == WILDCARD_PRINCIPAL || principals.contains(&acl.principal));
+    }
     Ok(acls)
 }
 
