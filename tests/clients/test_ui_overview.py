@@ -3,8 +3,12 @@
 The tests share one playground, and the last one kills two of its brokers.
 """
 import json
+import subprocess
 
 import test_ui
+from console import until
+
+from broker import BIN
 
 playground = test_ui.playground
 browser = test_ui.browser
@@ -41,3 +45,21 @@ def test_the_acls_of_a_user_are_those_of_the_command(browser, playground):
     browser.open("users").submit("user-create", name="ann", password="a-secret", repeated="a-secret")
     cells = browser.click("Show ACLs").texts("td.name")
     assert sorted(cells[index:index + 2] for index in range(0, len(cells), 2)) == expected
+
+
+def test_clients_fit_a_laptop_and_the_search_covers_refusals(browser, playground):
+    writer = playground.produce("orders", [{"value": "a"}], {"client.id": "checkout"})
+    browser.resize(1280, 800)
+    overflow, narrowest = browser.open("clients").script("""
+        const cells = [...document.querySelectorAll("#clients td:not(.num)")];
+        cells.forEach(cell => cell.append("long.name_".repeat(6)));
+        const box = document.querySelector("#clients .scroll");
+        return [box.scrollWidth - box.clientWidth, Math.min(...cells.map(cell => cell.offsetWidth))];""")
+    assert overflow == 0 and narrowest >= 140
+    del writer
+
+    subprocess.run([BIN / "kq", "topic", "list", "-b", playground.address, "-Xsecurity.protocol=SSL", "--timeout", "1s"],
+                   env=playground.env, capture_output=True, check=False)
+    reason = until(lambda: browser.open("clients").texts("#refused td:last-child"))[0]
+    assert reason in browser.open("clients", q=reason).texts("#refused td:last-child")
+    assert not browser.open("clients", q="absent").texts("#refused")

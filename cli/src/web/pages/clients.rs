@@ -38,7 +38,7 @@ fn page(request: &Request, kafka: &mut Kafka, name: Option<&str>) -> Result<Repl
     };
     applications
         .retain(|it| matches(&it.identity) || it.writes.union(&it.reads).any(|name| matches_search(request, name)));
-    refused.retain(|it| matches(&it.identity));
+    refused.retain(|it| matches(&it.identity) || matches_search(request, &it.reason));
     let refused: Vec<Value> = refused.iter().take(REFUSED_MAX).map(refused_row).collect();
     let (rows, pager) = table(request, applications, application_row)?;
     let warning = failures.pop().map(|failure| failure.message);
