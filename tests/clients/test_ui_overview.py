@@ -63,3 +63,19 @@ def test_clients_fit_a_laptop_and_the_search_covers_refusals(browser, playground
     reason = until(lambda: browser.open("clients").texts("#refused td:last-child"))[0]
     assert reason in browser.open("clients", q=reason).texts("#refused td:last-child")
     assert not browser.open("clients", q="absent").texts("#refused")
+
+
+def test_a_lost_majority_makes_the_leaders_unknown(browser, playground):
+    def kill(broker):
+        subprocess.run([BIN / "kq", "playground", "kill", broker], env=playground.env, check=True)
+
+    browser.open("", q="orders")
+    until(lambda: "Without a leader0" in browser.text(".stat"))
+    kill("2")
+    kill("3")
+    # The controller may have had the time to fence broker 2, but not broker 3.
+    until(lambda: "Brokers up1 of 3" in browser.text(".stat"))
+    assert len(browser.texts(".map figure > div:last-child .unknown")) == 3
+    assert "Without a leader0" not in browser.text(".stat") and "last known" in browser.text(".health")
+    assert not browser.texts(".map figure > div:not(:first-of-type) .leader")
+    assert browser.texts("#summary tbody tr:last-child td:nth-child(4)") == ["–"]

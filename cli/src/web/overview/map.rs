@@ -29,6 +29,8 @@ pub(crate) struct Block<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Condition {
     Leaderless,
+    /// The broker of a replica does not respond, so the metadata may be out of date.
+    Unknown,
     UnderReplicated,
     Healthy,
 }
@@ -40,50 +42,64 @@ enum Condition {
 pub(crate) fn page<'a>(request: &Request, snapshot: &'a Snapshot) -> Result<(Vec<Block<'a>>, Pager), Failure> {
     let search = request.get("q").unwrap_or_default().trim().to_lowercase();
     let topics = snapshot.cluster.topics.values().filter(|topic| topic.name.to_lowercase().contains(&search));
-    let mut chunks = split(topics, request.get("problems").is_some());
+    let mut chunks = split(topics, request.get("problems").is_some(), &snapshot.unresponsive);
     let pager = paginate_by(request, &mut chunks, PAGE_BLOCKS)?;
     let brokers: Vec<NodeId> = snapshot.brokers.iter().map(|row| row.broker.id).collect();
-    let blocks = chunks.into_iter().map(|(topic, partitions)| block(&topic.name, &partitions, &brokers)).collect();
+    let blocks = chunks
+        .into_iter()
+        .map(|(topic, partitions)| block(&topic.name, &partitions, &brokers, &snapshot.unresponsive))
+        .collect();
     Ok((blocks, pager))
 }
 
 /// Divides the topics into grids. Those with the worst partitions come first, and otherwise internal topics last.
-fn split<'a>(topics: impl Iterator<Item = &'a Topic>, only_problems: bool) -> Vec<(&'a Topic, Vec<&'a Partition>)> {
+fn split<'a>(
+    topics: impl Iterator<Item = &'a Topic>,
+    only_problems: bool,
+    unresponsive: &[NodeId],
+) -> Vec<(&'a Topic, Vec<&'a Partition>)> {
     let mut chunks: Vec<(&Topic, Vec<&Partition>)> = Vec::new();
     for topic in topics {
         let mut shown: Vec<&Partition> = topic.partitions.iter().collect();
-        shown.retain(|partition| !only_problems || condition(partition) != Condition::Healthy);
+        shown.retain(|partition| !only_problems || condition(partition, unresponsive) != Condition::Healthy);
         chunks.extend(shown.chunks(BLOCK_PARTITIONS_MAX).map(|chunk| (topic, chunk.to_vec())));
     }
-    chunks.sort_by_cached_key(|(topic, partitions)| (partitions.iter().copied().map(condition).min(), topic.internal));
+    chunks.sort_by_cached_key(|(topic, partitions)| {
+        (partitions.iter().map(|partition| condition(partition, unresponsive)).min(), topic.internal)
+    });
     chunks
 }
 
-fn block<'a>(topic: &'a str, partitions: &[&Partition], brokers: &[NodeId]) -> Block<'a> {
+fn block<'a>(topic: &'a str, partitions: &[&Partition], brokers: &[NodeId], unresponsive: &[NodeId]) -> Block<'a> {
     let mut ids: BTreeSet<NodeId> = partitions.iter().flat_map(|partition| &partition.replicas).copied().collect_set();
     if brokers.len() <= ALWAYS_SHOWN_BROKERS_MAX {
         ids.extend(brokers);
     }
     let rows = ids
         .into_iter()
-        .map(|id| (id, partitions.iter().map(|partition| replica_state(partition, id)).collect()))
+        .map(|id| {
+            (id, partitions.iter().map(|partition| replica_state(partition, id, !unresponsive.contains(&id))).collect())
+        })
         .collect();
     Block { topic, partitions: partitions.iter().map(|partition| partition.index).collect(), rows }
 }
 
-fn condition(partition: &Partition) -> Condition {
+fn condition(partition: &Partition, unresponsive: &[NodeId]) -> Condition {
     match partition.leader {
         None => Condition::Leaderless,
+        Some(_) if partition.replicas.iter().any(|id| unresponsive.contains(id)) => Condition::Unknown,
         Some(_) if partition.is_under_replicated() => Condition::UnderReplicated,
         Some(_) => Condition::Healthy,
     }
 }
 
-/// The state of a broker's replica, which is also the CSS class of its cell.
-pub(crate) fn replica_state(partition: &Partition, broker: NodeId) -> &'static str {
+/// The state of a broker's replica, which is also the CSS class of its cell. The metadata lists a dead broker
+/// as a leader until a controller fences it, so it counts only for a broker that `responds`.
+pub(crate) fn replica_state(partition: &Partition, broker: NodeId, responds: bool) -> &'static str {
     match partition.leader {
         _ if !partition.replicas.contains(&broker) => "absent",
         None => "leaderless",
+        Some(_) if !responds => "unknown",
         Some(leader) if leader == broker => "leader",
         Some(_) if partition.isr.contains(&broker) => "in-sync",
         Some(_) => "out-of-sync",
@@ -113,7 +129,7 @@ mod tests {
             topic("b", false, partition(16, None, &[2], &[2])),
         ];
         let grids = |only_problems: bool| -> Vec<String> {
-            let chunks = split(topics.iter(), only_problems);
+            let chunks = split(topics.iter(), only_problems, &[]);
             chunks.iter().map(|(topic, partitions)| format!("{}-{}", topic.name, partitions[0].index)).collect()
         };
         assert_eq!(grids(false), ["b-16", "a-16", "b-0", "a-0"]);
@@ -122,7 +138,8 @@ mod tests {
 
     #[test]
     fn a_grid_shows_each_replica_and_brokers_that_have_left() {
-        let grid = block("t", &[&partition(0, Some(2), &[1, 2, 3], &[1, 2]), &partition(1, None, &[3], &[3])], &[1, 2]);
+        let grid =
+            block("t", &[&partition(0, Some(2), &[1, 2, 3], &[1, 2]), &partition(1, None, &[3], &[3])], &[1, 2], &[]);
         let expected =
             [(1, vec!["in-sync", "absent"]), (2, vec!["leader", "absent"]), (3, vec!["out-of-sync", "leaderless"])];
         assert_eq!(grid.rows, expected);

@@ -41,6 +41,8 @@ fn overview(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     );
     let context = context! {
         health,
+        // Only a controller records that a broker has died, and only after its session has expired.
+        may_be_outdated => !snapshot.unresponsive.is_empty() || health.is_some_and(|health| health.controller.is_none()),
         reasons,
         blocks,
         pager,
@@ -67,7 +69,8 @@ fn brokers(request: &Request, snapshot: &Snapshot) -> Vec<Value> {
     for row in &snapshot.brokers {
         let id = row.broker.id;
         let rate = snapshot.rates.brokers.get(&id).copied().unwrap_or_default();
-        let state = match (row.fenced, snapshot.unresponsive.contains(&id)) {
+        let is_unresponsive = snapshot.unresponsive.contains(&id);
+        let state = match (row.fenced, is_unresponsive) {
             (true, _) => "down",
             (false, true) => "not responding",
             (false, false) => "up",
@@ -75,12 +78,12 @@ fn brokers(request: &Request, snapshot: &Snapshot) -> Vec<Value> {
         brokers.push(context! {
             id,
             state,
-            is_controller => controller == Some(id),
+            is_controller => controller == Some(id) && !is_unresponsive,
             address => host_port(&row.broker.host, row.broker.port),
             rack => row.broker.rack,
-            leaders => row.leaders,
+            leaders => if is_unresponsive { None } else { Some(row.leaders) },
             replicas => row.replicas,
-            out_of_sync => row.out_of_sync,
+            out_of_sync => if is_unresponsive { None } else { Some(row.out_of_sync) },
             size => snapshot.sizes.get(&id),
             record_rate => rate.records,
             byte_rate => rate.bytes,

@@ -1,6 +1,7 @@
 //! A broker's disks, replicas and settings.
 
 use super::{DETAILS_TIMEOUT, matches_search, settings};
+use crate::web::clients::is_broker_lost;
 use crate::web::overview::replica_state;
 use crate::web::paging::{sort, table};
 use crate::web::request::Request;
@@ -40,6 +41,7 @@ pub(crate) fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failur
     let id = requested_id(request)?;
     let found = brokers::rows(kafka)?.into_iter().find(|row| row.broker.id == id).ok_or_else(|| not_found(id))?;
     let described = (!found.fenced).then(|| kafka.with_timeout(DETAILS_TIMEOUT, |kafka| brokers::log_dirs(kafka, id)));
+    let responds = !matches!(&described, Some(Err(failure)) if is_broker_lost(failure));
     let (dirs, warning) = match described.transpose() {
         Ok(dirs) => (dirs.unwrap_or_default(), None),
         Err(failure) => (Vec::new(), Some(failure.message)),
@@ -61,7 +63,7 @@ pub(crate) fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failur
         context! {
             topic,
             partition => partition.index,
-            state => replica_state(partition, id),
+            state => replica_state(partition, id, responds),
             bytes => log.map(|(_, log)| log.bytes),
             directory => log.map(|(path, _)| path),
             moving_to => logs.get(&(topic, partition.index, true)).map(|(path, _)| path),
@@ -78,9 +80,9 @@ pub(crate) fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failur
         address => host_port(&found.broker.host, found.broker.port),
         rack => found.broker.rack,
         fenced => found.fenced,
-        leaders => found.leaders,
+        leaders => if responds { Some(found.leaders) } else { None },
         replicas => found.replicas,
-        out_of_sync => found.out_of_sync,
+        out_of_sync => if responds { Some(found.out_of_sync) } else { None },
         size => (!dirs.is_empty()).then(|| dirs.iter().map(|dir| dir.bytes).fold(0, i64::saturating_add)),
     };
     Ok(Reply::page("broker.html", page))
