@@ -65,6 +65,15 @@ def test_clients_fit_a_laptop_and_the_search_covers_refusals(browser, playground
     assert not browser.open("clients", q="absent").texts("#refused")
 
 
+def test_the_live_view_updates_its_warnings(browser, playground):
+    playground.kq("topic", "create", "fragile", "--replica-assignment", "1,2", "--wait")
+    assert not browser.open("records", name="fragile", **{"from": "tail"}).texts(".alert.warn")
+    subprocess.run([BIN / "kq", "playground", "kill", "2"], env=playground.env, check=True)
+    until(lambda: "1 of 2 partitions have no leader" in browser.text(".alert.warn"))
+    subprocess.run([BIN / "kq", "playground", "restart", "2"], env=playground.env, check=True)
+    until(lambda: not browser.texts(".alert.warn"))
+
+
 def test_a_lost_majority_makes_the_leaders_unknown(browser, playground):
     def kill(broker):
         subprocess.run([BIN / "kq", "playground", "kill", broker], env=playground.env, check=True)

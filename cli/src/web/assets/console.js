@@ -57,10 +57,20 @@ async function refresh() {
   }
 }
 
+// Replaces the warnings above the first card with those of a newer copy of the page.
+function updateWarnings(page) {
+  const [shown, fresh] = [document, page].map((root) => [...root.querySelectorAll("main > .alert.warn")]);
+  if (shown.length === fresh.length && shown.every((warning, index) => warning.isEqualNode(fresh[index]))) return;
+  shown.forEach((warning) => warning.remove());
+  document.querySelector("main > .card").before(...fresh);
+}
+
 // Prepends the records at the URL in data-tail. The response names the URL of the next ones.
 async function tail(list) {
-  const fresh = (await load(list.dataset.tail)).getElementById(list.id);
+  const page = await load(list.dataset.tail);
+  const fresh = page.getElementById(list.id);
   if (paused || !fresh) return;
+  updateWarnings(page);
   list.dataset.tail = fresh.dataset.tail ?? list.dataset.tail;
   const records = [...fresh.children].filter((child) => !child.classList.contains("empty"));
   if (records.length > 0) list.querySelector(":scope > .empty")?.remove();
