@@ -252,6 +252,34 @@ def test_dead_letters_are_listed_and_sent_back_once(browser, playground):
     assert Page.get(browser.root, "topic", name="mail").rows[0][4] == "3"
 
 
+def test_selected_dead_letters_are_sent_back(browser, playground):
+    def letters():
+        return browser.open("group-dead-letters", name="couriers")
+
+    def states():
+        return {row[2]: row[1] for row in Page.get(browser.root, "group-dead-letters", name="couriers").rows}
+
+    playground.kq("topic", "create", "post", "dlq.post", "-p", "1", "-c", "errors.deadletterqueue.group.enable=true",
+                  "--wait")
+    playground.kq("group", "seek", "couriers", "--share", "--to", "0", "--topic", "post", "-y")
+    playground.kq("config", "set", "group", "couriers", "errors.deadletterqueue.topic.name=dlq.post")
+    with ShareConsumer({"bootstrap.servers": playground.address, "group.id": "couriers", "fetch.wait.max.ms": 100,
+                        "share.acknowledgement.mode": "explicit"}) as consumer:
+        consumer.subscribe(["post"])
+        for count in range(1, 5):
+            playground.produce("post", [{"value": str(count)}])
+            for message in until(lambda: list(consumer.poll(0.1))):
+                consumer.acknowledge(message, AcknowledgeType.REJECT)
+            assert not any(consumer.commit_sync(60).values())
+            until(lambda count=count: len(states()) == count)
+
+    assert "no dead letter is selected" in letters().submit("group-dead-letters").text("#failure")
+    letters().script("document.querySelector('[name=letter][value=\"0:2\"]').click()")
+    assert browser.submit("group-dead-letters").texts("#preview td") == ["post", "1", "0", "0", "0"]
+    assert browser.submit("group-redrive", confirm="couriers").text("[role=status]") == "Sent 1 record again."
+    assert [states()[f"post-0 @ {n}"] for n in range(4)] == ["waiting", "waiting", "redriven", "waiting"]
+
+
 def test_brokers_and_reassignments(browser, playground):
     def rows(page, **query):
         return Page.get(browser.root, page, **query).rows

@@ -97,10 +97,32 @@ fn an_interrupted_redrive_continues_without_a_gap_or_a_repeat() {
     assert_eq!(read("resumed", 252, "%s").lines().count(), 250);
 
     run(broker(), "config set topic resumed max.message.bytes=1000000");
-    assert_eq!(run(broker(), "group redrive resumed -y -o tsv"), "resumed\t2\t0\t50\t0\tsent\t0\n");
+    // A selection repeats nothing of the interrupted run, and leaves its positions to the next full one.
+    let selected = run(broker(), "group redrive resumed --letter 0:249,0:250 -y -o tsv");
+    assert_eq!(selected, "resumed\t1\t0\t1\t0\tsent\t0\n");
+    assert_eq!(run(broker(), "group redrive resumed -y -o tsv"), "resumed\t1\t0\t51\t0\tsent\t0\n");
     assert_eq!(read("resumed", 252, "%s"), originals);
     let groups = run(broker(), "group list -o tsv");
     assert!(groups.contains("kq-redrive.resumed") && !groups.contains("kq-redrive-pending.resumed"), "{groups}");
+}
+
+#[test]
+fn a_selected_dead_letter_is_sent_once_and_the_others_stay() {
+    create_dead_letter_topic("dlq.picked");
+    fill("picked", 1, 3);
+    reject("picked", "picked", false, 3);
+    for (letters, error) in [("0:1,0:3", "no dead letter of group picked at 0:3"), ("1", "PARTITION:OFFSET")] {
+        let output =
+            command(broker(), &format!("group redrive picked -y --letter {letters}")).output().expect("run kq");
+        assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains(error), "{output:?}");
+    }
+    let steps =
+        [("--letter 0:1", "1\n"), ("--letter 0:1,0:2", "1\n2\n"), ("", "1\n2\n0\n"), ("--letter 0:0", "1\n2\n0\n")];
+    for (flags, expected) in steps {
+        run(broker(), &format!("group redrive picked -y {flags}"));
+        assert_eq!(read("picked", 3, "%s"), expected, "{flags}");
+    }
+    assert!(!run(broker(), "group list -o tsv").contains("kq-redrive-sent.picked"));
 }
 
 #[test]
@@ -158,7 +180,9 @@ fn a_record_whose_key_has_a_newer_value_waits_for_the_flag() {
     run_with_stdin(broker(), "console-producer -t latest --key b -q", "only\n");
     reject("latest", "latest", true, 2);
     run_with_stdin(broker(), "console-producer -t latest --key a -q", "new\n");
-    for (flags, expected) in [("", "b/only\n"), ("", "b/only\n"), ("--allow-data-loss", "b/only\na/old\n")] {
+    for (flags, expected) in
+        [("--letter 0:0", ""), ("", "b/only\n"), ("", "b/only\n"), ("--allow-data-loss", "b/only\na/old\n")]
+    {
         run(broker(), &format!("group redrive latest -y {flags}"));
         assert_eq!(read("latest", 3, "%k/%s"), expected, "{flags}");
     }

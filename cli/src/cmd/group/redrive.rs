@@ -4,7 +4,7 @@ use crate::args::{ChangeArgs, CommonArgs};
 use crate::cmd::Ctx;
 use crate::output::{Column, OutputSchema, Ui};
 use kq_cli_base::failure::Failure;
-use kq_client::procedures::redrive::{Redrive, TopicSummary, Trust};
+use kq_client::procedures::redrive::{Position, Redrive, TopicSummary, Trust};
 use serde_json::json;
 
 /// Send a share group's dead letters back to their topic
@@ -14,12 +14,15 @@ use serde_json::json;
          again, not only this one. It is read from the topic, or else from the dead letter's copy, which has no \
          headers. The dead letters stay in their topic. The share group kq-redrive.GROUP stores the progress, so the \
          next run, also after an interruption, sends only the rest. Skipped dead letters stay available to a run with the flag that they need. Run one redrive per group at a time.\n\n\
-         Examples:\n  kq group redrive workers --dry-run\n  kq group redrive workers -y"
+         Examples:\n  kq group redrive workers --dry-run\n  kq group redrive workers -y\n  kq group redrive workers --letter 0:17,0:20"
 )]
 pub(crate) struct Args {
     /// The share group that gave the records up
     #[arg(value_name = "GROUP")]
     group: String,
+    /// Send only the dead letters at these positions of the dead-letter topic; the others stay available
+    #[arg(long = "letter", value_name = "PARTITION:OFFSET", value_delimiter = ',')]
+    letters: Vec<Position>,
     /// Send this topic's records even if the group does not read it, or a copy does not match it (repeatable)
     #[arg(long = "topic", value_name = "TOPIC")]
     topics: Vec<String>,
@@ -71,6 +74,9 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         includes_aborted: args.include_aborted,
         overwrites: args.allow_data_loss,
     };
+    if !args.letters.is_empty() {
+        redrive.select(&mut kafka, &args.letters)?;
+    }
     let planned = redrive.run(&mut kafka, true)?;
     let mut summaries = planned.topics;
     let skipped = planned.skipped;
@@ -78,10 +84,17 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if skipped > 0 {
         ui.warn(format!("{skipped} unconfirmed dead letter(s) are skipped; a run with --topic sends them"));
     }
+    if planned.passed > 0 {
+        ui.warn(format!(
+            "{} selected dead letter(s) are left out, because an earlier redrive has handled them; one that it skipped \
+             needs its flag",
+            planned.passed
+        ));
+    }
     for (topic, summary) in &summaries {
         warn(ui, topic, summary);
     }
-    if !has_letters {
+    if !has_letters && args.letters.is_empty() {
         ui.note(format!("{} has no new dead letters of group {}", redrive.dead_letter_topic, args.group));
     }
     if !has_letters && !redrive.first_skipped(&mut kafka)?.is_empty() {

@@ -9,13 +9,13 @@ use crate::web::route::Reply;
 use kq_base::types::ErrorCode;
 use kq_cli_base::failure::Failure;
 use kq_client::connection::{Kafka, TopicPartition};
-use kq_client::procedures::redrive::{DEAD_LETTER, NO_DEAD_LETTER_TOPIC, Redrive, TopicSummary};
-use kq_client::records::commits::Offsets;
+use kq_client::procedures::redrive::{
+    DEAD_LETTER, LetterState, NO_DEAD_LETTER_TOPIC, Position, Progress, Redrive, TopicSummary,
+};
 use kq_client::records::consumer::fetcher::Fetched;
 use kq_client::records::consumer::range::Point;
 use kq_client::records::consumer::scan::{Cursor, HiddenReason, Scan};
 use minijinja::{Value, context};
-use std::collections::BTreeMap;
 use std::sync::{Mutex, TryLockError};
 
 const LISTED_LETTERS_MAX: usize = 50;
@@ -25,7 +25,7 @@ const FIELD_BYTES_MAX: usize = 256;
 /// Locked during a redrive, because two at once may both send a record, as after a double click.
 static RUNNING: Mutex<()> = Mutex::new(());
 
-fn letter_row(fetched: &Fetched<'_>, progress: Option<&Offsets>, skipped: &BTreeMap<TopicPartition, i64>) -> Value {
+fn letter_row(fetched: &Fetched<'_>, progress: Option<&Progress>) -> Value {
     let letter = fetched.record;
     let header = |field: &str| {
         let wanted = format!("{DEAD_LETTER}{field}");
@@ -38,7 +38,14 @@ fn letter_row(fetched: &Fetched<'_>, progress: Option<&Offsets>, skipped: &BTree
         Payload::new(&Field::copy(bytes, &mut budget), Style::Unindented)
     };
     let key = (fetched.topic.to_owned(), fetched.partition);
+    let state = progress.map(|progress| match progress.state(&key, letter.offset) {
+        LetterState::Waiting => "waiting",
+        LetterState::Redriven => "redriven",
+        LetterState::RedrivenOrSkipped => "redriven or skipped",
+    });
     context! {
+        state,
+        position => Position { partition: fetched.partition, offset: letter.offset }.to_string(),
         partition => fetched.partition,
         offset => letter.offset,
         timestamp => letter.timestamp,
@@ -47,8 +54,6 @@ fn letter_row(fetched: &Fetched<'_>, progress: Option<&Offsets>, skipped: &BTree
         reason => header("message"),
         key => letter.key.map(payload),
         value => letter.value.map(payload),
-        is_redriven => progress.map(|all| all.get(&key).is_some_and(|next| letter.offset < next.offset)),
-        may_be_skipped => skipped.get(&key).is_some_and(|first| *first <= letter.offset),
     }
 }
 
@@ -64,16 +69,35 @@ fn summary_row((topic, summary): (&String, &TopicSummary)) -> Value {
     }
 }
 
+/// Limits the redrive to the dead letters in the parameters `letter`, if there are any, and returns their positions.
+fn select(request: &Request, kafka: &mut Kafka, redrive: &mut Redrive) -> Result<Vec<String>, Failure> {
+    let texts = request.params.iter().filter(|(name, _)| name == "letter");
+    let positions: Result<Vec<Position>, String> =
+        texts.flat_map(|(_, text)| text.split(',')).map(str::parse).collect();
+    let positions = positions.map_err(Failure::usage)?;
+    if !positions.is_empty() {
+        redrive.select(kafka, &positions)?;
+    } else if request.get("preview") == Some("selection") {
+        return Err(Failure::usage("no dead letter is selected").hint("tick at least one in the list"));
+    }
+    Ok(positions.iter().map(Position::to_string).collect())
+}
+
 /// With the parameter `preview`, the page also shows what a redrive would send.
 pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     let group = heading(&describe(kafka, name)?);
-    let redrive = match Redrive::new(kafka, name) {
+    let mut redrive = match Redrive::new(kafka, name) {
         Err(failure) if failure.code == NO_DEAD_LETTER_TOPIC || failure.is(ErrorCode::UnknownTopicOrPartition) => {
             return Ok(Reply::page("dead_letters.html", context! { group, missing => failure }));
         }
         redrive => redrive?,
     };
+    if let Some(other) = request.get("topic").filter(|topic| *topic != redrive.dead_letter_topic) {
+        let message = format!("the dead-letter topic of group {name} is {}, not {other}", redrive.dead_letter_topic);
+        return Err(Failure::new("DEAD_LETTER_TOPIC_CHANGED", message).hint("open the group's dead letters again"));
+    }
+    let selected = select(request, kafka, &mut redrive)?;
     let topic = redrive.dead_letter_topic.as_str();
     let ends = redrive.ends();
     let partitions: Vec<TopicPartition> = (0..).zip(&ends).map(|(index, _)| (topic.to_owned(), index)).collect();
@@ -87,16 +111,18 @@ pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failur
     };
     // A user may read the dead letters without the right to redrive them.
     let progress = redrive.progress(kafka).ok();
-    let skipped = redrive.first_skipped(kafka).unwrap_or_default();
     let mut scanned = scan.run(kafka, &mut |fetched: &Fetched<'_>, _: Option<HiddenReason>| {
-        redrive.is_own(fetched.record).then(|| (letter_row(fetched, progress.as_ref(), &skipped), 4 * FIELD_BYTES_MAX))
+        redrive.is_own(fetched.record).then(|| (letter_row(fetched, progress.as_ref()), 4 * FIELD_BYTES_MAX))
     })?;
     sort(request, &mut scanned.records, Value::clone);
-    let planned = request.get("preview").map(|_| redrive.run(kafka, true)).transpose()?.unwrap_or_default().topics;
+    let plan = request.get("preview").map(|_| redrive.run(kafka, true)).transpose()?.unwrap_or_default();
+    let planned = plan.topics;
     let filter = format!("h:{DEAD_LETTER}group=^{}$", regex::escape(name));
     let page = context! {
         group,
         topic,
+        selected,
+        passed => plan.passed,
         rows => scanned.records,
         has_more => scanned.unread.values().any(|offsets| !offsets.is_empty()),
         records_query => encode(&[("name", topic), ("q", filter.as_str())]),
@@ -125,6 +151,7 @@ pub(crate) fn redrive(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fai
             .hint("preview again"));
     }
     redrive.stop_at(&ends);
+    select(request, kafka, &mut redrive)?;
     let summaries = redrive.run(kafka, false)?.topics;
     let (sent, lost) = summaries.values().fold((0, 0), |(sent, lost), topic| (sent + topic.sent, lost + topic.lost));
     let mut notice = format!("Sent {sent} {} again.", if sent == 1 { "record" } else { "records" });

@@ -10,15 +10,21 @@
 //!
 //! [`skipped`] has further groups for the dead letters that a run has passed without sending them.
 //!
+//! A run for a selection moves none of these positions, so the other dead letters stay available. It adds the dead
+//! letters that it has sent to [`marks`], which every run consults.
+//!
 //! A transaction would not prevent repeats, because a share group reads aborted records by default.
 
+mod marks;
 mod origin;
 mod originals;
+mod position;
 mod run;
 mod skipped;
 mod trust;
 
 pub use origin::DEAD_LETTER;
+pub use position::Position;
 pub use trust::Trust;
 
 use super::groups::overwrite::offsets_of_inactive_group;
@@ -28,7 +34,7 @@ use crate::admin::groups::share::set_start_offsets;
 use crate::admin::share::group::{Configs, DEAD_LETTER_TOPIC};
 use crate::connection::{Kafka, TopicPartition};
 use crate::records::commits::{Committed, Offsets};
-use crate::records::consumer::reader::log_offsets;
+use crate::records::consumer::reader::{Reader, log_offsets};
 use crate::records::offsets::select_partitions;
 use crate::records::producer::message::Message;
 use crate::records::producer::single::produce_batch;
@@ -38,11 +44,12 @@ use kq_cli_base::failure::Failure;
 use kq_cli_base::safety::UNCHECKED;
 use kq_cli_base::shell::quoted;
 use kq_cli_base::time::now_ms;
+use marks::Marks;
 use origin::Origin;
 use run::Run;
-use skipped::{Reason, Skipped};
+use skipped::{Reason, Skipped, has_skipped};
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// Failure code for a group without a dead-letter topic.
@@ -52,6 +59,8 @@ pub const NO_DEAD_LETTER_TOPIC: &str = "NO_DEAD_LETTER_TOPIC";
 const ROUND_OFFSETS: i64 = 200;
 /// A larger batch is split before it is sent, unless it has a single record.
 const BATCH_BYTES_MAX: usize = 1 << 20;
+/// Selected dead letters that are remembered per partition. Each takes a share group, which every run reads.
+const SELECTED_MAX: usize = 500;
 
 /// What a redrive has done, or would do, for one topic.
 #[derive(Debug, Default)]
@@ -61,7 +70,7 @@ pub struct TopicSummary {
     pub without_headers: u64,
     /// The part of `sent` that was found by its offset alone, because its dead letter does not identify it.
     pub unidentified: u64,
-    /// Dead letters that were written twice, or whose record an interrupted run has sent.
+    /// Dead letters that were written twice, or whose record an interrupted run or a selection has sent.
     pub duplicates: u64,
     /// Dead letters without a copy whose original is gone.
     pub lost: u64,
@@ -80,6 +89,38 @@ pub struct Summary {
     pub topics: BTreeMap<String, TopicSummary>,
     /// Dead letters that were left out under [`Trust::skips_others`].
     pub skipped: u64,
+    /// Selected dead letters that were left out, because an earlier run has sent or skipped them.
+    pub passed: u64,
+}
+
+/// What earlier runs have done with a dead letter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LetterState {
+    Waiting,
+    Redriven,
+    /// A run has passed it after skipping an earlier one, and only the first skipped position is stored.
+    RedrivenOrSkipped,
+}
+
+/// What earlier runs have stored.
+pub struct Progress {
+    first_new: Offsets,
+    first_skipped: BTreeMap<TopicPartition, i64>,
+    sent: Marks,
+}
+
+impl Progress {
+    pub fn state(&self, partition: &TopicPartition, offset: i64) -> LetterState {
+        if self.sent.of(partition).contains(&offset) {
+            LetterState::Redriven
+        } else if self.first_new.get(partition).is_none_or(|first| first.offset <= offset) {
+            LetterState::Waiting
+        } else if self.first_skipped.get(partition).is_some_and(|first| *first <= offset) {
+            LetterState::RedrivenOrSkipped
+        } else {
+            LetterState::Redriven
+        }
+    }
 }
 
 /// The dead letters that a group has at one moment. Later ones are left to the next redrive, so that a record that
@@ -89,6 +130,10 @@ pub struct Redrive {
     pub dead_letter_topic: String,
     pub trust: Trust,
     logs: BTreeMap<TopicPartition, Range<i64>>,
+    /// [`Redrive::stop_at`] has left out some dead letters.
+    stops_early: bool,
+    /// The offsets of the selected dead letters. `None` for a full run.
+    selection: Option<BTreeMap<TopicPartition, BTreeSet<i64>>>,
 }
 
 impl Redrive {
@@ -108,7 +153,14 @@ impl Redrive {
             let offsets = log_offsets(kafka, &partition)?;
             logs.insert(partition, offsets);
         }
-        Ok(Redrive { group: group.to_owned(), dead_letter_topic: topic.to_owned(), trust: Trust::default(), logs })
+        Ok(Redrive {
+            group: group.to_owned(),
+            dead_letter_topic: topic.to_owned(),
+            trust: Trust::default(),
+            logs,
+            stops_early: false,
+            selection: None,
+        })
     }
 
     /// Whether a record of the dead-letter topic belongs to the group.
@@ -124,16 +176,47 @@ impl Redrive {
     /// Leaves out the dead letters that have arrived since another redrive returned these [`Redrive::ends`].
     pub fn stop_at(&mut self, ends: &[i64]) {
         for (index, log) in self.logs.values_mut().enumerate() {
-            log.end = log.end.min(ends.get(index).copied().unwrap_or(0));
+            let end = ends.get(index).copied().unwrap_or(0);
+            self.stops_early |= end < log.end;
+            log.end = log.end.min(end);
         }
     }
 
-    /// The first dead letter of each partition that no run has covered.
+    /// Limits the runs to these dead letters.
     ///
     /// # Errors
-    /// The group that stores the progress cannot be read.
-    pub fn progress(&self, kafka: &mut Kafka) -> Result<Offsets, Failure> {
-        load_offsets(kafka, &self.progress_group())
+    /// A position has no dead letter of the group, or the topic cannot be read.
+    pub fn select(&mut self, kafka: &mut Kafka, positions: &[Position]) -> Result<(), Failure> {
+        let topic = &self.dead_letter_topic;
+        let mut reader = Reader::new(kafka)?;
+        let mut selection = BTreeMap::<TopicPartition, BTreeSet<i64>>::new();
+        for position in positions {
+            let partition = (topic.clone(), position.partition);
+            let offset = position.offset;
+            let mut is_own = false;
+            if self.logs.get(&partition).is_some_and(|log| log.contains(&offset)) {
+                kafka.reset_deadline();
+                reader.read(kafka, &partition, offset..offset + 1, &mut |record| is_own |= self.is_own(record))?;
+            }
+            if !is_own {
+                let message = format!("{topic} has no dead letter of group {} at {position}", self.group);
+                return Err(Failure::new("DEAD_LETTER_NOT_FOUND", message)
+                    .hint("give the partition and offset of the dead letter, not those of its original"));
+            }
+            selection.entry(partition).or_default().insert(offset);
+        }
+        self.selection = Some(selection);
+        Ok(())
+    }
+
+    /// # Errors
+    /// The groups that store the progress cannot be read.
+    pub fn progress(&self, kafka: &mut Kafka) -> Result<Progress, Failure> {
+        Ok(Progress {
+            first_new: load_offsets(kafka, &self.progress_group())?,
+            first_skipped: self.first_skipped(kafka)?,
+            sent: Marks::sent(kafka, &self.group)?,
+        })
     }
 
     fn progress_group(&self) -> String {
@@ -146,9 +229,53 @@ impl Redrive {
     /// # Errors
     /// A topic is missing, a dead letter is not confirmed, or a request fails. Another run continues from there.
     pub fn run(&self, kafka: &mut Kafka, is_dry_run: bool) -> Result<Summary, Failure> {
+        let progress = load_offsets(kafka, &self.progress_group())?;
+        let marks = Marks::sent(kafka, &self.group)?;
+        let run = Run::begin(kafka, self, &marks, is_dry_run)?;
+        match &self.selection {
+            Some(selection) => Redrive::send_selection(kafka, run, selection, &progress, marks),
+            None => self.send_all(kafka, run, &progress, marks),
+        }
+    }
+
+    fn send_selection(
+        kafka: &mut Kafka,
+        mut run: Run<'_>,
+        selection: &BTreeMap<TopicPartition, BTreeSet<i64>>,
+        progress: &Offsets,
+        mut marks: Marks,
+    ) -> Result<Summary, Failure> {
+        for (partition, offsets) in selection {
+            let marked = marks.of(partition);
+            if marked.len() + offsets.iter().filter(|offset| !marked.contains(offset)).count() > SELECTED_MAX {
+                let (topic, index) = partition;
+                let message = format!("kq remembers at most {SELECTED_MAX} selected dead letters of {topic}-{index}");
+                return Err(Failure::new("TOO_MANY_SELECTED", message)
+                    .hint("select fewer, or run a full redrive, with the flags that skipped dead letters need"));
+            }
+        }
+
+        for (partition, offsets) in selection {
+            let first_new = progress.get(partition).map_or(0, |stored| stored.offset);
+            for &offset in offsets {
+                let round = run.send_round(kafka, partition, offset..offset + 1, first_new)?;
+                if !run.is_dry_run && round.sent.contains(&offset) {
+                    marks.add(kafka, partition, offset)?;
+                }
+            }
+        }
+        run.finish(kafka)
+    }
+
+    fn send_all(
+        &self,
+        kafka: &mut Kafka,
+        mut run: Run<'_>,
+        progress: &Offsets,
+        marks: Marks,
+    ) -> Result<Summary, Failure> {
         let progress_group = self.progress_group();
-        let progress = self.progress(kafka)?;
-        let mut run = Run::begin(kafka, &self.group, &self.trust, is_dry_run)?;
+        let is_dry_run = run.is_dry_run;
         for (partition, log) in &self.logs {
             let first_new = progress.get(partition).map_or(log.start, |stored| stored.offset);
             let mut position = run.first_skipped(partition).unwrap_or(first_new).min(first_new).max(log.start);
@@ -161,7 +288,13 @@ impl Redrive {
                 position = end;
             }
         }
-        run.finish(kafka)
+        let summary = run.finish(kafka)?;
+
+        // The progress now covers the marks, unless a later run goes back to skipped dead letters.
+        if !is_dry_run && !self.stops_early && !marks.is_empty() && !has_skipped(kafka, &self.group)? {
+            marks.delete(kafka)?;
+        }
+        Ok(summary)
     }
 
     /// The first dead letter of each partition that a run has skipped as aborted or superseded.

@@ -83,6 +83,15 @@ impl Identity {
     }
 }
 
+/// A hash that two dead letters share if the broker has written one twice. It is valid within this process.
+pub(crate) fn letter_hash(letter: &Record<'_>) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    let fields = ["group", "topic", "topic.id", "partition", "offset", "timestamp"];
+    fields.map(|field| header(letter, DEAD_LETTER, field)).hash(&mut hasher);
+    (letter.key, letter.value).hash(&mut hasher);
+    hasher.finish()
+}
+
 fn header<'a>(record: &Record<'a>, prefix: &str, field: &str) -> Option<&'a str> {
     let is_field = |name: &[u8]| name.strip_prefix(prefix.as_bytes()) == Some(field.as_bytes());
     let (_, value) = record.headers.clone().find(|(name, _)| is_field(name))?;

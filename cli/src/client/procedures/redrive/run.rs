@@ -1,10 +1,11 @@
 //! One pass over the dead letters: decides for each whether its record is sent, and sends it.
 
-use super::origin::{DEAD_LETTER, Fingerprint, Identity, Origin, REDRIVEN};
+use super::marks::Marks;
+use super::origin::{DEAD_LETTER, Fingerprint, Identity, Origin, REDRIVEN, letter_hash};
 use super::originals::{Original, Originals};
 use super::skipped::{Reason, Skipped};
 use super::trust::{Trust, Unconfirmed, Verifier};
-use super::{Summary, TopicSummary, check_topic, load_offsets, store_offset, to_message, write};
+use super::{Redrive, Summary, TopicSummary, check_topic, load_offsets, store_offset, to_message, write};
 use crate::admin::configs::ResourceKind;
 use crate::admin::groups::delete_groups;
 use crate::admin::share::group::Configs;
@@ -27,6 +28,8 @@ struct DeadLetter {
     offset: i64,
     /// An earlier run has passed it.
     is_revisited: bool,
+    /// A selection has sent it, or another dead letter for the same record.
+    is_marked: bool,
     origin: Origin,
     /// Its copy of the key and the value.
     copy: Message<'static>,
@@ -64,10 +67,24 @@ impl DeadLetter {
     }
 }
 
+/// The offsets of the dead letters of one round, by their outcome.
+#[derive(Default)]
+pub(super) struct Round {
+    /// This run or an earlier one has sent their records.
+    pub sent: Vec<i64>,
+}
+
 pub(super) struct Run<'a> {
     group: &'a str,
     trust: &'a Trust,
-    is_dry_run: bool,
+    pub is_dry_run: bool,
+    is_selection: bool,
+    /// An interrupted run may have sent dead letters that this run does not reach, so a later one needs its positions.
+    keeps_pending: bool,
+    /// The hashes of the dead letters that selections have sent.
+    marked: BTreeSet<u64>,
+    round: Round,
+    passed: u64,
     /// The group receives the records of aborted transactions.
     reads_aborted: bool,
     reader: Reader,
@@ -84,27 +101,40 @@ pub(super) struct Run<'a> {
 impl<'a> Run<'a> {
     pub(crate) fn begin(
         kafka: &mut Kafka,
-        group: &'a str,
-        trust: &'a Trust,
+        redrive: &'a Redrive,
+        marks: &Marks,
         is_dry_run: bool,
     ) -> Result<Run<'a>, Failure> {
+        let group = redrive.group.as_str();
+        let trust = &redrive.trust;
+        let is_selection = redrive.selection.is_some();
         let pending_group = format!("kq-redrive-pending.{group}");
+        let pending = load_offsets(kafka, &pending_group)?;
         let configs = Configs::read(kafka, ResourceKind::Group, group)?;
         let mut run = Run {
             group,
             trust,
             is_dry_run,
+            is_selection,
+            keeps_pending: !pending.is_empty() && (is_selection || redrive.stops_early),
+            marked: BTreeSet::new(),
+            round: Round::default(),
+            passed: 0,
             reads_aborted: configs.get(kq_config::declared!(Group, "share.isolation.level")) != Some("read_committed"),
             reader: Reader::new(kafka)?,
             originals: Originals::new(kafka)?,
             verifier: Verifier::new(group, trust),
-            skipped: Skipped::load(kafka, group, trust.allowed_reasons(), is_dry_run)?,
-            pending: load_offsets(kafka, &pending_group)?,
+            // A selection only reads the skipped positions, because they also stand for other dead letters.
+            skipped: Skipped::load(kafka, group, trust.allowed_reasons(), is_dry_run || is_selection)?,
+            pending,
             pending_group,
             sent: BTreeMap::new(),
             summaries: BTreeMap::new(),
         };
         run.find_sent_records(kafka)?;
+        for partition in redrive.logs.keys() {
+            run.read_marked(kafka, partition, marks.of(partition))?;
+        }
         Ok(run)
     }
 
@@ -114,11 +144,11 @@ impl<'a> Run<'a> {
 
     pub(crate) fn finish(self, kafka: &mut Kafka) -> Result<Summary, Failure> {
         self.skipped.finish(kafka)?;
-        if !self.is_dry_run && !self.pending.is_empty() {
+        if !self.is_dry_run && !self.keeps_pending && !self.pending.is_empty() {
             kafka.reset_deadline();
             delete_groups(kafka, std::slice::from_ref(&self.pending_group))?.into_values().try_for_each(|done| done)?;
         }
-        Ok(Summary { topics: self.summaries, skipped: self.verifier.skipped })
+        Ok(Summary { topics: self.summaries, skipped: self.verifier.skipped, passed: self.passed })
     }
 
     fn find_sent_records(&mut self, kafka: &mut Kafka) -> Result<(), Failure> {
@@ -136,6 +166,20 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
+    fn read_marked(&mut self, kafka: &mut Kafka, partition: &TopicPartition, offsets: &[i64]) -> Result<(), Failure> {
+        if offsets.is_empty() {
+            return Ok(());
+        }
+        let log = log_offsets(kafka, partition)?;
+        for offset in offsets.iter().copied().filter(|offset| log.contains(offset)) {
+            kafka.reset_deadline();
+            self.reader.read(kafka, partition, offset..offset + 1, &mut |record| {
+                self.marked.insert(letter_hash(record));
+            })?;
+        }
+        Ok(())
+    }
+
     /// Sends the records of the group's dead letters in this range of the dead-letter topic. Earlier runs have passed those
     /// below `first_new`.
     pub(crate) fn send_round(
@@ -144,7 +188,7 @@ impl<'a> Run<'a> {
         partition: &TopicPartition,
         offsets: Range<i64>,
         first_new: i64,
-    ) -> Result<(), Failure> {
+    ) -> Result<Round, Failure> {
         let group = self.group;
         let mut by_source = BTreeMap::<TopicPartition, Vec<DeadLetter>>::new();
         self.reader.read(kafka, partition, offsets, &mut |record| {
@@ -152,6 +196,7 @@ impl<'a> Run<'a> {
                 by_source.entry(origin.partition.clone()).or_default().push(DeadLetter {
                     offset: record.offset,
                     is_revisited: record.offset < first_new,
+                    is_marked: !self.marked.is_empty() && self.marked.contains(&letter_hash(record)),
                     origin,
                     copy: Message { headers: Vec::new(), ..to_message(record) },
                     identity: Identity::of(record),
@@ -161,7 +206,7 @@ impl<'a> Run<'a> {
         for (source, letters) in by_source {
             self.send(kafka, partition, &source, letters)?;
         }
-        Ok(())
+        Ok(std::mem::take(&mut self.round))
     }
 
     /// `from` is the partition of the dead-letter topic.
@@ -175,7 +220,11 @@ impl<'a> Run<'a> {
         let topic = &source.0;
         let is_read = self.verifier.reads_topic(kafka, topic)?;
         if !is_read && !self.verifier.is_named(topic) {
-            for letter in letters.iter().filter(|letter| !letter.is_revisited) {
+            for letter in &letters {
+                if letter.is_revisited || letter.is_marked {
+                    self.passed += u64::from(self.is_selection);
+                    continue;
+                }
                 self.verifier.refuse(&letter.origin, Unconfirmed::TopicNotRead)?;
                 self.skipped.keep(kafka, Reason::Unconfirmed(topic.clone()), from, letter.offset)?;
             }
@@ -228,7 +277,7 @@ impl<'a> Run<'a> {
         let key = message.and_then(|message| message.key.as_deref());
         let fingerprint = origin.fingerprint(key, message.and_then(|message| message.value.as_deref()));
         let sent = self.sent.entry(topic.clone()).or_default();
-        let mut is_sent = sent.contains(&fingerprint);
+        let mut is_sent = letter.is_marked || sent.contains(&fingerprint);
 
         let mut reasons = Vec::from_iter(doubt.map(|_| Reason::Unconfirmed(topic.clone())));
         // Only the original shows how its transaction ended.
@@ -242,7 +291,11 @@ impl<'a> Run<'a> {
             let offset = if doubt.is_some() && original.is_none() { -1 } else { origin.offset };
             reasons.extend(keys.is_superseded(key, offset).then_some(Reason::Superseded));
         }
+        if is_sent {
+            self.round.sent.push(letter.offset);
+        }
         if letter.is_revisited && (is_sent || !self.skipped.is_waiting(&reasons, from, letter.offset)) {
+            self.passed += u64::from(self.is_selection);
             return Ok(None);
         }
         if is_sent {
@@ -268,6 +321,7 @@ impl<'a> Run<'a> {
             return Ok(None);
         };
         sent.insert(fingerprint);
+        self.round.sent.push(letter.offset);
         summary.sent += 1;
         summary.without_headers += u64::from(original.is_none());
         summary.unidentified += u64::from(!letter.has_copy() && letter.identity.is_unknown());

@@ -4,7 +4,7 @@
 //! run that allows the reason goes back to them, sends only the dead letters to which it applies, and deletes the group.
 
 use super::{load_offsets, store_offset};
-use crate::admin::groups::delete_groups;
+use crate::admin::groups::{delete_groups, list_groups_unsorted};
 use crate::connection::{Kafka, TopicPartition};
 use crate::records::commits::{Committed, Offsets};
 use kq_cli_base::failure::Failure;
@@ -31,6 +31,15 @@ impl Reason {
             Reason::Unconfirmed(topic) => format!("kq-redrive-unconfirmed.{group}/{topic}"),
         }
     }
+}
+
+/// Whether some dead letters of `group` wait for a run that allows their reason.
+pub(super) fn has_skipped(kafka: &mut Kafka, group: &str) -> Result<bool, Failure> {
+    let names = [Reason::Aborted, Reason::Superseded].map(|reason| reason.progress_group(group));
+    let prefix = Reason::Unconfirmed(String::new()).progress_group(group);
+    kafka.reset_deadline();
+    let listed = list_groups_unsorted(kafka, &[], &[])?;
+    Ok(listed.iter().any(|listing| names.contains(&listing.group) || listing.group.starts_with(&prefix)))
 }
 
 pub(super) struct Skipped<'a> {
