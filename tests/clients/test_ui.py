@@ -279,6 +279,11 @@ def test_selected_dead_letters_are_sent_back(browser, playground):
     assert browser.submit("group-redrive", confirm="couriers").text("[role=status]") == "Sent 1 record again."
     assert [states()[f"post-0 @ {n}"] for n in range(4)] == ["waiting", "waiting", "redriven", "waiting"]
 
+    assert "This is a dead letter" in browser.open("record", name="dlq.post", partition=0, offset=1).text()
+    assert browser.submit("record-resend").text("#preview h2") == "Redrive of 0:1"
+    assert browser.submit("group-redrive", confirm="couriers").text("[role=status]") == "Sent 1 record again."
+    assert [Page.get(browser.root, "topic", name=name).rows[0][4] for name in ("post", "dlq.post")] == ["6", "4"]
+
 
 def test_brokers_and_reassignments(browser, playground):
     def rows(page, **query):

@@ -10,7 +10,7 @@ use kq_base::types::ErrorCode;
 use kq_cli_base::failure::Failure;
 use kq_client::connection::{Kafka, TopicPartition};
 use kq_client::procedures::redrive::{
-    DEAD_LETTER, LetterState, NO_DEAD_LETTER_TOPIC, Position, Progress, Redrive, TopicSummary,
+    DEAD_LETTER, LetterState, NO_DEAD_LETTER_TOPIC, Position, Progress, Redrive, TopicSummary, dead_letter_group,
 };
 use kq_client::records::consumer::fetcher::Fetched;
 use kq_client::records::consumer::range::Point;
@@ -131,6 +131,19 @@ pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failur
         ends => ends.iter().map(i64::to_string).collect::<Vec<_>>().join(","),
     };
     Ok(Reply::page("dead_letters.html", page))
+}
+
+/// If the record is a dead letter, redirects to the preview of its redrive.
+pub(super) fn preview_of(fetched: &Fetched<'_>) -> Option<Reply> {
+    let group = dead_letter_group(fetched.record)?;
+    let letter = Position { partition: fetched.partition, offset: fetched.record.offset }.to_string();
+    let query =
+        [("name", group.as_str()), ("topic", fetched.topic), ("preview", "selection"), ("letter", letter.as_str())];
+    Some(Reply::redirect(
+        "group-dead-letters",
+        &query,
+        "Nothing was sent yet. A dead letter goes back to its original topic.",
+    ))
 }
 
 /// Sends the dead letters that the preview has covered.

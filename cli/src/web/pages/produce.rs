@@ -1,5 +1,6 @@
 //! Produces one record: from a form, which may start with a sample of the topic's schemas, or as a copy of another.
 
+use super::dead_letters;
 use super::record_decoding::Decoding;
 use super::records::Selection;
 use super::schemas::required_registry;
@@ -39,7 +40,7 @@ pub(crate) fn produce(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fai
 pub(crate) fn resend(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let mut selection = Selection::new(request, kafka)?;
     selection.decoding = Decoding::new(None, [None; 2])?;
-    let message = selection.read_one(request, kafka, |found| {
+    let (message, dead_letter) = selection.read_one(request, kafka, |found| {
         let record = found.fetched.record;
         let copy = Message {
             key: record.key.map(owned),
@@ -50,8 +51,11 @@ pub(crate) fn resend(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fail
             timestamp: None,
             ..Message::default()
         };
-        (copy, 0)
+        ((copy, dead_letters::preview_of(found.fetched)), 0)
     })?;
+    if let Some(preview) = dead_letter {
+        return Ok(preview);
+    }
     kafka.reset_deadline();
     let (partition, offset) = produce_one(kafka, selection.name, &message)?;
     let notice = format!("Sent the record again, to partition {partition} at offset {offset}.");

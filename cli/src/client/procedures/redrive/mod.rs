@@ -23,7 +23,7 @@ mod run;
 mod skipped;
 mod trust;
 
-pub use origin::DEAD_LETTER;
+pub use origin::{DEAD_LETTER, dead_letter_group};
 pub use position::Position;
 pub use trust::Trust;
 

@@ -83,6 +83,11 @@ impl Identity {
     }
 }
 
+/// The group that gave a record up, if the record is a dead letter.
+pub fn dead_letter_group(record: &Record<'_>) -> Option<String> {
+    header(record, DEAD_LETTER, "group").map(str::to_owned)
+}
+
 /// A hash that two dead letters share if the broker has written one twice. It is valid within this process.
 pub(crate) fn letter_hash(letter: &Record<'_>) -> u64 {
     let mut hasher = DefaultHasher::new();
