@@ -284,6 +284,12 @@ def test_selected_dead_letters_are_sent_back(browser, playground):
     assert browser.submit("group-redrive", confirm="couriers").text("[role=status]") == "Sent 1 record again."
     assert [Page.get(browser.root, "topic", name=name).rows[0][4] for name in ("post", "dlq.post")] == ["6", "4"]
 
+    # The originals of the sent ones are gone too, but only the first dead letter is lost.
+    playground.kq("topic", "trim", "post", "--to", "3", "-y")
+    assert letters().click("Preview a redrive").texts("#preview td") == ["post", "1", "0", "2", "1"]
+    assert "1 could not be sent" in browser.submit("group-redrive", confirm="couriers").text("[role=status]")
+    assert [states()[f"post-0 @ {n}"] for n in range(4)] == ["lost", "redriven", "redriven", "redriven"]
+
 
 def test_brokers_and_reassignments(browser, playground):
     def rows(page, **query):

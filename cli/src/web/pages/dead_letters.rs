@@ -10,7 +10,8 @@ use kq_base::types::ErrorCode;
 use kq_cli_base::failure::Failure;
 use kq_client::connection::{Kafka, TopicPartition};
 use kq_client::procedures::redrive::{
-    DEAD_LETTER, LetterState, NO_DEAD_LETTER_TOPIC, Position, Progress, Redrive, TopicSummary, dead_letter_group,
+    DEAD_LETTER, LetterState, NEWEST_LETTERS_MAX, NO_DEAD_LETTER_TOPIC, Position, Progress, Redrive, TopicSummary,
+    dead_letter_group,
 };
 use kq_client::records::consumer::fetcher::Fetched;
 use kq_client::records::consumer::range::Point;
@@ -18,7 +19,6 @@ use kq_client::records::consumer::scan::{Cursor, HiddenReason, Scan};
 use minijinja::{Value, context};
 use std::sync::{Mutex, TryLockError};
 
-const LISTED_LETTERS_MAX: usize = 50;
 /// Bytes kept of a key, a value or a header. The page shows only their beginning.
 const FIELD_BYTES_MAX: usize = 256;
 
@@ -41,6 +41,7 @@ fn letter_row(fetched: &Fetched<'_>, progress: Option<&Progress>) -> Value {
     let state = progress.map(|progress| match progress.state(&key, letter.offset) {
         LetterState::Waiting => "waiting",
         LetterState::Redriven => "redriven",
+        LetterState::Lost => "lost",
         LetterState::RedrivenOrSkipped => "redriven or skipped",
     });
     context! {
@@ -107,7 +108,7 @@ pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failur
         lower: Cursor::new(),
         upper: Cursor::new(),
         newest_first: true,
-        records_max: LISTED_LETTERS_MAX,
+        records_max: NEWEST_LETTERS_MAX,
     };
     // A user may read the dead letters without the right to redrive them.
     let progress = redrive.progress(kafka).ok();

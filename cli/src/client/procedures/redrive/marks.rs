@@ -8,7 +8,7 @@ use super::{load_offsets, store_offset};
 use crate::admin::groups::delete_groups;
 use crate::connection::{Kafka, TopicPartition};
 use kq_cli_base::failure::Failure;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) struct Marks {
     prefix: String,
@@ -21,6 +21,11 @@ impl Marks {
     /// The dead letters that were sent as part of a selection.
     pub(super) fn sent(kafka: &mut Kafka, group: &str) -> Result<Marks, Failure> {
         Marks::load(kafka, format!("kq-redrive-sent.{group}"))
+    }
+
+    /// The newest dead letters whose records a run could not find.
+    pub(super) fn lost(kafka: &mut Kafka, group: &str) -> Result<Marks, Failure> {
+        Marks::load(kafka, format!("kq-redrive-lost.{group}"))
     }
 
     fn load(kafka: &mut Kafka, prefix: String) -> Result<Marks, Failure> {
@@ -53,6 +58,28 @@ impl Marks {
         store_offset(kafka, &self.group(index), partition, offset)?;
         self.offsets.entry(partition.clone()).or_default().push(offset);
         self.group_count = self.group_count.max(index + 1);
+        Ok(())
+    }
+
+    /// Adds offsets, and keeps only the `count_max` highest ones of the partition.
+    pub(super) fn add_newest(
+        &mut self,
+        kafka: &mut Kafka,
+        partition: &TopicPartition,
+        offsets: &BTreeSet<i64>,
+        count_max: usize,
+    ) -> Result<(), Failure> {
+        for &offset in offsets.iter().rev() {
+            let stored = self.of(partition);
+            if stored.len() < count_max || stored.contains(&offset) {
+                self.add(kafka, partition, offset)?;
+                continue;
+            }
+            let oldest = stored.iter().copied().enumerate().min_by_key(|(_, offset)| *offset);
+            let Some((index, _)) = oldest.filter(|(_, oldest)| *oldest < offset) else { break };
+            store_offset(kafka, &self.group(index), partition, offset)?;
+            self.offsets.entry(partition.clone()).or_default()[index] = offset;
+        }
         Ok(())
     }
 

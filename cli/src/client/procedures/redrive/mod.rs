@@ -55,6 +55,9 @@ use std::ops::Range;
 /// Failure code for a group without a dead-letter topic.
 pub const NO_DEAD_LETTER_TOPIC: &str = "NO_DEAD_LETTER_TOPIC";
 
+/// The number of newest dead letters for which [`Progress::state`] can tell lost ones from redriven ones.
+pub const NEWEST_LETTERS_MAX: usize = 50;
+
 /// Offsets of the dead-letter topic whose records are in memory together. The progress is stored after each round.
 const ROUND_OFFSETS: i64 = 200;
 /// A larger batch is split before it is sent, unless it has a single record.
@@ -98,6 +101,8 @@ pub struct Summary {
 pub enum LetterState {
     Waiting,
     Redriven,
+    /// A run found neither the original nor a copy.
+    Lost,
     /// A run has passed it after skipping an earlier one, and only the first skipped position is stored.
     RedrivenOrSkipped,
 }
@@ -107,12 +112,15 @@ pub struct Progress {
     first_new: Offsets,
     first_skipped: BTreeMap<TopicPartition, i64>,
     sent: Marks,
+    lost: Marks,
 }
 
 impl Progress {
     pub fn state(&self, partition: &TopicPartition, offset: i64) -> LetterState {
         if self.sent.of(partition).contains(&offset) {
             LetterState::Redriven
+        } else if self.lost.of(partition).contains(&offset) {
+            LetterState::Lost
         } else if self.first_new.get(partition).is_none_or(|first| first.offset <= offset) {
             LetterState::Waiting
         } else if self.first_skipped.get(partition).is_some_and(|first| *first <= offset) {
@@ -216,6 +224,7 @@ impl Redrive {
             first_new: load_offsets(kafka, &self.progress_group())?,
             first_skipped: self.first_skipped(kafka)?,
             sent: Marks::sent(kafka, &self.group)?,
+            lost: Marks::lost(kafka, &self.group)?,
         })
     }
 

@@ -5,7 +5,9 @@ use super::origin::{DEAD_LETTER, Fingerprint, Identity, Origin, REDRIVEN, letter
 use super::originals::{Original, Originals};
 use super::skipped::{Reason, Skipped};
 use super::trust::{Trust, Unconfirmed, Verifier};
-use super::{Redrive, Summary, TopicSummary, check_topic, load_offsets, store_offset, to_message, write};
+use super::{
+    NEWEST_LETTERS_MAX, Redrive, Summary, TopicSummary, check_topic, load_offsets, store_offset, to_message, write,
+};
 use crate::admin::configs::ResourceKind;
 use crate::admin::groups::delete_groups;
 use crate::admin::share::group::Configs;
@@ -72,6 +74,7 @@ impl DeadLetter {
 pub(super) struct Round {
     /// This run or an earlier one has sent their records.
     pub sent: Vec<i64>,
+    lost: BTreeSet<i64>,
 }
 
 pub(super) struct Run<'a> {
@@ -83,6 +86,7 @@ pub(super) struct Run<'a> {
     keeps_pending: bool,
     /// The hashes of the dead letters that selections have sent.
     marked: BTreeSet<u64>,
+    lost: Marks,
     round: Round,
     passed: u64,
     /// The group receives the records of aborted transactions.
@@ -118,6 +122,7 @@ impl<'a> Run<'a> {
             is_selection,
             keeps_pending: !pending.is_empty() && (is_selection || redrive.stops_early),
             marked: BTreeSet::new(),
+            lost: Marks::lost(kafka, group)?,
             round: Round::default(),
             passed: 0,
             reads_aborted: configs.get(kq_config::declared!(Group, "share.isolation.level")) != Some("read_committed"),
@@ -205,6 +210,9 @@ impl<'a> Run<'a> {
         })?;
         for (source, letters) in by_source {
             self.send(kafka, partition, &source, letters)?;
+        }
+        if !self.is_dry_run {
+            self.lost.add_newest(kafka, partition, &self.round.lost, NEWEST_LETTERS_MAX)?;
         }
         Ok(std::mem::take(&mut self.round))
     }
@@ -314,6 +322,7 @@ impl<'a> Run<'a> {
             return Ok(None);
         }
         let Some(mut message) = message.cloned() else {
+            self.round.lost.insert(letter.offset);
             summary.lost += 1;
             if summary.first_lost.len() < LOST_NAMED_MAX {
                 summary.first_lost.push((origin.partition.1, origin.offset));
