@@ -3,14 +3,10 @@
 //! The token is part of the path. A cookie would also be sent to every other port of the loopback address.
 
 use super::login::Login;
-use aws_lc_rs::rand::{SecureRandom, SystemRandom};
+use super::token;
 use axum::http::{HeaderMap, Method, header};
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kq_cli_base::failure::Failure;
 use subtle::ConstantTimeEq;
-
-const TOKEN_BYTES: usize = 18;
 
 /// Any other name may be a foreign site that resolves to the loopback address (DNS rebinding).
 const LOOPBACK_NAMES: [&str; 3] = ["127.0.0.1", "localhost", "[::1]"];
@@ -57,11 +53,7 @@ impl Guard {
         if let Some(login) = login {
             return Ok(Guard { access: Access::Login(login), read_only });
         }
-        let mut bytes = [0; TOKEN_BYTES];
-        SystemRandom::new()
-            .fill(&mut bytes)
-            .map_err(|_| Failure::new("IO", "cannot read random bytes for the console's token"))?;
-        Ok(Guard { access: Access::Token(URL_SAFE_NO_PAD.encode(bytes)), read_only })
+        Ok(Guard { access: Access::Token(token::random()?), read_only })
     }
 
     /// The path of the overview, and the prefix of all other paths.

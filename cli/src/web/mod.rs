@@ -20,10 +20,12 @@ mod login_limit;
 mod overview;
 mod pages;
 mod paging;
+mod recent;
 mod request;
 mod route;
 mod server;
 mod templates;
+mod token;
 
 pub(crate) use login::Login;
 pub(crate) use server::Server;

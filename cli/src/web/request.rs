@@ -10,7 +10,8 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::str::FromStr;
 use std::sync::Arc;
 
-/// The parameter that carries the result of a change to the next page.
+/// The parameter that carries the id of a change's result to the next page. The text stays in the server, so that a link
+/// cannot choose it.
 pub(crate) const NOTICE: &str = "notice";
 
 #[derive(Default)]

@@ -1,6 +1,6 @@
 //! Routes, their handlers and the handlers' replies.
 
-use super::request::{NOTICE, Request, encode};
+use super::request::{Request, encode};
 use axum::http::Method;
 use kq_cli_base::failure::Failure;
 use kq_client::connection::Kafka;
@@ -34,7 +34,11 @@ pub(crate) enum Reply {
         template: &'static str,
         context: Value,
     },
-    Redirect(String),
+    Redirect {
+        /// A relative URL with a query, which may be empty.
+        url: String,
+        notice: String,
+    },
     /// A file that the browser saves. Its name must need no quoting.
     Download {
         name: String,
@@ -51,6 +55,6 @@ impl Reply {
 
     /// Sends the browser to a page after a change. The layout shows `notice` above that page.
     pub(crate) fn redirect(path: &str, query: &[(&str, &str)], notice: &str) -> Reply {
-        Reply::Redirect(format!("./{path}?{}", encode(&[query, &[(NOTICE, notice)][..]].concat())))
+        Reply::Redirect { url: format!("./{path}?{}", encode(query)), notice: notice.to_owned() }
     }
 }

@@ -6,10 +6,11 @@ use super::lag_history::LagHistory;
 use super::login::Login;
 use super::login_limit::LoginLimit;
 use super::overview::{self, Monitor};
-use super::pages;
+use super::recent::Recent;
 use super::request::{NOTICE, Request};
 use super::route::Reply;
 use super::templates::{INTERNAL, asset, environment, internal_failure, template_failure};
+use super::{lock, pages, token};
 use axum::Router;
 use axum::extract::{self, ConnectInfo, DefaultBodyLimit, Form, FromRequest, Query, State};
 use axum::http::{HeaderValue, Method, StatusCode, header};
@@ -31,6 +32,8 @@ use std::time::{Duration, Instant};
 const BODY_BYTES_MAX: usize = 4 << 20;
 /// Pages that are rendered at the same time. Further requests wait.
 const WORKER_THREADS_MAX: usize = 16;
+/// Notices whose page has not been loaded yet.
+const NOTICES_MAX: usize = 1_000;
 const STOP_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Failure code for a change that a read-only console refuses.
 const READ_ONLY: &str = "READ_ONLY";
@@ -63,6 +66,7 @@ pub(crate) struct Server {
 struct Console {
     guard: Guard,
     login_limit: Mutex<LoginLimit>,
+    notices: Mutex<Recent<String>>,
     clients: Clients,
     monitor: Arc<Monitor>,
     lag_history: Arc<LagHistory>,
@@ -93,6 +97,7 @@ impl Server {
         let console = Console {
             guard,
             login_limit: Mutex::default(),
+            notices: Mutex::new(Recent::new(NOTICES_MAX)),
             clients,
             monitor: Arc::default(),
             lag_history: Arc::default(),
@@ -232,7 +237,13 @@ impl Console {
         let request =
             Request { params, monitor: Arc::clone(&self.monitor), lag_history: Arc::clone(&self.lag_history) };
         match self.clients.with(|kafka| (route.handler)(&request, kafka))? {
-            Reply::Redirect(url) => Ok(Redirect::to(&url).into_response()),
+            Reply::Redirect { url, notice } => {
+                let id = token::random()?;
+                let separator = if url.ends_with('?') { "" } else { "&" };
+                let url = format!("{url}{separator}{NOTICE}={id}");
+                lock(&self.notices).insert(id, notice, 1);
+                Ok(Redirect::to(&url).into_response())
+            }
             Reply::Download { name, content_type, body } => {
                 let disposition = format!("attachment; filename=\"{name}\"");
                 let headers =
@@ -242,7 +253,7 @@ impl Console {
             Reply::Page { template, context: own } => {
                 // Reversed, so that the first of a repeated parameter wins, as in `Request::get`.
                 let params: BTreeMap<String, String> = request.params.iter().rev().cloned().collect_map();
-                let notice = request.get(NOTICE);
+                let notice = request.get(NOTICE).and_then(|id| lock(&self.notices).remove(id));
                 let html = self.render(template, merge_maps([own, context! { path, params, notice }]))?;
                 Ok(Html(html).into_response())
             }

@@ -74,6 +74,7 @@ fn the_overview_works_on_any_broker_and_escapes_its_parameters() {
         let (status, page) = console.get("?q=%22%3E%3Cmark%3E&notice=%3Cmark%3E");
         assert!(status == 200 && page.contains("The cluster is "), "{}: {page}", broker.name);
         assert!(page.contains("&quot;&gt;&lt;mark&gt;") && !page.contains("<mark>"), "{page}");
+        assert!(!console.get("topics?notice=Deleted").1.contains("alert ok"));
         assert_eq!(console.get("?page=last").0, 400);
     }
 }
