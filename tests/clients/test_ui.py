@@ -134,6 +134,17 @@ def test_record_contents_stay_text(browser, playground):
     assert "created again" in browser.text("#records > .alert")
 
 
+def test_an_error_shows_the_form_again(browser, playground):
+    playground.kq("topic", "create", "forms", "-p", "2", "--wait")
+    typed = {"key": MARKUP, "value": "\n" + MARKUP, "headers": "no separator", "encoding": "text", "partition": "1"}
+    browser.open("records", name="forms").submit("record-produce", **typed).capture("form-error")
+    assert "NAME=VALUE" in browser.text("#failure")
+    assert typed.items() <= browser.script("return Object.fromEntries(new FormData(document.forms[0]))").items()
+    assert browser.submit("record-produce", headers="").positions() == [(1, 0)]
+    assert browser.texts(".record pre")[0] == MARKUP
+    playground.kq("topic", "delete", "forms", "-y")
+
+
 def test_groups(browser, playground):
     consumer = Consumer({"bootstrap.servers": playground.address, "group.id": MARKUP, "client.id": MARKUP,
                          "enable.auto.commit": False})

@@ -1,6 +1,7 @@
 //! The HTTP server. It checks each request with the [`Guard`], then runs the handler on a worker thread.
 
 use super::clients::{Clients, is_broker_lost};
+use super::forms::Forms;
 use super::guard::{Guard, Refusal};
 use super::lag_history::LagHistory;
 use super::login::Login;
@@ -67,6 +68,7 @@ struct Console {
     guard: Guard,
     login_limit: Mutex<LoginLimit>,
     notices: Mutex<Recent<String>>,
+    forms: Forms,
     clients: Clients,
     monitor: Arc<Monitor>,
     lag_history: Arc<LagHistory>,
@@ -98,6 +100,7 @@ impl Server {
             guard,
             login_limit: Mutex::default(),
             notices: Mutex::new(Recent::new(NOTICES_MAX)),
+            forms: Forms::default(),
             clients,
             monitor: Arc::default(),
             lag_history: Arc::default(),
@@ -184,7 +187,7 @@ async fn respond(console: Arc<Console>, peer: IpAddr, request: extract::Request)
         // Relative links need the slash after the token.
         Ok(None) => return Redirect::to(&console.guard.root()).into_response(),
         Err(Refusal::ReadOnly) => {
-            return console.error_page(&method, "", &Failure::new(READ_ONLY, Refusal::ReadOnly.message()));
+            return console.error_page(&method, "", &Failure::new(READ_ONLY, Refusal::ReadOnly.message()), None);
         }
         Err(Refusal::Login) => {
             // A browser's first request has no credentials.
@@ -200,13 +203,18 @@ async fn respond(console: Arc<Console>, peer: IpAddr, request: extract::Request)
     if let Some((content_type, content)) = asset(&path) {
         return ([(header::CONTENT_TYPE, content_type)], content).into_response();
     }
-    let params = read_params(request).await;
+    let params = match read_params(request).await {
+        Ok(params) => params,
+        Err(failure) => return console.error_page(&method, &path, &failure, None),
+    };
+    let request =
+        Request { params, monitor: Arc::clone(&console.monitor), lag_history: Arc::clone(&console.lag_history) };
     let worker = Arc::clone(&console);
     let task = tokio::task::spawn_blocking(move || {
-        let page = params.and_then(|params| worker.page(&method, &path, params));
-        page.unwrap_or_else(|failure| worker.error_page(&method, &path, &failure))
+        let page = worker.page(&method, &path, &request);
+        page.unwrap_or_else(|failure| worker.error_page(&method, &path, &failure, Some(&request)))
     });
-    task.await.unwrap_or_else(|_| console.error_page(&Method::GET, "", &internal_failure()))
+    task.await.unwrap_or_else(|_| console.error_page(&Method::GET, "", &internal_failure(), None))
 }
 
 async fn read_params(request: extract::Request) -> Result<Params, Failure> {
@@ -229,14 +237,12 @@ impl Console {
     }
 
     /// Runs the route's handler and renders its reply. Blocks.
-    fn page(&self, method: &Method, path: &str, params: Params) -> Result<Response, Failure> {
+    fn page(&self, method: &Method, path: &str, request: &Request) -> Result<Response, Failure> {
         let mut routes = overview::ROUTES.iter().chain(pages::ROUTES);
         let route = routes.find(|route| route.method == *method && route.path == path);
         let route = route.ok_or_else(|| Failure::new("NOT_FOUND", "the console has no such page"))?;
         self.lag_history.keep_sampling();
-        let request =
-            Request { params, monitor: Arc::clone(&self.monitor), lag_history: Arc::clone(&self.lag_history) };
-        match self.clients.with(|kafka| (route.handler)(&request, kafka))? {
+        match self.clients.with(|kafka| (route.handler)(request, kafka))? {
             Reply::Redirect { url, notice } => {
                 let id = token::random()?;
                 let separator = if url.ends_with('?') { "" } else { "&" };
@@ -260,17 +266,25 @@ impl Console {
         }
     }
 
-    fn error_page(&self, method: &Method, path: &str, failure: &Failure) -> Response {
+    fn error_page(&self, method: &Method, path: &str, failure: &Failure, request: Option<&Request>) -> Response {
         let (status, title) = classify(failure);
         let can_retry = *method == Method::GET && status.is_server_error();
-        match self.render("error.html", context! { path, title, failure, can_retry }) {
+        let form = match request {
+            Some(request) if *method == Method::POST => self.forms.submitted(request),
+            Some(request) if status.is_client_error() => self.forms.queried(path, request),
+            _ => None,
+        };
+        let form = form.map(Value::from_safe_string);
+        let name = request.and_then(|request| request.get("name"));
+        match self.render("error.html", context! { path, title, failure, can_retry, form, name }) {
             Ok(html) => (status, Html(html)).into_response(),
             Err(_) => (status, failure.message.clone()).into_response(),
         }
     }
 
     fn render(&self, template: &str, context: Value) -> Result<String, Failure> {
-        self.templates.get_template(template).and_then(|template| template.render(context)).map_err(template_failure)
+        let page = self.templates.get_template(template).and_then(|template| template.render(context));
+        self.forms.register(&page.map_err(template_failure)?)
     }
 }
 
