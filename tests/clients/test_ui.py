@@ -145,6 +145,19 @@ def test_an_error_shows_the_form_again(browser, playground):
     playground.kq("topic", "delete", "forms", "-y")
 
 
+def test_a_form_acts_once(browser, playground):
+    playground.kq("topic", "create", "once", "-p", "1", "--wait")
+    pages = browser.open("records", name="once").script("""
+        const body = new URLSearchParams(new FormData(document.querySelector("form[action=record-produce]")));
+        const send = () => fetch("record-produce", {method: "POST", body}).then(response => response.text());
+        return Promise.all([send(), send()]).then(async pages => [...pages, await send()]);""")
+    assert ["at offset 0." in page for page in pages] == [True] * 3
+    # The same form with other values, and a new form with the same values.
+    assert "at offset 1." in browser.submit("record-produce", value="a").text("[role=status]")
+    assert "at offset 2." in browser.submit("record-produce", value="a").text("[role=status]")
+    playground.kq("topic", "delete", "once", "-y")
+
+
 def test_groups(browser, playground):
     consumer = Consumer({"bootstrap.servers": playground.address, "group.id": MARKUP, "client.id": MARKUP,
                          "enable.auto.commit": False})

@@ -29,6 +29,7 @@ impl Route {
     }
 }
 
+#[derive(Clone)]
 pub(crate) enum Reply {
     Page {
         template: &'static str,

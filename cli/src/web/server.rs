@@ -10,6 +10,7 @@ use super::overview::{self, Monitor};
 use super::recent::Recent;
 use super::request::{NOTICE, Request};
 use super::route::Reply;
+use super::submissions::Submissions;
 use super::templates::{INTERNAL, asset, environment, internal_failure, template_failure};
 use super::{lock, pages, token};
 use axum::Router;
@@ -69,6 +70,7 @@ struct Console {
     login_limit: Mutex<LoginLimit>,
     notices: Mutex<Recent<String>>,
     forms: Forms,
+    submissions: Submissions,
     clients: Clients,
     monitor: Arc<Monitor>,
     lag_history: Arc<LagHistory>,
@@ -101,6 +103,7 @@ impl Server {
             login_limit: Mutex::default(),
             notices: Mutex::new(Recent::new(NOTICES_MAX)),
             forms: Forms::default(),
+            submissions: Submissions::default(),
             clients,
             monitor: Arc::default(),
             lag_history: Arc::default(),
@@ -242,7 +245,9 @@ impl Console {
         let route = routes.find(|route| route.method == *method && route.path == path);
         let route = route.ok_or_else(|| Failure::new("NOT_FOUND", "the console has no such page"))?;
         self.lag_history.keep_sampling();
-        match self.clients.with(|kafka| (route.handler)(request, kafka))? {
+        let act = || self.clients.with(|kafka| (route.handler)(request, kafka));
+        let reply = if *method == Method::POST { self.submissions.once(path, request, act) } else { act() };
+        match reply? {
             Reply::Redirect { url, notice } => {
                 let id = token::random()?;
                 let separator = if url.ends_with('?') { "" } else { "&" };
