@@ -414,6 +414,21 @@ def test_guards(browser, playground):
     assert "orders" in playground.kq("topic", "list")
 
 
+def test_signing_in_and_out(browser, playground, tmp_path):
+    (tmp_path / "password").write_text("a long password")
+    with playground.console("--read-only", "--login", "ops", "--login-password-file", tmp_path / "password") as (_, root):
+        visitor = Browser(browser.session, root)
+        assert visitor.open("topic", name="orders").capture("login").texts("h1") == ["Sign in to kq"]
+        assert "wrong" in visitor.submit("/login", user="ops", password="another").text("#failure")
+        assert visitor.submit("/login", password="a long password").texts("h1") == ["orders"]
+        [cookie] = visitor.devtools("Network.getCookies")["cookies"]
+        session = {"Cookie": f"{cookie['name']}={cookie['value']}"}
+        assert cookie["httpOnly"] and fetch(root + "topics", headers=session)[0] == 200
+        assert fetch(root + "logout", b"", {**session, "Origin": "http://other.invalid"})[0] == 403
+        assert visitor.submit("/logout").texts("h1") == ["Sign in to kq"]
+        assert fetch(root + "topics", headers=session)[0] == 401
+
+
 def test_lost_brokers_show_an_error(browser, playground):
     playground.kq("topic", "create", "fragile", "-p", "3", "-r", "1")
     browser.open("").capture("overview")

@@ -18,7 +18,7 @@ pub(crate) struct Guard {
 
 enum Access {
     Token(String),
-    Login(Login),
+    Login(Box<Login>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,9 +51,16 @@ impl Guard {
     /// If the system has no source of randomness.
     pub(crate) fn new(login: Option<Login>, read_only: bool) -> Result<Guard, Failure> {
         if let Some(login) = login {
-            return Ok(Guard { access: Access::Login(login), read_only });
+            return Ok(Guard { access: Access::Login(Box::new(login)), read_only });
         }
         Ok(Guard { access: Access::Token(token::random()?), read_only })
+    }
+
+    pub(crate) fn login(&self) -> Option<&Login> {
+        match &self.access {
+            Access::Token(_) => None,
+            Access::Login(login) => Some(login.as_ref()),
+        }
     }
 
     /// The path of the overview, and the prefix of all other paths.

@@ -1,5 +1,6 @@
-//! The login of a console that runs as a service: one user, by HTTP Basic authentication.
+//! The login of a console that runs as a service: one user, with a session or by HTTP Basic authentication.
 
+use super::sessions::Sessions;
 use aws_lc_rs::digest::{SHA256, digest};
 use axum::http::{HeaderMap, header};
 use base64::Engine;
@@ -8,6 +9,7 @@ use kq_cli_base::failure::Failure;
 use kq_config::excerpt;
 use kq_config::security::Secret;
 use reqwest::Url;
+use std::time::Instant;
 use subtle::ConstantTimeEq;
 
 /// Failed logins are limited only by address, so the length has to stop guessing from many addresses.
@@ -21,6 +23,7 @@ pub(crate) struct Login {
     origin: Option<String>,
     /// The path of the overview. It starts and ends with a slash, and needs no escaping.
     root: String,
+    pub(super) sessions: Sessions,
 }
 
 impl Login {
@@ -37,7 +40,8 @@ impl Login {
             return Err(Failure::usage(message).hint("generate one with `openssl rand -hex 16`"));
         }
         let digest = digest(&SHA256, format!("{user}:{}", password.expose()).as_bytes()).as_ref().to_vec();
-        let Some(text) = url else { return Ok(Login { digest, origin: None, root: "/".to_owned() }) };
+        let sessions = Sessions::new()?;
+        let Some(text) = url else { return Ok(Login { digest, origin: None, root: "/".to_owned(), sessions }) };
         let is_plain = |url: &Url| {
             matches!(url.scheme(), "http" | "https")
                 && url.as_str() == format!("{}{}", url.origin().ascii_serialization(), url.path())
@@ -49,7 +53,7 @@ impl Login {
                 .hint("write it as in the browser, such as https://ops.example.com/kafka/")
         })?;
         let root = format!("{}/", url.path().trim_end_matches('/'));
-        Ok(Login { digest, origin: Some(url.origin().ascii_serialization()), root })
+        Ok(Login { digest, origin: Some(url.origin().ascii_serialization()), root, sessions })
     }
 
     pub(super) fn root(&self) -> &str {
@@ -60,13 +64,28 @@ impl Login {
         self.origin.as_deref()
     }
 
-    /// Whether a request has the credentials.
+    /// Whether a request has a session or the credentials.
     pub(super) fn accepts(&self, headers: &HeaderMap) -> bool {
+        if self.sessions.is_active(headers, Instant::now()) {
+            return true;
+        }
         let value = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
         let basic =
             value.and_then(|value| value.split_once(' ')).filter(|(kind, _)| kind.eq_ignore_ascii_case("basic"));
         let given = basic.and_then(|(_, encoded)| STANDARD.decode(encoded.trim()).ok());
-        given.is_some_and(|given| bool::from(digest(&SHA256, &given).as_ref().ct_eq(self.digest.as_slice())))
+        given.is_some_and(|given| self.matches(&given))
+    }
+
+    /// Compares `user:password`.
+    pub(super) fn matches(&self, credentials: &[u8]) -> bool {
+        bool::from(digest(&SHA256, credentials).as_ref().ct_eq(self.digest.as_slice()))
+    }
+
+    /// The page to show after a login. `next` is relative to the root, and cannot lead to another site.
+    pub(super) fn destination(&self, next: &str) -> String {
+        let is_page = next.starts_with(|c: char| c.is_ascii_lowercase() || c == '?')
+            && next.bytes().all(|byte| byte.is_ascii_graphic());
+        format!("{}{}", self.root, if is_page { next } else { "" })
     }
 
     /// Whether `origin` is the console's own. A proxy that ends TLS passes on the Host of an `https` origin.
@@ -98,6 +117,15 @@ mod tests {
         assert_eq!(paths.map(|path| login.strip_root(path)), ["/topics", "/topics", "", "/kafkas"]);
         assert!(login.is_own_origin("https://ops.test", "ui:8080") && login.is_own_origin("http://ui:8080", "ui:8080"));
         assert!(!login.is_own_origin("http://ops.test", "ui:8080") && !login.is_own_origin("null", "ui:8080"));
+    }
+
+    #[test]
+    fn a_login_leads_only_to_the_console() {
+        let login = login("https://ops.test").unwrap();
+        assert_eq!(login.destination("topic?name=a"), "/topic?name=a");
+        for next in ["", "/other.test", "\\other.test", "a\nb"] {
+            assert_eq!(login.destination(next), "/");
+        }
     }
 
     #[test]

@@ -25,6 +25,7 @@ mod recent;
 mod request;
 mod route;
 mod server;
+mod sessions;
 mod submissions;
 mod templates;
 mod token;

@@ -1,5 +1,7 @@
 //! The HTTP server. It checks each request with the [`Guard`], then runs the handler on a worker thread.
 
+mod sign_in;
+
 use super::clients::{Clients, is_broker_lost};
 use super::forms::Forms;
 use super::guard::{Guard, Refusal};
@@ -96,7 +98,8 @@ impl Server {
         let address = listener.local_addr().map_err(io_failure)?;
         let origin = login.as_ref().and_then(Login::origin).map_or_else(|| format!("http://{address}"), str::to_owned);
         let guard = Guard::new(login, read_only)?;
-        let templates = environment(&settings, &guard.root(), read_only)?;
+        let mut templates = environment(&settings, &guard.root(), read_only)?;
+        templates.add_global("has_login", guard.login().is_some());
         let clients = Clients::new(settings);
         let console = Console {
             guard,
@@ -176,12 +179,15 @@ async fn handle(
 }
 
 async fn respond(console: Arc<Console>, peer: IpAddr, request: extract::Request) -> Response {
-    // The right password is refused too, or the response would still confirm a guess.
-    let wait = console.login_limit().wait(peer, Instant::now());
-    if let Some(wait) = wait {
-        let seconds = wait.as_millis().div_ceil(1000).to_string();
-        let message = format!("too many failed logins from {peer}; try again in {seconds} s");
-        return (StatusCode::TOO_MANY_REQUESTS, [(header::RETRY_AFTER, seconds)], message).into_response();
+    let login = console.guard.login();
+    let has_session = login.is_some_and(|login| login.sessions.is_active(request.headers(), Instant::now()));
+    if !has_session && let Some(refusal) = sign_in::limit(&console, peer) {
+        return refusal;
+    }
+    if let Some(login) = login
+        && matches!(login.strip_root(request.uri().path()), sign_in::LOGIN_PATH | sign_in::LOGOUT_PATH)
+    {
+        return sign_in::respond(&console, login, peer, request).await;
     }
     let method = if request.method() == Method::HEAD { Method::GET } else { request.method().clone() };
     let admitted = console.guard.admit(&method, request.uri().path(), request.headers());
@@ -192,14 +198,7 @@ async fn respond(console: Arc<Console>, peer: IpAddr, request: extract::Request)
         Err(Refusal::ReadOnly) => {
             return console.error_page(&method, "", &Failure::new(READ_ONLY, Refusal::ReadOnly.message()), None);
         }
-        Err(Refusal::Login) => {
-            // A browser's first request has no credentials.
-            if request.headers().contains_key(header::AUTHORIZATION) {
-                console.login_limit().record_failure(peer, Instant::now());
-            }
-            let challenge = [(header::WWW_AUTHENTICATE, r#"Basic realm="kq", charset="UTF-8""#)];
-            return (StatusCode::UNAUTHORIZED, challenge, Refusal::Login.message()).into_response();
-        }
+        Err(Refusal::Login) => return sign_in::ask(&console, peer, &request),
         // Plain text, because the layout's links contain the token.
         Err(refusal) => return (StatusCode::FORBIDDEN, refusal.message()).into_response(),
     };

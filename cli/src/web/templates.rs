@@ -14,6 +14,7 @@ const TEMPLATES: &[(&str, &str)] = &[
     ("broker_table.html", include_str!("templates/broker_table.html")),
     ("brokers.html", include_str!("templates/brokers.html")),
     ("error.html", include_str!("templates/error.html")),
+    ("login.html", include_str!("templates/login.html")),
     ("overview.html", include_str!("templates/overview.html")),
 ];
 
