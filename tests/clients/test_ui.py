@@ -373,6 +373,8 @@ def test_users_and_acls(browser, playground):
     browser.open("users").submit("user-create", name=MARKUP, password="first-secret", repeated="first-secret")
     assert browser.open("users").capture("users").click(MARKUP).capture("user").texts("h1") == [MARKUP]
     browser.confirm("user-password", MARKUP, password="second-secret", repeated="second-secret")
+    browser.submit("user-password", confirm=MARKUP, password="third-secret ", repeated="third-secret ")
+    assert "Warning: the password" in browser.text("[role=status]")
     assert "-secret" not in browser.script("return location.href + document.documentElement.outerHTML")
     browser.click("Show ACLs").submit("acl-add", principal=MARKUP, operation="consumer", kind="GROUP", name=MARKUP)
     assert browser.capture("acls").texts("td.name") == [f"User:{MARKUP}", MARKUP]

@@ -239,3 +239,10 @@ pub fn back_up_topics(kafka: &mut Kafka, names: &[String]) -> Result<(), Failure
     }
     Ok(())
 }
+
+/// Waits for [`back_up_topics`] for a limited time, and returns a warning if the backup may be incomplete.
+pub fn back_up_before_deletion(kafka: &mut Kafka, names: &[String]) -> Option<String> {
+    const UPLOAD_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(15);
+    let failure = kafka.with_timeout(UPLOAD_TIMEOUT, |kafka| back_up_topics(kafka, names)).err()?;
+    Some(format!("`kq restore` may not bring back all records: {}", failure.message))
+}

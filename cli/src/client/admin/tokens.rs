@@ -15,6 +15,8 @@ use kq_base::collections::SharedSort;
 use kq_base::types::{ErrorCode, Millis};
 use kq_base::wire::Str;
 use kq_cli_base::failure::Failure;
+use kq_cli_base::shell::quoted;
+use kq_cli_base::time::now_ms;
 use kq_config::excerpt;
 
 /// A token. It holds a secret, and therefore does not implement `Debug`.
@@ -114,6 +116,22 @@ pub fn list_tokens(kafka: &mut Kafka, to: To, principals: &[String]) -> Result<V
     }
     tokens.shared_sort_by(|a, b| (a.issued_at, &a.id).cmp(&(b.issued_at, &b.id)));
     Ok(tokens)
+}
+
+/// A warning for the deletion of a user. As in Kafka, a token outlives its owner's credentials, and only its owner and
+/// renewers can expire it.
+pub fn tokens_warning(kafka: &mut Kafka, user: &str) -> Option<String> {
+    let principal = format!("User:{user}");
+    // A cluster without a secret key for tokens refuses the request.
+    let tokens = list_tokens(kafka, To::Any, std::slice::from_ref(&principal)).unwrap_or_default();
+    let count = tokens.iter().filter(|token| token.owner == principal && token.expires_at > now_ms()).count();
+    if count == 0 {
+        return None;
+    }
+    Some(format!(
+        "{count} delegation token(s) can still log in as {user} (hint: remove the ACLs that `kq acl list {}` shows)",
+        quoted(user)
+    ))
 }
 
 /// Looks a token up by its id. A principal that may change a token may also describe it.

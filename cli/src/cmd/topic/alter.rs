@@ -11,12 +11,12 @@ use kq_cli_base::units::format_size;
 use kq_client::admin::configs::{Alteration, Change, Entity, ineffective_settings};
 use kq_client::admin::share::wait_settings::{loss_of_waits, ordering_warnings};
 use kq_client::admin::topics::alter::alter;
-use kq_client::admin::topics::min_isr::{MIN_ISR, registered_brokers, spare_replica_warning};
+use kq_client::admin::topics::min_isr::MIN_ISR;
 use kq_client::connection::Kafka;
 use kq_client::procedures::rebalance::THROTTLE_DEFAULT;
 use kq_client::procedures::rebalance::resize::{Factors, Resize};
 use kq_client::procedures::retention::loss_of_change;
-use kq_client::procedures::topics::replication::{BrokerDefaults, min_isr};
+use kq_client::procedures::topics::replication::{BrokerDefaults, min_isr_warning};
 use kq_client::procedures::topics::split_keys::loss_of_more_partitions;
 use kq_config::guard_rails::RETENTION;
 use serde_json::json;
@@ -194,12 +194,6 @@ fn accept_losses(
     ui.accept(losses, &args.loss.consent(args.dry_run).with(LossKind::SplitKeys, args.split_keys))?;
     kafka.reset_deadline();
     Ok(refused)
-}
-
-fn min_isr_warning(kafka: &mut Kafka, name: &str) -> Option<String> {
-    let min_isr = min_isr(kafka, name).ok()?;
-    let factor = kafka.topic(name).ok()?.partitions.iter().map(|partition| partition.replicas.len()).min()?;
-    spare_replica_warning(name, factor, min_isr, || registered_brokers(kafka))
 }
 
 fn set_replication_factor(ui: &mut Ui, kafka: &mut Kafka, args: &Args, factor: usize) -> Result<(), Failure> {

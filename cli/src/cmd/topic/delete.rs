@@ -6,7 +6,7 @@ use crate::output::{Column, OutputSchema, Ui};
 use kq_base::types::ErrorCode;
 use kq_cli_base::failure::Failure;
 use kq_cli_base::safety::Safety;
-use kq_client::admin::backup::back_up_topics;
+use kq_client::admin::backup::back_up_before_deletion;
 use kq_client::admin::guard_rails::{protection_failure, protections};
 use kq_client::admin::propagation::await_partition_counts;
 use kq_client::admin::topics::delete::{Deletion, Row, delete, delete_failure, is_deletion_disabled};
@@ -43,9 +43,6 @@ const COLUMNS: &[Column<Row>] = &[
     }),
 ];
 
-/// How long a deletion waits for the backup.
-const UPLOAD_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(15);
-
 pub(crate) fn schema() -> OutputSchema {
     OutputSchema::rows(COLUMNS)
 }
@@ -78,8 +75,8 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         };
         return Failure::of_many(names.iter().filter_map(failure).collect(), names.len());
     }
-    if let Err(failure) = kafka.with_timeout(UPLOAD_TIMEOUT, |kafka| back_up_topics(kafka, &names)) {
-        ui.warn(format!("`kq restore` may not bring back all records: {}", failure.message));
+    if let Some(warning) = back_up_before_deletion(&mut kafka, &names) {
+        ui.warn(warning);
     }
     args.change.confirm_delete(ui, "topic", &names, "all records")?;
     kafka.reset_deadline();

@@ -6,12 +6,10 @@ use crate::cmd::Ctx;
 use crate::output::{Column, OutputSchema, Ui};
 use kq_base::collections::{CollectSet, SharedSort};
 use kq_cli_base::failure::Failure;
-use kq_cli_base::shell::quoted;
-use kq_cli_base::time::now_ms;
 use kq_client::admin::configs::Bootstrap;
-use kq_client::admin::tokens::list_tokens;
+use kq_client::admin::tokens::tokens_warning;
 use kq_client::admin::users::{delete_credentials, list_credentials, unknown_user};
-use kq_client::connection::{Kafka, To};
+use kq_client::connection::To;
 use kq_config::security::Mechanism;
 use serde_json::json;
 
@@ -71,7 +69,9 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         rows.push(Row { user: name.clone(), mechanisms, result });
     }
     let found: Vec<String> = rows.iter().filter(|row| !row.mechanisms.is_empty()).map(|row| row.user.clone()).collect();
-    found.iter().for_each(|user| warn_of_tokens(ui, &mut kafka, user));
+    for warning in found.iter().filter_map(|user| tokens_warning(&mut kafka, user)) {
+        ui.warn(warning);
+    }
     if args.change.dry_run {
         ui.note("dry run: nothing was changed");
     } else if !found.is_empty() {
@@ -86,18 +86,4 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     ui.rows(COLUMNS, &rows)?;
     Failure::of_many(failures, rows.len())
-}
-
-/// As in Kafka, a token outlives its owner's credentials, and only its owner and renewers can expire it.
-fn warn_of_tokens(ui: &Ui, kafka: &mut Kafka, user: &str) {
-    let principal = format!("User:{user}");
-    // A cluster without a secret key for tokens refuses the request.
-    let tokens = list_tokens(kafka, To::Any, std::slice::from_ref(&principal)).unwrap_or_default();
-    let count = tokens.iter().filter(|token| token.owner == principal && token.expires_at > now_ms()).count();
-    if count > 0 {
-        ui.warn(format!(
-            "{count} delegation token(s) can still log in as {user} (hint: remove the ACLs that `kq acl list {}` shows)",
-            quoted(user)
-        ));
-    }
 }

@@ -6,6 +6,7 @@ mod clients;
 mod dead_letters;
 mod group_reset;
 mod groups;
+mod messages;
 mod mirrors;
 mod payload;
 mod produce;

@@ -1,16 +1,21 @@
 //! Shows and changes a topic's settings.
 
+use super::messages::Messages;
 use super::settings::{self, is_destructive};
 use crate::web::request::Request;
 use crate::web::route::Reply;
 use kq_cli_base::failure::Failure;
 use kq_cli_base::loss::Loss;
 use kq_cli_base::time::format_age;
-use kq_client::admin::configs::{Change, Documented, Entity, ValidateOnly, alter_configs, describe_configs};
+use kq_client::admin::configs::{
+    Change, Documented, Entity, ValidateOnly, alter_configs, describe_configs, ineffective_settings,
+};
 use kq_client::admin::guard_rails::values;
 use kq_client::admin::share::wait_settings::loss_of_waits;
+use kq_client::admin::topics::min_isr::MIN_ISR;
 use kq_client::connection::Kafka;
 use kq_client::procedures::retention::loss_of_change;
+use kq_client::procedures::topics::replication::min_isr_warning;
 use kq_client::procedures::usage::usage_before_deletion;
 use kq_config::guard_rails::{PROTECTION, is_protected};
 use minijinja::{Value, context};
@@ -64,7 +69,15 @@ pub(crate) fn change(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fail
     }
     kafka.reset_deadline();
     alter_configs(kafka, &topic, &changes, ValidateOnly::No)?;
-    Ok(Reply::redirect("topic-settings", &[("name", name)], &notice))
+
+    let messages = Messages::default();
+    if setting == MIN_ISR && kafka.refresh(&[name]).is_ok() {
+        messages.warn_all(min_isr_warning(kafka, name));
+    }
+    if request.get("reset").is_none() {
+        messages.warn_all(ineffective_settings(kafka, &topic, [setting]));
+    }
+    Ok(Reply::redirect("topic-settings", &[("name", name)], &messages.notice(&notice)))
 }
 
 pub(super) fn accepts_loss(request: &Request) -> bool {

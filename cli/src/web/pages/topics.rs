@@ -1,5 +1,6 @@
 //! The list of topics, a topic's partitions, and the creation and deletion of topics.
 
+use super::messages::Messages;
 use super::topic_settings::{accepts_loss, ask_about};
 use super::{DETAILS_TIMEOUT, SORTING_TIMEOUT, matches_search};
 use crate::web::paging::{is_sorted_by, paginate, sort};
@@ -8,10 +9,14 @@ use crate::web::route::Reply;
 use kq::client::Topic;
 use kq_base::types::ErrorCode;
 use kq_cli_base::failure::Failure;
+use kq_cli_base::loss::{Loss, LossKind};
+use kq_client::admin::backup::back_up_before_deletion;
+use kq_client::admin::configs::{Entity, ineffective_settings};
 use kq_client::admin::guard_rails::broker_values;
 use kq_client::admin::moves::{moves_if_under_replicated, under_replicated};
 use kq_client::admin::propagation::await_partition_counts;
 use kq_client::admin::remote_logs::{RemoteLog, describe_remote_logs};
+use kq_client::admin::share::wait_settings::ordering_warnings;
 use kq_client::admin::topics::create::{self, NewTopics};
 use kq_client::admin::topics::{alter, delete, describe};
 use kq_client::connection::{Kafka, TopicPartition};
@@ -249,10 +254,11 @@ pub(crate) fn create(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fail
             failure
         });
     }
-    let notice = match rows.first().and_then(|row| row.warning.as_deref()) {
-        Some(warning) => format!("Created topic {name}. Warning: {warning}."),
-        None => format!("Created topic {name}."),
-    };
+    let messages = Messages::default();
+    let settings = configs.iter().map(|(setting, _)| *setting);
+    messages.warn_all(ineffective_settings(kafka, &Entity::Topic(name.to_owned()), settings));
+    messages.warn_all(rows.iter().filter_map(|row| row.warning.clone()));
+    let notice = messages.notice(&format!("Created topic {name}."));
     Ok(match kafka.await_topics(&[name]) {
         Ok(()) => Reply::redirect("topic", &[("name", name)], &notice),
         Err(_) => Reply::redirect("topics", &[], &notice),
@@ -266,12 +272,22 @@ pub(crate) fn add_partitions(request: &Request, kafka: &mut Kafka) -> Result<Rep
     kafka.refresh(&[name])?;
     alter::alter(kafka, name, &[], Some(count), None, true)?;
     if !accepts_loss(request)
-        && let Some(loss) = loss_of_more_partitions(kafka, &[name.to_owned()], &[])
+        && let Some(loss) = loss_of_growth(kafka, name)
     {
         return Ok(ask_about(request, name, &loss, "topic-grow", &["partitions"]));
     }
     alter::alter(kafka, name, &[], Some(count), None, false)?;
     Ok(Reply::redirect("topic", &[("name", name)], &format!("The topic now has {count} partitions.")))
+}
+
+/// Everything that `kq topic alter` asks about before it adds partitions.
+fn loss_of_growth(kafka: &mut Kafka, name: &str) -> Option<Loss> {
+    let warnings = ordering_warnings(kafka, name);
+    let Some(mut loss) = loss_of_more_partitions(kafka, &[name.to_owned()], &[]) else {
+        return Loss::of(LossKind::Doubt, "the records of a key may be delivered out of order", warnings);
+    };
+    loss.details.extend(warnings);
+    Some(loss)
 }
 
 pub(crate) fn delete(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
@@ -280,6 +296,13 @@ pub(crate) fn delete(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fail
     let names = std::slice::from_ref(&name);
     kafka.refresh(names)?;
     kafka.topic(&name)?;
+    if !accepts_loss(request)
+        && let Some(warning) = back_up_before_deletion(kafka, names)
+    {
+        let loss = Loss { kind: LossKind::Records, summary: warning, details: Vec::new() };
+        return Ok(ask_about(request, &name, &loss, "topic-delete", &[]));
+    }
+    kafka.reset_deadline();
     Failure::of_many(delete::delete(kafka, names, false)?.1, 1)?;
     // The deletion reaches the brokers asynchronously, and the next page should not list the topic.
     await_partition_counts(kafka, names, |count| count == 0);

@@ -1,13 +1,14 @@
 //! Lists, creates and deletes SCRAM users, and changes their passwords.
 
 use super::matches_search;
+use super::messages::Messages;
 use crate::web::paging::table;
 use crate::web::request::Request;
 use crate::web::route::Reply;
 use kq_cli_base::failure::Failure;
 use kq_cli_base::password;
-use kq_cli_base::report::Silent;
 use kq_client::admin::configs::Bootstrap;
+use kq_client::admin::tokens::tokens_warning;
 use kq_client::admin::users::{Credential, delete_credentials, list_credentials, set_credentials, unknown_user};
 use kq_client::connection::{Kafka, To};
 use kq_config::security::Mechanism;
@@ -29,15 +30,17 @@ fn existing_credentials(kafka: &mut Kafka, name: &str) -> Result<Vec<Credential>
     if credentials.is_empty() { Err(unknown_user(name)) } else { Ok(credentials) }
 }
 
-fn store(request: &Request, kafka: &mut Kafka, credentials: &[Credential]) -> Result<(), Failure> {
+fn store(request: &Request, kafka: &mut Kafka, credentials: &[Credential]) -> Result<Messages, Failure> {
     let text = request.require("password")?;
     if request.get("repeated") != Some(text) {
         return Err(Failure::usage("the two passwords differ, so nothing was changed"));
     }
     let password = password::read(text.as_bytes(), "the form")?;
+    let messages = Messages::default();
+    password::warn_about_spaces(&messages, "the password", &password);
     set_credentials(kafka, Bootstrap::Brokers, credentials, &password)?;
-    addressing::save_password(&Silent, kafka.settings(), credentials, &password);
-    Ok(())
+    addressing::save_password(&messages, kafka.settings(), credentials, &password);
+    Ok(messages)
 }
 
 pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
@@ -54,7 +57,8 @@ pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failur
 pub(crate) fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     let credentials: Vec<Summary> = existing_credentials(kafka, name)?.iter().map(summary).collect();
-    Ok(Reply::page("user.html", context! { name, credentials }))
+    let tokens = tokens_warning(kafka, name);
+    Ok(Reply::page("user.html", context! { name, credentials, tokens }))
 }
 
 pub(crate) fn create(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
@@ -71,16 +75,16 @@ pub(crate) fn create(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fail
         mechanism,
         iterations: ITERATIONS_MIN,
     });
-    store(request, kafka, &credentials)?;
-    Ok(Reply::redirect("user", &[("name", name)], "Created the user."))
+    let messages = store(request, kafka, &credentials)?;
+    Ok(Reply::redirect("user", &[("name", name)], &messages.notice("Created the user.")))
 }
 
 pub(crate) fn change_password(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     request.confirm(name)?;
     let credentials = existing_credentials(kafka, name)?;
-    store(request, kafka, &credentials)?;
-    Ok(Reply::redirect("user", &[("name", name)], "Changed the password."))
+    let messages = store(request, kafka, &credentials)?;
+    Ok(Reply::redirect("user", &[("name", name)], &messages.notice("Changed the password.")))
 }
 
 pub(crate) fn delete(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {

@@ -26,6 +26,13 @@ pub fn min_isr(kafka: &mut Kafka, topic: &str) -> Result<usize, Failure> {
     Ok(number(&values(&settings), MIN_ISR).unwrap_or(1))
 }
 
+/// A warning if the topic's `min.insync.replicas` leaves it no spare replica. The topic's metadata must be cached.
+pub fn min_isr_warning(kafka: &mut Kafka, name: &str) -> Option<String> {
+    let min_isr = min_isr(kafka, name).ok()?;
+    let factor = kafka.topic(name).ok()?.partitions.iter().map(|partition| partition.replicas.len()).min()?;
+    spare_replica_warning(name, factor, min_isr, || registered_brokers(kafka))
+}
+
 /// Sets `minimum` on each topic that has fewer than three replicas and takes its `min.insync.replicas` from the brokers'
 /// files. A higher default then stops none of its producers. Returns the number of those topics.
 ///
