@@ -158,6 +158,25 @@ def test_a_form_acts_once(browser, playground):
     playground.kq("topic", "delete", "once", "-y")
 
 
+def test_a_trim_deletes_what_its_preview_shows(browser, playground):
+    playground.kq("topic", "create", "trimmed", "-p", "2", "--wait")
+    playground.produce("trimmed", [{"partition": n % 2, "value": "old"} for n in range(6)])
+    assert browser.open("topic", name="trimmed").submit("topic-trim", before="time", at="soon", partition="1").texts("#failure")
+    browser.submit("topic-trim", at="2100-01-01").capture("topic-trim-preview")
+    assert browser.texts("#preview td") == ["1", "3", "3"] and "in the future" in browser.text(".alert.warn")
+    playground.produce("trimmed", [{"partition": 1, "value": "after the preview"}])
+    assert "does not match" in browser.submit("topic-trim", confirm="other").text("#failure")
+    browser.submit("topic-trim", confirm="trimmed")
+    assert browser.text("[role=status]") == "Partition 1: deleted 3 record(s) before offset 3."
+    assert sorted(browser.open("records", name="trimmed").positions()) == [(0, 0), (0, 1), (0, 2), (1, 3)]
+
+    browser.open("topic", name="trimmed").submit("topic-trim", before="end")
+    playground.kq("topic", "delete", "trimmed", "-y")
+    playground.kq("topic", "create", "trimmed", "-p", "2", "--wait")
+    assert "earlier topic" in browser.submit("topic-trim", confirm="trimmed").text("#failure")
+    playground.kq("topic", "delete", "trimmed", "-y")
+
+
 def test_groups(browser, playground):
     consumer = Consumer({"bootstrap.servers": playground.address, "group.id": MARKUP, "client.id": MARKUP,
                          "enable.auto.commit": False})

@@ -383,6 +383,7 @@ fn offsets_by_time() {
             PARTITION  START  RESULT
             0          1000   valid
             ! Plan for the cluster at BROKER
+            ! warning: the time is in the future, so even the newest records are deleted
             exit 0
         "#]],
     );

@@ -5,8 +5,7 @@ use crate::cmd::Ctx;
 use crate::output::{Column, OutputSchema, Ui};
 use kq_cli_base::failure::Failure;
 use kq_cli_base::time::now_ms;
-use kq_client::admin::topics::trim::{Row, bound, delete_records, dry_run_rows, target_offsets};
-use kq_client::admin::topics::trim_age::check_ages;
+use kq_client::admin::topics::trim::{Row, bound, delete_records, dry_run_rows, plan};
 use kq_client::records::consumer::range::{POSITIONS, Point};
 use kq_client::records::offsets::select_partitions;
 use serde_json::json;
@@ -39,6 +38,7 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("partition", "integer: partition index", |r| json!(r.partition)),
     Column::new("start", "integer or null: new log start offset", |r| json!(r.start)),
     Column::new("result", "string: trimmed, valid (--dry-run), or the Kafka error name", |r| json!(r.result)),
+    Column::wide("records", "integer or null: number of offsets deleted", |r| json!(r.records)),
 ];
 
 pub(crate) fn schema() -> OutputSchema {
@@ -47,14 +47,12 @@ pub(crate) fn schema() -> OutputSchema {
 
 pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let point = Point::parse(&args.to, now_ms()).map_err(|why| Failure::usage(format!("--to: {why}")))?;
-    let (time, number) =
-        bound(point).ok_or_else(|| Failure::usage(format!("--to {}: expected {POSITIONS}", args.to)))?;
+    let bound = bound(point).ok_or_else(|| Failure::usage(format!("--to {}: expected {POSITIONS}", args.to)))?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     kafka.require_topics(&[&args.name])?;
     let wanted = select_partitions(&kafka, &args.name, &args.partitions)?;
     let mut failures = Vec::new();
-    let targets = target_offsets(&mut kafka, &wanted, time, number, &mut failures)?;
-    check_ages(&mut kafka, time, &targets).enforce(ui, args.unchecked.as_override())?;
+    let targets = plan(&mut kafka, ui, &wanted, bound, args.unchecked.as_override(), &mut failures)?;
     if args.change.dry_run {
         let rows = dry_run_rows(&mut kafka, &args.name, &targets, &mut failures)?;
         ui.rows(COLUMNS, &rows)?;

@@ -134,6 +134,7 @@ pub(crate) const TEMPLATES: &[(&str, &str)] = templates![
     "topic_loss.html",
     "topic_settings.html",
     "topic_storage.html",
+    "topic_trim.html",
     "topics.html",
     "transaction.html",
     "transactions.html",

@@ -1,6 +1,7 @@
 //! Deletes a topic's oldest records, or predicts the result for a dry run.
 
 use super::lookup::split;
+use super::trim_age::check_ages;
 use crate::admin::configs::{Documented, Entity, describe_configs};
 use crate::admin::guard_rails::{protection_failure, protections, values};
 use crate::connection::{Kafka, To, TopicPartition};
@@ -9,14 +10,24 @@ use crate::records::offsets::{EARLIEST, LATEST, call_leaders, list_offsets};
 use kq::api::delete_records::{DeleteRecords, DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use kq_base::types::ErrorCode;
 use kq_cli_base::failure::Failure;
+use kq_cli_base::report::Reporter;
+use kq_cli_base::safety::Override;
+use kq_cli_base::time::now_ms;
 use kq_config::guard_rails::is_protected;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Time limit for the old start offsets, which a trim needs only to count the records.
+const COUNT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The result for one partition.
 pub struct Row {
     pub partition: i32,
     pub start: Option<i64>,
     pub result: &'static str,
+    /// The difference between the new and the old start offset, if both are known.
+    pub records: Option<i64>,
 }
 
 /// The `time` and the `number` of [`target_offsets`] for a position. A count from the end is refused, because `-1` is the
@@ -29,6 +40,23 @@ pub fn bound(point: Point) -> Option<(Option<i64>, Option<i64>)> {
         Point::At(offset) | Point::AfterStart(offset) => Some((None, Some(offset))),
         Point::BeforeEnd(_) => None,
     }
+}
+
+/// Returns the new log start offsets for a [`bound`], after the checks and warnings that precede every trim.
+pub fn plan(
+    kafka: &mut Kafka,
+    reporter: &dyn Reporter,
+    wanted: &[TopicPartition],
+    (time, number): (Option<i64>, Option<i64>),
+    on_unknown: Override<'_>,
+    failures: &mut Vec<Failure>,
+) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+    let targets = target_offsets(kafka, wanted, time, number, failures)?;
+    check_ages(kafka, time, &targets).enforce(reporter, on_unknown)?;
+    if time.is_some_and(|time| time > now_ms()) {
+        reporter.warn("the time is in the future, so even the newest records are deleted");
+    }
+    Ok(targets)
 }
 
 /// Returns each partition's new log start offset: the offset at `time` if given, otherwise `number`.
@@ -62,6 +90,15 @@ pub fn delete_below(
     kafka: &mut Kafka,
     targets: &BTreeMap<TopicPartition, i64>,
 ) -> Result<BTreeMap<TopicPartition, Result<i64, ErrorCode>>, Failure> {
+    send_deletions(kafka, targets, &RefCell::default())
+}
+
+/// `confirmed` receives each new log start offset at once, so that a later failure does not lose it.
+fn send_deletions(
+    kafka: &mut Kafka,
+    targets: &BTreeMap<TopicPartition, i64>,
+    confirmed: &RefCell<BTreeMap<TopicPartition, i64>>,
+) -> Result<BTreeMap<TopicPartition, Result<i64, ErrorCode>>, Failure> {
     let (known, unknown): (Vec<_>, Vec<_>) = targets.keys().cloned().partition(|key| kafka.partition(key).is_some());
     let mut results = call_leaders(kafka, &known, |kafka, leader, asked| {
         let partition = |key: &TopicPartition| DeleteRecordsPartition { partition_index: key.1, offset: targets[key] };
@@ -77,7 +114,11 @@ pub fn delete_below(
             for result in &topic.partitions {
                 let code = ErrorCode::from_code(result.error_code);
                 let start = if code.is_none() { Ok(result.low_watermark) } else { Err(code) };
-                starts.push(((topic.name.to_string(), result.partition_index), start));
+                let key = (topic.name.to_string(), result.partition_index);
+                if let Ok(start) = start {
+                    confirmed.borrow_mut().insert(key.clone(), start);
+                }
+                starts.push((key, start));
             }
         }
         Ok(starts)
@@ -89,22 +130,43 @@ pub fn delete_below(
     Ok(results)
 }
 
-/// Like [`delete_below`], as the rows of one topic.
+/// Like [`delete_below`], as the rows of one topic. Once a partition is trimmed, the loss of another leader fails only
+/// that leader's rows.
 pub fn delete_records(
     kafka: &mut Kafka,
     name: &str,
     targets: &BTreeMap<TopicPartition, i64>,
     failures: &mut Vec<Failure>,
 ) -> Result<Vec<Row>, Failure> {
-    let results = delete_below(kafka, targets)?;
+    let partitions: Vec<TopicPartition> = targets.keys().cloned().collect();
+    let old_starts =
+        kafka.with_timeout(COUNT_TIMEOUT, |kafka| list_offsets(kafka, &partitions, EARLIEST)).unwrap_or_default();
+
+    let confirmed = RefCell::default();
+    let sent = send_deletions(kafka, targets, &confirmed);
+    let confirmed = confirmed.into_inner();
+    let outcome = |key: &TopicPartition| (key.clone(), confirmed.get(key).copied().ok_or(ErrorCode::NetworkException));
+    let results: BTreeMap<TopicPartition, Result<i64, ErrorCode>> = match sent {
+        Ok(results) => results,
+        Err(failure) if confirmed.is_empty() => return Err(failure),
+        Err(_) => partitions.iter().map(outcome).collect(),
+    };
+
     // The response has no message that could name the setting.
     let is_refused = results.values().any(|start| *start == Err(ErrorCode::PolicyViolation));
     let is_protected = is_refused && matches!(protections(kafka, &[name.to_owned()]).get(name), Some(Ok(true)));
-    let row = |((_, partition), start): (TopicPartition, Result<i64, ErrorCode>)| {
+    let row = |(key, start): (TopicPartition, Result<i64, ErrorCode>)| {
+        let partition = key.1;
         failures.extend(start.err().map(|code| trim_failure(code, name, partition, is_protected)));
-        Row { partition, start: start.ok(), result: start.map_or_else(ErrorCode::name, |_| "trimmed") }
+        let records = count(old_starts.get(&key), start.ok());
+        Row { partition, start: start.ok(), result: start.map_or_else(ErrorCode::name, |_| "trimmed"), records }
     };
     Ok(results.into_iter().map(row).collect())
+}
+
+fn count(old_start: Option<&Result<(i64, i64), ErrorCode>>, new_start: Option<i64>) -> Option<i64> {
+    let (old_start, _) = old_start?.as_ref().ok()?;
+    Some(new_start?.saturating_sub(*old_start).max(0))
 }
 
 fn trim_failure(code: ErrorCode, topic: &str, partition: i32, is_protected: bool) -> Failure {
@@ -113,6 +175,7 @@ fn trim_failure(code: ErrorCode, topic: &str, partition: i32, is_protected: bool
     }
     Failure::from_error_code(code, format!("topic {topic}, partition {partition}"), None).hint(match code {
         ErrorCode::PolicyViolation => "only topics whose cleanup.policy includes delete can be trimmed, unless they have deletion.protection.enable",
+        ErrorCode::NetworkException => "run `kq topic offsets` to see whether the partition was trimmed",
         _ => "run `kq topic offsets` to see the valid offsets",
     })
 }
@@ -142,7 +205,13 @@ pub fn dry_run_rows(
             _ => Err(ErrorCode::OffsetOutOfRange),
         };
         failures.extend(start.err().map(|code| trim_failure(code, topic, partition.1, is_protected)));
-        Row { partition: partition.1, start: start.ok(), result: start.map_or_else(ErrorCode::name, |_| "valid") }
+        let records = count(starts.get(partition), start.ok());
+        Row {
+            partition: partition.1,
+            start: start.ok(),
+            result: start.map_or_else(ErrorCode::name, |_| "valid"),
+            records,
+        }
     };
     Ok(targets.iter().map(row).collect())
 }
