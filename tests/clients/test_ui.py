@@ -197,7 +197,12 @@ def test_groups(browser, playground):
         assert browser.texts("td.after") == ["0"] * 3 and not browser.texts("form[method=post]")
         browser.visit("topic-consumers", "topic-consumers", name="orders")
     until(lambda: "Empty" in browser.open("group", name=MARKUP).text(".stat"))
-    browser.click("Reset offsets").submit("group-reset", to="shift", value="-10").capture("group-reset")
+    browser.click("Reset offsets").submit("group-reset", value=f"@{playground.start_ms + 30_000}")
+    assert browser.texts("td.after") == ["10"] * 3 and not browser.texts("[name=value]")
+    assert not browser.click("Change").texts("form[method=post]")
+    assert "takes no value" in browser.submit("group-reset", to="earliest").text("#failure")
+    browser.submit("group-reset", to="shift", value="-10").capture("group-reset")
+    assert "outside the log's range" in browser.text(".alert.warn")
     assert browser.texts("td.after") == ["30", "20", "0"]
     assert browser.confirm("group-commit", MARKUP).texts("td.lag") == ["10", "20", "40"]
     history = browser.script("return document.querySelector('.chart .line').getAttribute('d')")
