@@ -208,6 +208,7 @@ def test_groups(browser, playground):
     history = browser.script("return document.querySelector('.chart .line').getAttribute('d')")
     assert len(set(re.findall(r" (\d+)", history))) >= 2, f"the lag was 45 and is 70: {history}"
     assert MARKUP not in browser.confirm("group-delete", MARKUP).text("tbody")
+    assert "offsets of every group" in browser.open("topic-settings", name="__consumer_offsets").text("#internal-loss")
 
 
 def test_a_change_that_loses_records_or_splits_keys_is_confirmed_twice(browser, playground):

@@ -9,7 +9,7 @@ use kq_cli_base::safety::Safety;
 use kq_client::admin::backup::back_up_before_deletion;
 use kq_client::admin::guard_rails::{protection_failure, protections};
 use kq_client::admin::propagation::await_partition_counts;
-use kq_client::admin::topics::delete::{Deletion, Row, delete, delete_failure, is_deletion_disabled};
+use kq_client::admin::topics::delete::{Deletion, Row, delete, delete_failure, internal_loss, is_deletion_disabled};
 use kq_client::admin::topics::select::matching;
 use kq_client::connection::Kafka;
 use kq_client::procedures::usage::usage_before_deletion;
@@ -107,6 +107,9 @@ fn protected_topics(ui: &Ui, kafka: &mut Kafka, names: &[String]) -> Vec<String>
 }
 
 fn warn_of_uses(ui: &Ui, kafka: &mut Kafka, names: &[String]) {
+    for warning in names.iter().filter_map(|name| internal_loss(name)) {
+        ui.warn(warning);
+    }
     let report = usage_before_deletion(kafka, names);
     for (name, usage) in &report.topics {
         if let Some(reasons) = usage.reasons() {

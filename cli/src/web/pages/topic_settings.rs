@@ -12,6 +12,7 @@ use kq_client::admin::configs::{
 };
 use kq_client::admin::guard_rails::values;
 use kq_client::admin::share::wait_settings::loss_of_waits;
+use kq_client::admin::topics::delete::internal_loss;
 use kq_client::admin::topics::min_isr::MIN_ISR;
 use kq_client::connection::Kafka;
 use kq_client::procedures::retention::loss_of_change;
@@ -28,10 +29,11 @@ pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failur
     let is_protected = is_protected(&values(&all));
     let can_protect = kafka.is_kqd();
     let (rows, pager) = settings::page(request, all)?;
+    let loss = internal_loss(name);
     let usage = if is_protected { None } else { usage_context(kafka, name)? };
     Ok(Reply::page(
         "topic_settings.html",
-        context! { name, rows, pager, edited, is_protected, can_protect, usage, protection => PROTECTION },
+        context! { name, rows, pager, edited, is_protected, can_protect, usage, loss, protection => PROTECTION },
     ))
 }
 

@@ -135,6 +135,21 @@ fn send(kafka: &mut Kafka, names: &[String], ids: Option<&[TopicId]>) -> Result<
     Ok(results.collect())
 }
 
+/// What the cluster loses with an internal topic, beyond its records.
+pub fn internal_loss(topic: &str) -> Option<String> {
+    let lost = match topic {
+        kq_group::OFFSETS_TOPIC => {
+            "the committed offsets of every group, so consumers restart at auto.offset.reset and skip or repeat records"
+        }
+        kq_txn::STATE_TOPIC => "the state of every transaction, so open ones hang and block read_committed consumers",
+        kq_share::SHARE_STATE_TOPIC => {
+            "the progress of every share group, so its records are skipped or delivered again"
+        }
+        _ => return None,
+    };
+    Some(format!("deleting {topic} loses {lost}"))
+}
+
 /// Returns the failure for a topic that cannot be deleted.
 pub fn delete_failure(code: ErrorCode, topic: &str) -> Failure {
     let failure = Failure::from_error_code(code, format!("topic {topic}"), None);
