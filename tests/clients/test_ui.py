@@ -395,7 +395,7 @@ def test_transactions(browser, playground):
 
 def test_users_and_acls(browser, playground):
     assert "differ" in browser.open("users").submit("user-create", name=MARKUP, password="a", repeated="b").text()
-    browser.open("users").submit("user-create", name=MARKUP, password="first-secret", repeated="first-secret")
+    browser.open("users").submit("user-create", name=f" {MARKUP} ", password="first-secret", repeated="first-secret")
     assert browser.open("users").capture("users").click(MARKUP).capture("user").texts("h1") == [MARKUP]
     browser.confirm("user-password", MARKUP, password="second-secret", repeated="second-secret")
     browser.submit("user-password", confirm=MARKUP, password="third-secret ", repeated="third-secret ")

@@ -35,6 +35,23 @@ impl Request {
         self.get(name).ok_or_else(|| Failure::usage(format!("{name} is required")))
     }
 
+    /// The name of something that may be new. Spaces around it are dropped, unless something `exists` with exactly that name.
+    ///
+    /// # Errors
+    /// If the parameter is missing or blank, or `exists` fails.
+    pub(crate) fn new_name(
+        &self,
+        name: &str,
+        exists: impl FnOnce(&str) -> Result<bool, Failure>,
+    ) -> Result<&str, Failure> {
+        let typed = self.require(name)?;
+        let trimmed = typed.trim();
+        if trimmed == typed || exists(typed)? {
+            return Ok(typed);
+        }
+        if trimmed.is_empty() { Err(Failure::usage(format!("{name} has only spaces"))) } else { Ok(trimmed) }
+    }
+
     /// Parses an optional whole number.
     ///
     /// # Errors
@@ -97,6 +114,14 @@ mod tests {
         assert!(Request::with_params(&[("confirm", "orders")]).confirm("orders").is_ok());
         assert!(Request::with_params(&[("confirm", "Orders")]).confirm("orders").is_err());
         assert!(Request::with_params(&[]).confirm("").is_err());
+    }
+
+    #[test]
+    fn only_a_new_name_is_trimmed() {
+        let request = Request::with_params(&[("name", " a "), ("blank", " ")]);
+        assert_eq!(request.new_name("name", |_| Ok(false)).unwrap(), "a");
+        assert_eq!(request.new_name("name", |_| Ok(true)).unwrap(), " a ");
+        assert!(request.new_name("blank", |_| Ok(false)).is_err());
     }
 
     #[test]

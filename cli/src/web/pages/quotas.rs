@@ -13,6 +13,7 @@ use kq_client::connection::{Kafka, To};
 use kq_config::excerpt;
 use kq_security::quota_config::{CLIENT_ID, IP, QuotaKind, USER};
 use minijinja::{Value, context};
+use std::collections::BTreeMap;
 
 const ENTITY_TYPES: [&str; 3] = [USER, CLIENT_ID, IP];
 /// What the user types for the default entity of a type.
@@ -55,13 +56,20 @@ fn entity<'a>(name_of: impl Fn(&str) -> Option<&'a str>) -> Result<Entity, Failu
     if entity.0.is_empty() { Err(Failure::usage("enter a user, a client ID or an IP address")) } else { Ok(entity) }
 }
 
-/// The entity in the form, where an empty field leaves its type out.
-fn entered_entity(request: &Request) -> Result<Entity, Failure> {
-    if let Some(user) = request.get(USER).filter(|user| *user == "*" || user.starts_with("User:")) {
+/// The entity in the form, where an empty field leaves its type out. `exists` looks up a type and a name.
+fn entered_entity(
+    request: &Request,
+    mut exists: impl FnMut(&str, &str) -> Result<bool, Failure>,
+) -> Result<Entity, Failure> {
+    let mut names = BTreeMap::new();
+    for kind in ENTITY_TYPES.into_iter().filter(|kind| request.get(kind).is_some()) {
+        names.insert(kind, request.new_name(kind, |typed| exists(kind, typed))?);
+    }
+    if let Some(user) = names.get(USER).copied().filter(|user| *user == "*" || user.starts_with("User:")) {
         return Err(Failure::usage(format!("user: {} is not a user's name", excerpt(user)))
             .hint(format!("leave out the principal type, and enter {DEFAULT_NAME} for every user")));
     }
-    entity(|kind| request.get(kind).map(|name| if name == DEFAULT_NAME { "" } else { name }))
+    entity(|kind| names.get(kind).copied().map(|name| if name == DEFAULT_NAME { "" } else { name }))
 }
 
 /// The entity in the query of a [`row`], where an empty name is the default entity.
@@ -70,7 +78,10 @@ fn listed_entity(request: &Request) -> Result<Entity, Failure> {
 }
 
 pub(crate) fn set(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
-    let entity = entered_entity(request)?;
+    let entity = entered_entity(request, |kind, name| {
+        let quotas = list_quotas(kafka, To::Any, &[], Matching::Contains)?;
+        Ok(quotas.into_iter().any(|(entity, _)| entity.name(kind) == Some(name)))
+    })?;
     let kind = entity.quota_kind(request.require("quota")?)?;
     let text = setting_value(kind.name(), request.require("limit")?.trim())?;
     let limit: f64 = text.parse().map_err(|_| Failure::usage(format!("limit: {} is not a number", excerpt(&text))))?;
@@ -93,10 +104,10 @@ mod tests {
     #[test]
     fn a_default_entity_differs_from_a_missing_one() {
         let request = Request::with_params(&[(USER, DEFAULT_NAME), (CLIENT_ID, "")]);
-        assert_eq!(entered_entity(&request).unwrap().to_string(), "the default user");
+        assert_eq!(entered_entity(&request, |_, _| Ok(false)).unwrap().to_string(), "the default user");
         assert_eq!(listed_entity(&request).unwrap().to_string(), "user <default> with the default client-id");
-        for user in ["", "*", "User:alice"] {
-            assert!(entered_entity(&Request::with_params(&[(USER, user)])).is_err(), "{user}");
+        for user in ["", " ", "*", " User:alice"] {
+            assert!(entered_entity(&Request::with_params(&[(USER, user)]), |_, _| Ok(false)).is_err(), "{user}");
         }
     }
 }

@@ -28,12 +28,15 @@ pub(crate) fn form(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failur
 }
 
 pub(crate) fn register(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
-    let subject = request.require("subject")?.trim();
     let schema_type = SchemaType::from_name(request.require("format")?)
         .ok_or_else(|| Failure::usage("format: expected AVRO, JSON or PROTOBUF"))?;
     // Browsers send every line break of a text area as CRLF.
     let mut schema = Schema::new(schema_type, request.require("definition")?.replace("\r\n", "\n"));
     let registry = required_registry(kafka)?;
+    let subject = request.new_name("subject", |typed| match registry.version(typed, None, false) {
+        Err(failure) if failure.is_not_found() => Ok(false),
+        found => found.map(|_| true),
+    })?;
     for line in request.get("references").unwrap_or_default().lines().filter(|line| !line.trim().is_empty()) {
         let (name, choice) = parse_reference(line).ok_or_else(|| {
             Failure::usage(format!("references: `{}` is not in the form NAME=SUBJECT[@VERSION]", excerpt(line)))

@@ -62,7 +62,7 @@ pub(crate) fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failur
 }
 
 pub(crate) fn create(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
-    let name = request.require("name")?;
+    let name = request.new_name("name", |typed| Ok(!list_credentials(kafka, To::Any, Some(typed))?.is_empty()))?;
     if let Some(bare) = name.strip_prefix("User:") {
         return Err(Failure::usage(format!("give the name without the principal type: {bare}")));
     }
