@@ -11,7 +11,7 @@ use kq_client::admin::configs::Bootstrap;
 use kq_client::admin::tokens::tokens_warning;
 use kq_client::admin::users::{Credential, delete_credentials, list_credentials, set_credentials, unknown_user};
 use kq_client::connection::{Kafka, To};
-use kq_config::security::Mechanism;
+use kq_config::security::{ClientSecurity, Credentials, Mechanism};
 use kq_fleet::addressing;
 use kq_meta::SCRAM_MECHANISMS;
 use kq_security::sasl::scram::ITERATIONS_MIN;
@@ -58,7 +58,12 @@ pub(crate) fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failur
     let name = request.require("name")?;
     let credentials: Vec<Summary> = existing_credentials(kafka, name)?.iter().map(summary).collect();
     let tokens = tokens_warning(kafka, name);
-    Ok(Reply::page("user.html", context! { name, credentials, tokens }))
+    let is_own = logs_in_as(kafka.settings().security.config(), name);
+    Ok(Reply::page("user.html", context! { name, credentials, tokens, is_own }))
+}
+
+fn logs_in_as(security: &ClientSecurity, user: &str) -> bool {
+    matches!(&security.sasl, Some(Credentials::Password { username, .. }) if username == user)
 }
 
 pub(crate) fn create(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
@@ -93,4 +98,18 @@ pub(crate) fn delete(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fail
     let mechanisms: Vec<Mechanism> = existing_credentials(kafka, name)?.iter().map(|found| found.mechanism).collect();
     delete_credentials(kafka, Bootstrap::Brokers, name, &mechanisms)?;
     Ok(Reply::redirect("users", &[], &format!("Deleted user {name}.")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kq_config::security::Secret;
+
+    #[test]
+    fn the_console_knows_its_own_user() {
+        let password = Secret::new("secret".to_owned());
+        let login = Credentials::Password { mechanism: SCRAM_MECHANISMS[0].1, username: "ui".to_owned(), password };
+        let security = ClientSecurity { tls: None, sasl: Some(login) };
+        assert!(logs_in_as(&security, "ui") && !logs_in_as(&security, "alice"));
+    }
 }
