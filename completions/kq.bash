@@ -4692,7 +4692,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__console__subcmd__consumer)
-            opts="-t -p -o -n -e -g -f -I -b -C -X -v -q -h --topic --include --partition --offset --from-beginning --tail --max-messages --exit-at-end --timeout-ms --group --from-group --queue --exec --reject-exit-code --max-backoff --max-hold --drop-failed --allow-data-loss --wait-topic --isolation-level --grep --output --embed-json --format --print --meta-only --skip-message-on-error --no-registry --proto --proto-path --value-message --key-message --key-deserializer --value-deserializer --formatter --formatter-config --formatter-property --property --command-property --consumer-property --consumer.config --enable-systest-events --retry-backoff --retry-backoff-max --delay --ordering --registry --bootstrap-server --cluster --command-config --quiet --color --help"
+            opts="-t -p -o -n -e -g -f -I -b -C -X -v -q -h --topic --include --partition --offset --from-beginning --tail --max-messages --exit-at-end --timeout-ms --group --from-group --queue --exec --reject-exit-code --max-backoff --max-hold --drop-failed --allow-data-loss --wait-topic --isolation-level --key --last --grep --output --embed-json --format --print --meta-only --skip-message-on-error --no-registry --proto --proto-path --value-message --key-message --key-deserializer --value-deserializer --formatter --formatter-config --formatter-property --property --command-property --consumer-property --consumer.config --enable-systest-events --retry-backoff --retry-backoff-max --delay --ordering --registry --bootstrap-server --cluster --command-config --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4776,6 +4776,10 @@ _kq() {
                     ;;
                 --isolation-level)
                     COMPREPLY=($(compgen -W "read_uncommitted read_committed" -- "${cur}"))
+                    return 0
+                    ;;
+                --key)
+                    COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
                 --grep)
@@ -6110,12 +6114,16 @@ _kq() {
             return 0
             ;;
         kq__subcmd__group__subcmd__redrive)
-            opts="-y -b -C -X -o -v -q -h --topic --skip-unconfirmed --include-aborted --allow-data-loss --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-y -b -C -X -o -v -q -h --letter --topic --skip-unconfirmed --include-aborted --allow-data-loss --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
+                --letter)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --topic)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -9769,7 +9777,7 @@ _kq() {
                     return 0
                     ;;
                 --section)
-                    COMPREPLY=($(compgen -W "summary partitions configs offsets size remote clients" -- "${cur}"))
+                    COMPREPLY=($(compgen -W "summary partitions configs offsets size remote clients storage" -- "${cur}"))
                     return 0
                     ;;
                 --bootstrap-server)

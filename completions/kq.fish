@@ -122,19 +122,20 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
-complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -s d -l detailed -d 'Also show replica health and topic ids'
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -s d -l detailed -d 'Also show replica health, topic ids and sizes'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -s i -l internal -d 'Include internal topics'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from describe" -s r -l regex -d 'Describe the topics whose full name matches this regex' -r
-complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from describe" -l section -d 'Only these sections: summary, partitions, configs, offsets, size, remote, clients' -r -f -a "summary\t'One row per topic, with its durability guarantee'
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from describe" -l section -d 'Only these sections: summary, partitions, configs, offsets, size, remote, clients, storage' -r -f -a "summary\t'One row per topic, with its durability guarantee'
 partitions\t'One row per partition'
 configs\t'Settings that differ from the default'
 offsets\t'Start and end offset of each partition'
 size\t'Size of each replica'
 remote\t'Local and remote size of each partition that is tiered or backed up'
-clients\t'The applications that write or read each topic'"
+clients\t'The applications that write or read each topic'
+storage\t'Size and oldest record of each topic, and what retention or compaction waits for'"
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from describe" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from describe" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from describe" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
@@ -420,7 +421,8 @@ complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-backoff -
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-hold -d 'Release a failing record that has blocked later records for this long, until its delivery attempts are used up. The default is 2m with a dead-letter topic. Without one it needs --drop-failed, and key order ignores it (preview)' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l isolation-level -d 'read_committed (the default), which hides aborted records and stops at the oldest open transaction, or read_uncommitted' -r -f -a "read_uncommitted\t'All records'
 read_committed\t'Exclude records of open or aborted transactions'"
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l grep -d 'Print only records that match k:REGEX (key), v:REGEX (value), h:NAME=REGEX (header) or a test of a JSON field, such as \'v.total>100\'; if repeated, all must match' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l key -d 'Print only the records with exactly this key. Without a start position, kq searches all partitions from the beginning, then exits' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l grep -d 'Print only records that match k:REGEX (key), v:REGEX (value), h:NAME=REGEX (header) or a test of a JSON field, such as \'v.total>100\'; if repeated or joined with &&, all must match' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l output -d 'Output format: text, json (one object per line), pretty, hex or raw (values without separators)' -r -f -a "text\t'Like Kafka\'s console consumer: the value, plus any fields enabled by formatter properties'
 json\t'One JSON object per line, readable by `kq console-producer --input json`'
 pretty\t'Pretty-printed JSON'
@@ -459,6 +461,7 @@ complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s e -l exit-at-
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l drop-failed -d 'Without a dead-letter topic, drop the records that are given up. By default they stay in the queue'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l allow-data-loss -d 'Set a delay or a back-off without asking, although retention then deletes records while they wait'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l wait-topic -d 'Wait for a topic that does not exist yet'
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l last -d 'With --key, print only the newest record, then exit'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l embed-json -d 'In json and pretty, write a key or value that is a JSON object or array as that, and not as a string'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l meta-only -d 'Print only the topic, partition, offset, timestamp, key size, value size and header count'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l skip-message-on-error -d 'Skip records that the deserializer rejects and batches that cannot be read, with a warning'
@@ -842,6 +845,7 @@ complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from copy" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from copy" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from copy" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -l letter -d 'Send only the dead letters at these positions of the dead-letter topic; the others stay available' -r
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -l topic -d 'Send this topic\'s records even if the group does not read it, or a copy does not match it (repeatable)' -r
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
@@ -3147,7 +3151,7 @@ never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand dist" -l checksum -d 'Compare file contents instead of sizes and times'
 complete -c kq -n "__fish_kq_using_subcommand dist" -l delete -d 'Delete files in the remote directories that do not exist locally'
 complete -c kq -n "__fish_kq_using_subcommand dist" -l dry-run -d 'Show what would be copied without changing anything'
-complete -c kq -n "__fish_kq_using_subcommand dist" -l diff -d 'Show a diff of the text files that differ on the hosts'
+complete -c kq -n "__fish_kq_using_subcommand dist" -l diff -d 'Show a diff of the text files that differ on the hosts, and copy them. On a terminal, kq asks before it overwrites; --dry-run only shows the diff'
 complete -c kq -n "__fish_kq_using_subcommand dist" -l config-only -d 'Copy only the configuration'
 complete -c kq -n "__fish_kq_using_subcommand dist" -l allow-data-loss -d 'Go on without asking if the change deletes or replaces existing records'
 complete -c kq -n "__fish_kq_using_subcommand dist" -l cut-off-plaintext -d 'Go on without asking if the security stage `secured` cuts off clients that have no login'
