@@ -3,12 +3,15 @@
 
 use super::context::NodeState;
 use super::metrics::Counters;
+use super::security::Caller;
 use kq_base::monitoring::change_log::Change;
 use kq_base::monitoring::log_message::{LogMessage, list};
 use kq_base::types::{NodeId, TopicId};
 use kq_config::{group_config, table, topic};
 use kq_meta::record::{BrokerRegistrationChangeRecord, ConfigRecord, PartitionChangeRecord};
-use kq_meta::{Image, LEADER_UNCHANGED, MetadataRecord, NO_LEADER, PartitionImage, ResourceType, directory};
+use kq_meta::{
+    ConfigChange, Image, LEADER_UNCHANGED, MetadataRecord, NO_LEADER, PartitionImage, ResourceType, directory,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What a record's description needs from the rest of its batch.
@@ -195,11 +198,11 @@ fn report_broker(state: &NodeState, r: &BrokerRegistrationChangeRecord) {
 
 fn report_setting(state: &NodeState, r: &ConfigRecord<'_>) {
     let Some(resource) = ResourceType::from_code(r.resource_type) else { return };
-    let (kind, is_secret) = match resource {
-        ResourceType::Topic => ("topic", topic::find(&r.name).is_none_or(|setting| setting.sensitive)),
-        ResourceType::Broker => ("broker", table::is_sensitive(&r.name)),
-        ResourceType::Group => ("group", group_config::find(&r.name).is_none_or(|setting| setting.sensitive)),
-        ResourceType::ClientMetrics => ("client_metrics", false),
+    let is_secret = match resource {
+        ResourceType::Topic => topic::find(&r.name).is_none_or(|setting| setting.sensitive),
+        ResourceType::Broker => table::is_sensitive(&r.name),
+        ResourceType::Group => group_config::find(&r.name).is_none_or(|setting| setting.sensitive),
+        ResourceType::ClientMetrics => false,
     };
     let old = state.image.overrides(resource, &r.resource_name).get(&*r.name).map(String::as_str);
     if old == r.value.as_deref() {
@@ -207,11 +210,32 @@ fn report_setting(state: &NodeState, r: &ConfigRecord<'_>) {
     }
     let display_value =
         |value: Option<&str>| value.map_or("[default]", |v| if is_secret { "[hidden]" } else { v }).to_owned();
-    let name = if r.resource_name.is_empty() { "[default]" } else { &*r.resource_name };
+    let (kind, name) = resource_labels(resource, &r.resource_name);
     state.log_change(Change::info("setting changed", &name, ""), |line| {
         let line = line.field("resource", kind).field("name", name).field("setting", &r.name);
         line.field("from", display_value(old)).field("to", display_value(r.value.as_deref()))
     });
+}
+
+/// Logs the client whose change of settings is committed. Records do not name it, so only the controller can.
+pub(crate) fn report_setting_author(state: &NodeState, change: &ConfigChange, caller: &Caller, client_id: &str) {
+    let (kind, name) = resource_labels(change.resource, &change.name);
+    state.log_change(Change::info("setting changed by a client", &name, ""), |line| {
+        let settings = list(change.values.iter().map(|(setting, _)| setting));
+        let line = line.field("resource", kind).field("name", name).field("settings", settings);
+        line.field("client_id", client_id).field("host", &caller.host).field("principal", caller.principal.as_str())
+    });
+}
+
+/// The type and the name of a resource, as the log has them.
+fn resource_labels(resource: ResourceType, name: &str) -> (&'static str, &str) {
+    let kind = match resource {
+        ResourceType::Topic => "topic",
+        ResourceType::Broker => "broker",
+        ResourceType::Group => "group",
+        ResourceType::ClientMetrics => "client_metrics",
+    };
+    (kind, if name.is_empty() { "[default]" } else { name })
 }
 
 #[cfg(test)]

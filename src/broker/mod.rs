@@ -67,6 +67,7 @@ pub(crate) use fetch::{
     Baseline, FetchPart, FollowerFetchRequest, Offsets, PartitionKey, PartitionSet, PendingFetch, ReadOptions,
     ResponseFreshness, SentFetch, SentProducerList, SessionRequest, SetRef, SyncedPart,
 };
+pub(crate) use metadata_changes::report_setting_author;
 pub(crate) use metadata_log::MetadataLog;
 pub(crate) use mirror_inbox::{MirrorInbox, MirrorInput};
 pub(crate) use peer_queue::PeerQueue;

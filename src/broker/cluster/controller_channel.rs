@@ -18,6 +18,9 @@ use std::collections::VecDeque;
 /// APIs from this key on are always sent in an Envelope. A controller that lacks them then refuses the one request,
 /// and keeps the connection that also carries the heartbeats.
 const ENVELOPED_KEY_MIN: i16 = 16020;
+/// AlterConfigs and IncrementalAlterConfigs are always sent in an Envelope too, because the controller logs the address
+/// of the client that changes a setting.
+const ALTER_CONFIGS_KEYS: [i16; 2] = [33, 44];
 /// Maximum number of queued requests. Further ones fail immediately.
 const QUEUED_REQUESTS_MAX: usize = 10_000;
 /// Maximum number of in-flight requests per node.
@@ -175,12 +178,13 @@ impl ControllerChannel {
         repeat_suffix: Vec<u8>,
         client: Caller,
     ) {
-        // An Envelope carries the client's identity, which the controller needs only for security and quotas.
+        // An Envelope carries the client's identity, which the controller needs for security and quotas.
         let needs_envelope = cx.settings.security.authorizer.is_some()
             || !client.principal.is_anonymous()
             || !cx.image.quotas().is_empty();
-        let is_recent = frame.bytes.first_chunk().is_some_and(|key| i16::from_be_bytes(*key) >= ENVELOPED_KEY_MIN);
-        let client = (needs_envelope || is_recent).then_some(client);
+        let key = frame.bytes.first_chunk().map(|key| i16::from_be_bytes(*key));
+        let is_always_enveloped = key.is_some_and(|key| key >= ENVELOPED_KEY_MIN || ALTER_CONFIGS_KEYS.contains(&key));
+        let client = (needs_envelope || is_always_enveloped).then_some(client);
         let on_timeout = Box::new(ControllerCall::Forwarded(frame.conn));
         if self.outbox.len() >= QUEUED_REQUESTS_MAX
             || self.forwarded_bytes() >= cx.state.memory.limit.of(kq_base::limits::Pool::ForwardedRequests)

@@ -1,6 +1,10 @@
 //! Metrics and log messages about state changes.
 
+use super::world::call;
 use super::{IDS, World, cluster};
+use kq::api::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigs, IncrementalAlterConfigsRequest,
+};
 use kq::api::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
 use kq::engine::MetricsCursor;
 use kq_base::monitoring::metrics::{Metric, Sink};
@@ -169,6 +173,33 @@ fn a_scrape_resumes_within_a_topic_and_within_a_group() {
     let samples = scrape(&mut world, &[1]);
     samples.check(&[("kqd_leader_partitions", 603), ("kqd_group_lag g t", 1), ("kqd_groups Empty", 1)]);
     assert!(samples.slices >= 3, "{} slices", samples.slices);
+}
+
+#[test]
+fn a_changed_setting_is_logged_with_its_client() {
+    let mut world = cluster();
+    assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
+    world.client_id = "night job";
+    // At least two of the brokers forward the requests.
+    for id in IDS {
+        let host = format!("10.0.0.{id}");
+        let conn = world.connect_from(id, 0, &host);
+        let new = format!("{id}000000");
+        // A dry run, the change, a repeat that changes nothing, and an invalid value.
+        for (value, validate_only) in [("5", true), (new.as_str(), false), (new.as_str(), false), ("never", false)] {
+            let config =
+                AlterableConfig { name: "retention.ms".into(), value: Some(value.into()), ..Default::default() };
+            let resource = AlterConfigsResource { resource_type: 2, resource_name: "t".into(), configs: vec![config] };
+            let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only };
+            let response = call::<IncrementalAlterConfigs>(&mut world, conn, 1, &request);
+            assert_eq!(response.responses[0].error_code == 0, value != "never");
+        }
+        world.run(100, |_| false);
+        let client = format!(r#"client_id="night job" host={host} principal=User:ANONYMOUS"#);
+        let parts = ["setting changed by a client resource=topic name=t settings=retention.ms", client.as_str()];
+        let count: usize = IDS.into_iter().map(|node| count_lines(&world, node, &parts)).sum();
+        assert_eq!(count, 1, "{:#?}", world.log_lines);
+    }
 }
 
 #[test]
