@@ -64,6 +64,9 @@ message! {
         /// Empty if there was none.
         last_error: Str<'a> [0..],
         last_error_ms_ago: i64 [0..],
+        /// The listener's name and security protocol. Earlier releases leave both empty.
+        listener: Str<'a> [0.., tag 0],
+        security_protocol: Str<'a> [0.., tag 1],
     }
     struct RefusedClient<'a> {
         address: Str<'a> [0..],
@@ -128,6 +131,7 @@ fn describe<'a>(broker: &'a Broker, conn: ConnId, client: &'a Client) -> ClientC
     let now = broker.state.now;
     let [bytes_in_per_second, bytes_out_per_second, throttled_ms_per_second] = client.rates(now).map(u64::cast_signed);
     let principal = broker.security.sessions.principal(conn).as_str();
+    let listener = broker.state.listener(client.listener);
     ClientConnection {
         address: client.ip.to_string().into(),
         principal: Str::Borrowed(&principal[..principal.floor_char_boundary(i16::MAX as usize)]),
@@ -140,6 +144,8 @@ fn describe<'a>(broker: &'a Broker, conn: ConnId, client: &'a Client) -> ClientC
         throttled_ms_per_second,
         last_error: client.last_error.map(|(_, api, error)| format!("{api}: {error}").into()).unwrap_or_default(),
         last_error_ms_ago: client.last_error.map_or(0, |(at, ..)| now - at),
+        listener: Str::Borrowed(listener.map_or("", |listener| listener.name.as_str())),
+        security_protocol: Str::Borrowed(listener.map_or("", |listener| listener.protocol.name())),
         ..Default::default()
     }
 }

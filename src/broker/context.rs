@@ -18,7 +18,7 @@ use kq_base::record::job::{RecordJob, RecordJobResult};
 use kq_base::types::{ErrorCode, LogId, Millis, NodeId, Offset, Uuid};
 use kq_config::group_config::GroupConfig;
 use kq_config::streams::StreamsSettings;
-use kq_config::{BrokerSettings, ShareGroupSettings, TopicSettings};
+use kq_config::{BrokerSettings, Listener, ShareGroupSettings, TopicSettings};
 use kq_group::GroupReply;
 use kq_meta::{Command, Image, Reply, ResourceType};
 use kq_share::{ShareError, SharePartitionKey, StateRequest, StateResult};
@@ -108,6 +108,11 @@ impl NodeState {
         for (level, message) in self.changes.get_mut().take(due) {
             out.push(Effect::Log { level, message });
         }
+    }
+
+    /// The listener with this index. Controller listeners are numbered after the client listeners.
+    pub(crate) fn listener(&self, index: usize) -> Option<&Listener> {
+        self.settings.listeners.iter().chain(&self.settings.cluster.controller_listeners).nth(index)
     }
 
     /// Whether this process's registration has been replayed, with any broker epoch.

@@ -74,7 +74,7 @@ impl Engine {
             Input::Connection { conn, fact } => return broker.on_connection_fact(conn, fact),
             Input::Refused { ip, reason } => return broker.clients.refuse_address(now, ip, reason),
             Input::Accepted { conn, listener, ip } => {
-                broker.clients.connected(now, conn, ip);
+                broker.clients.connected(now, conn, listener, ip);
                 let delay_ms = broker.security.quotas.connection_delay_ms(&broker.state, listener, ip);
                 return out.push(Effect::Admit { conn, delay_ms });
             }

@@ -57,6 +57,7 @@ def test_applications_are_listed_by_traffic_and_named_before_a_deletion(own_brok
         assert libversion()[0] in shop["library"] and 200_000 / 30 <= shop["bytes_in_s"] <= 201_000
         assert (billing["writes"], billing["reads"], billing["bytes_in_s"]) == ([], ["audit"], 0)
         assert billing["bytes_out_s"] > 0
+        assert (billing["listeners"], billing["protocols"]) == (["PLAINTEXT"], ["PLAINTEXT"])
         assert set(clients(broker, "-t", "audit")) == {"auditor", "billing"}
         assert clients(broker, "-t", "idle") == clients(broker, "--user", "alice") == {}
         assert "billing" in clients(broker, "--user", "ANONYMOUS", "--broker", 1)

@@ -56,6 +56,7 @@ def test_clients_fit_a_laptop_and_the_search_covers_refusals(browser, playground
         const box = document.querySelector("#clients .scroll");
         return [box.scrollWidth - box.clientWidth, Math.min(...cells.map(cell => cell.offsetWidth))];""")
     assert overflow == 0 and narrowest >= 140
+    assert set(browser.open("clients", q="plaintext").texts("#clients .listener")) == {"PLAINTEXT"}
     del writer
 
     subprocess.run([BIN / "kq", "topic", "list", "-b", playground.address, "-Xsecurity.protocol=SSL", "--timeout", "1s"],

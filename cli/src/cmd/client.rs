@@ -61,6 +61,8 @@ const CLIENTS: &[Column<Application>] = &[
         json!(r.throttled_percent)
     }),
     Column::new("last_error", "string or null: the last error in a response", |r| json!(r.last_error_text())),
+    Column::new("listeners", "list of strings: the listeners that it is connected to", |r| json!(r.listeners)),
+    Column::new("protocols", "list of strings: their security protocols, such as PLAINTEXT", |r| json!(r.protocols)),
 ];
 
 const REFUSED: &[Column<Refused>] = &[

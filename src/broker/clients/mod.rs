@@ -45,6 +45,8 @@ pub(crate) enum Role {
 #[derive(Debug)]
 pub(crate) struct Client {
     pub ip: IpAddr,
+    /// The index of the listener that accepted it.
+    pub listener: usize,
     pub opened_at: Millis,
     /// Of the first request. `None` until that arrives.
     pub client_id: Option<Box<str>>,
@@ -94,10 +96,11 @@ pub(crate) struct Clients {
 }
 
 impl Clients {
-    pub(crate) fn connected(&mut self, now: Millis, conn: ConnId, ip: IpAddr) {
+    pub(crate) fn connected(&mut self, now: Millis, conn: ConnId, listener: usize, ip: IpAddr) {
         self.by_conn.entry(conn).or_insert_with(|| {
             Box::new(Client {
                 ip,
+                listener,
                 opened_at: now,
                 client_id: None,
                 software: Box::default(),
@@ -235,7 +238,7 @@ mod tests {
         let mut clients = Clients::default();
         let conn = ConnId(7);
         let topic = Uuid([1; 16]);
-        clients.connected(0, conn, IpAddr::from([127, 0, 0, 1]));
+        clients.connected(0, conn, 0, IpAddr::from([127, 0, 0, 1]));
         clients.by_conn.get_mut(&conn).unwrap().client_id = Some(MIRROR_CLIENT_ID.into());
 
         assert!(!clients.on_use(0, conn, Role::Reader, topic, 0));
@@ -248,7 +251,7 @@ mod tests {
         let mut clients = Clients::default();
         let conn = ConnId(7);
         let topic = |number: usize| Uuid((number as u128).to_be_bytes());
-        clients.connected(0, conn, IpAddr::from([127, 0, 0, 1]));
+        clients.connected(0, conn, 0, IpAddr::from([127, 0, 0, 1]));
         for number in 0..2 * CONNECTION_TOPICS_MAX {
             assert!(clients.on_use(0, conn, Role::Reader, topic(number), 0), "every first use is reported");
         }

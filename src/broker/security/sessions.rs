@@ -45,9 +45,7 @@ pub(crate) struct Attempt<'a> {
 
 impl Attempt<'_> {
     pub(crate) fn listener_name(&self) -> &str {
-        let settings = &self.state.settings;
-        let mut listeners = settings.listeners.iter().chain(&settings.cluster.controller_listeners);
-        listeners.nth(self.peer.listener).map_or("", |listener| listener.name.as_str())
+        self.state.listener(self.peer.listener).map_or("", |listener| listener.name.as_str())
     }
 
     /// Writes a failure to the audit log.

@@ -37,6 +37,10 @@ pub struct Identity {
 pub struct Application {
     pub identity: Identity,
     pub brokers: BTreeSet<NodeId>,
+    /// The names of the listeners that it is connected to. A broker of an earlier release reports none.
+    pub listeners: BTreeSet<String>,
+    /// The security protocols of those listeners.
+    pub protocols: BTreeSet<String>,
     pub connections: usize,
     /// Of its oldest connection.
     pub age_ms: i64,
@@ -104,6 +108,10 @@ impl Application {
 
     fn add(&mut self, broker: NodeId, connection: &ClientConnection<'_>) {
         self.brokers.insert(broker);
+        if !connection.listener.is_empty() {
+            self.listeners.insert(connection.listener.to_string());
+            self.protocols.insert(connection.security_protocol.to_string());
+        }
         self.connections += 1;
         self.age_ms = self.age_ms.max(connection.age_ms);
         self.writes.extend(connection.writes.iter().map(|topic| topic.to_string()));

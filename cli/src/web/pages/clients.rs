@@ -36,8 +36,10 @@ fn page(request: &Request, kafka: &mut Kafka, name: Option<&str>) -> Result<Repl
     let matches = |it: &Identity| {
         [&it.address, &it.principal, &it.client_id, &it.software].into_iter().any(|text| matches_search(request, text))
     };
-    applications
-        .retain(|it| matches(&it.identity) || it.writes.union(&it.reads).any(|name| matches_search(request, name)));
+    applications.retain(|it| {
+        let mut names = it.writes.union(&it.reads).chain(&it.listeners).chain(&it.protocols);
+        matches(&it.identity) || names.any(|name| matches_search(request, name))
+    });
     refused.retain(|it| matches(&it.identity) || matches_search(request, &it.reason));
     let refused: Vec<Value> = refused.iter().take(REFUSED_MAX).map(refused_row).collect();
     let (rows, pager) = table(request, applications, application_row)?;
@@ -55,6 +57,9 @@ fn application_row(application: &Application) -> Value {
         principal,
         client_id,
         software,
+        listeners => application.listeners,
+        // A listener that is named after its protocol is shown once.
+        protocols => Vec::from_iter(application.protocols.difference(&application.listeners)),
         age => application.age_ms,
         writes => topics(&application.writes),
         reads => topics(&application.reads),
