@@ -1,8 +1,10 @@
 //! ConsumerGroupDescribe (69), v0–v1. Returns the epochs, members and assignments of consumer protocol groups
 //! (KIP-848).
 //!
-//! v1 shows which members still use the classic protocol (KIP-1099).
+//! v1 shows which members still use the classic protocol (KIP-1099). kq can ask for the recent rebalances and
+//! evictions in a tagged field.
 
+use super::describe_groups::{GroupEvent, history};
 use super::{Api, Context, GROUP_OPERATIONS, code_of, dedup_names};
 use crate::broker::{Broker, ReplyTo, cx, respond};
 use kq_base::message;
@@ -29,6 +31,7 @@ message! {
     struct ConsumerGroupDescribeRequest<'a> {
         group_ids: Vec<Str<'a>> [0..],
         include_authorized_operations: bool [0..],
+        kq_include_history: bool [0.., tag 27505],
     }
 }
 
@@ -48,6 +51,8 @@ message! {
         assignor_name: Str<'a> [0..],
         members: Vec<Member<'a>> [0..],
         authorized_operations: i32 [0.., default i32::MIN],
+        /// Oldest first.
+        kq_history: Vec<GroupEvent<'a>> [0.., tag 27505],
     }
     struct Member<'a> {
         member_id: Str<'a> [0..],
@@ -87,7 +92,10 @@ pub fn handle(
     }
     let operations = if request.include_authorized_operations { GROUP_OPERATIONS } else { i32::MIN };
     let commands = names.iter().map(|name| (name.clone(), GroupCommand::DescribeConsumer)).collect();
-    let send = respond(move |broker, results, out| send_response(broker, to, names, operations, results, out));
+    let include_history = request.kq_include_history;
+    let send = respond(move |broker, results, out| {
+        send_response(broker, to, names, operations, include_history, results, out)
+    });
     broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, send);
 }
 
@@ -96,12 +104,14 @@ fn send_response(
     to: ReplyTo,
     names: Vec<String>,
     operations: i32,
+    include_history: bool,
     results: Vec<CoordinatorResult>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let groups = names.into_iter().zip(results).map(|(name, result)| DescribedGroup {
-        authorized_operations: operations,
-        ..described_group(broker, name, result)
+    let groups = names.into_iter().zip(results).map(|(name, result)| {
+        let has_history = include_history && matches!(result, Ok(GroupReply::Consumers(_)));
+        let kq_history = if has_history { history(broker, &name) } else { Vec::new() };
+        DescribedGroup { authorized_operations: operations, kq_history, ..described_group(broker, name, result) }
     });
     to.reply(&ConsumerGroupDescribeResponse { groups: groups.collect(), ..Default::default() }, out);
 }

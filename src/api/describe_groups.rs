@@ -1,13 +1,14 @@
 //! DescribeGroups (15), v0–v6. Returns the state and members of classic groups.
 //!
 //! v3 adds authorized operations (KIP-430), and v4 static members (KIP-345). From v6 an unknown group is an error with
-//! a message (KIP-1043).
+//! a message (KIP-1043). From v5, kq can ask for the recent rebalances and evictions in a tagged field.
 
 use super::{Api, Context, GROUP_OPERATIONS, code_of, dedup_names, required_fields};
-use crate::broker::{Broker, ReplyTo, cx, respond};
+use crate::broker::{Broker, cx, respond};
 use kq_base::message;
 use kq_base::types::ErrorCode;
 use kq_base::wire::{Bytes, Str};
+use kq_group::history::{Event, EventKind};
 use kq_group::{CoordinatorResult, GroupCommand, GroupReply};
 use kq_step::Effect;
 
@@ -30,6 +31,7 @@ message! {
     struct DescribeGroupsRequest<'a> {
         groups: Vec<Str<'a>> [0..],
         include_authorized_operations: bool [3..],
+        kq_include_history: bool [5.., tag 27505],
     }
 }
 
@@ -48,6 +50,21 @@ message! {
         protocol_data: Str<'a> [0..],
         members: Vec<DescribedGroupMember<'a>> [0..],
         authorized_operations: i32 [3.., default i32::MIN],
+        /// Oldest first.
+        kq_history: Vec<GroupEvent<'a>> [5.., tag 27505],
+    }
+    /// A rebalance or an eviction. A text is empty if it is unknown or does not apply.
+    struct GroupEvent<'a> {
+        time_ms: i64 [0..],
+        is_eviction: bool [0..],
+        /// The generation or group epoch after a rebalance, and its number of members. -1 for an eviction.
+        generation: i32 [0..],
+        members: i32 [0..],
+        reason: Str<'a> [0..],
+        member_id: Str<'a> [0..],
+        client_id: Str<'a> [0..],
+        client_host: Str<'a> [0..],
+        client_reason: Str<'a> [0..],
     }
     struct DescribedGroupMember<'a> {
         member_id: Str<'a> [0..],
@@ -64,22 +81,42 @@ pub fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeGroupsReque
     let names = dedup_names(request.groups);
     let operations = if request.include_authorized_operations { GROUP_OPERATIONS } else { i32::MIN };
     let commands = names.iter().map(|name| (name.clone(), GroupCommand::Describe)).collect();
-    let send = respond(move |_, results, out| send_response(to, names, operations, results, out));
+    let include_history = request.kq_include_history;
+    let send = respond(move |broker, results: Vec<CoordinatorResult>, out| {
+        let mut groups = Vec::with_capacity(names.len());
+        for (name, result) in names.into_iter().zip(results) {
+            let has_history = include_history && matches!(result, Ok(GroupReply::Described(_)));
+            let kq_history = if has_history { history(broker, &name) } else { Vec::new() };
+            let group = described_group(name, result, to.version);
+            groups.push(DescribedGroup { authorized_operations: operations, kq_history, ..group });
+        }
+        to.reply(&DescribeGroupsResponse { groups, ..Default::default() }, out);
+    });
     broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, send);
 }
 
-fn send_response(
-    to: ReplyTo,
-    names: Vec<String>,
-    operations: i32,
-    results: Vec<CoordinatorResult>,
-    out: &mut Vec<Effect<'_>>,
-) {
-    let groups = names.into_iter().zip(results).map(|(name, result)| DescribedGroup {
-        authorized_operations: operations,
-        ..described_group(name, result, to.version)
-    });
-    to.reply(&DescribeGroupsResponse { groups: groups.collect(), ..Default::default() }, out);
+/// The recent rebalances and evictions of a group. Only for a response that describes the group, so that they need the
+/// same rights.
+pub(super) fn history(broker: &Broker, group: &str) -> Vec<GroupEvent<'static>> {
+    broker.groups.history(&broker.state.image, group).iter().map(group_event).collect()
+}
+
+fn group_event(event: &Event) -> GroupEvent<'static> {
+    let (generation, members) = match event.kind {
+        EventKind::Rebalance { generation, members } => (generation, i32::try_from(members).unwrap_or(i32::MAX)),
+        EventKind::Eviction => (-1, -1),
+    };
+    GroupEvent {
+        time_ms: event.at,
+        is_eviction: event.kind == EventKind::Eviction,
+        generation,
+        members,
+        reason: Str::Borrowed(event.reason),
+        member_id: event.member_id.to_string().into(),
+        client_id: event.client.id.to_string().into(),
+        client_host: event.client.host.to_string().into(),
+        client_reason: event.client.reason.to_string().into(),
+    }
 }
 
 fn described_group(name: String, result: CoordinatorResult, version: i16) -> DescribedGroup<'static> {

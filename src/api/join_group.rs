@@ -98,6 +98,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: JoinGroupReq
         protocols: request.protocols.into_iter().map(|p| (p.name.into_owned(), p.metadata.into_owned())).collect(),
         needs_member_id: to.version >= 4,
         may_skip_assignment: to.version >= 9,
+        reason: request.reason.unwrap_or_default().into_owned(),
     };
     let caller = broker.security.caller(to.conn, to.slot, cx.peer);
     let send = respond(move |_, result, out| send_response(to, result, out));

@@ -62,11 +62,12 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: LeaveGroupRe
         return send_response(to, ErrorCode::InvalidGroupId, Vec::new(), out);
     }
     let leavers: Vec<Leaver> = if to.version <= 2 {
-        vec![Leaver { member_id: request.member_id.into_owned(), instance_id: None }]
+        vec![Leaver { member_id: request.member_id.into_owned(), ..Leaver::default() }]
     } else {
         let leaver = |m: MemberIdentity<'_>| Leaver {
             member_id: m.member_id.into_owned(),
             instance_id: m.group_instance_id.map(|id| id.into_owned()),
+            reason: m.reason.unwrap_or_default().into_owned(),
         };
         request.members.into_iter().map(leaver).collect()
     };

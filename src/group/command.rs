@@ -38,6 +38,8 @@ pub struct Join {
     pub needs_member_id: bool,
     /// The client supports being the leader without computing an assignment (KIP-814).
     pub may_skip_assignment: bool,
+    /// Why the client joins (KIP-800). Empty if it does not say.
+    pub reason: String,
 }
 
 /// A SyncGroup request.
@@ -59,6 +61,8 @@ pub struct Leaver {
     /// Empty if the member is identified by its instance id alone.
     pub member_id: String,
     pub instance_id: Option<String>,
+    /// Why the member leaves (KIP-800). Empty if the client does not say.
+    pub reason: String,
 }
 
 /// An OffsetCommit request.

@@ -28,6 +28,7 @@
 //! - [`consumer`]: the KIP-848 protocol (ConsumerGroupHeartbeat), its assignors, and migration between protocols.
 //! - `share`: share groups (KIP-932).
 //! - `streams`: streams groups (KIP-1071).
+//! - [`history`]: the recent rebalances and evictions of each group.
 //! - `operation`: the commands, replies and outcomes of all group types, which the broker and the shard exchange.
 //! - [`Shard`]: all groups of one partition. Groups of all types have one namespace.
 //!
@@ -39,6 +40,7 @@ mod classic;
 pub mod command;
 pub mod consumer;
 mod counts;
+pub mod history;
 mod load;
 pub mod offsets;
 mod operation;

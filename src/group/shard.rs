@@ -3,6 +3,7 @@
 use super::classic::ClassicGroup;
 use super::command::{CommitTopic, Listed, Token};
 use super::consumer::{self, ConsumerGroup};
+use super::history::Histories;
 use super::offsets::{Expiry, Offsets};
 use super::record::GroupMetadataKey;
 use super::share::ShareGroup;
@@ -43,6 +44,7 @@ pub struct Shard {
     offsets: Offsets,
     alarms: BTreeSet<(Millis, GroupId, Alarm)>,
     rebalances: Vec<Rebalance>,
+    histories: Histories,
     member_memory: MemberMemory,
 }
 
@@ -111,6 +113,7 @@ impl Shard {
         cx: &Cx<'_>,
         classic: fn(&mut ClassicGroup, &Cx<'_>, &mut GroupOutcome),
     ) -> GroupOutcome {
+        self.histories.set_time(cx.written_at);
         let mut all = GroupOutcome::default();
         let ids: Vec<GroupId> = self.groups.keys().cloned().collect();
         for id in ids {
@@ -139,6 +142,7 @@ impl Shard {
 
     /// Handles a command to one group.
     pub fn execute(&mut self, cx: &Cx<'_>, token: Token, group: &str, command: GroupCommand) -> GroupOutcome {
+        self.histories.set_time(cx.written_at);
         let id: GroupId = self.groups.get_key_value(group).map_or_else(|| group.into(), |(id, _)| Arc::clone(id));
         let cx = &cx.for_group(&id);
         let mut out = GroupOutcome::default();
@@ -232,6 +236,7 @@ impl Shard {
 
     /// Handles all alarms that are due.
     pub fn run_alarms(&mut self, cx: &Cx<'_>) -> GroupOutcome {
+        self.histories.set_time(cx.written_at);
         let mut all = GroupOutcome::default();
         while let Some((_, id, alarm)) = self.next_due(cx.now) {
             let cx = &cx.for_group(&id);
@@ -396,6 +401,7 @@ impl Shard {
     fn remove_group(&mut self, id: &str) {
         self.groups.remove(id);
         self.member_memory.remove(id);
+        self.histories.remove(id);
     }
 
     /// Returns the classic group with this id, creating it if needed.

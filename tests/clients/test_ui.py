@@ -191,12 +191,14 @@ def test_groups(browser, playground):
         assert caught_up.startswith("0") and len(behind) == 2 and all("min" in age for age in behind)
         (row,) = Page.get(browser.root, "topic-consumers", name="orders").rows
         assert row[:-1] == [MARKUP, "Stable", "Classic", "1", "3", "45", ""] and "min" in row[-1]
-        assert [row[2] for row in Page.get(browser.root, "group", name=MARKUP, sort="lag").rows] == ["35", "10", "0"]
+        rows = Page.get(browser.root, "group", name=MARKUP, sort="lag").rows
+        assert [row[2] for row in rows[:3]] == ["35", "10", "0"] and rows[3][1] == "Rebalance"
         assert browser.click("Members").capture("group-members").texts("td.name")[0] == MARKUP
         browser.click("Reset offsets").submit("group-reset", to="earliest")
         assert browser.texts("td.after") == ["0"] * 3 and not browser.texts("form[method=post]")
         browser.visit("topic-consumers", "topic-consumers", name="orders")
     until(lambda: "Empty" in browser.open("group", name=MARKUP).text(".stat"))
+    assert any(reason.startswith("a member ") for reason in browser.texts("#rebalances .reason"))
     browser.click("Reset offsets").submit("group-reset", value=f"@{playground.start_ms + 30_000}")
     assert browser.texts("td.after") == ["10"] * 3 and not browser.texts("[name=value]")
     assert not browser.click("Change").texts("form[method=post]")

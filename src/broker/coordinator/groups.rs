@@ -203,6 +203,11 @@ impl GroupCoordinator {
         self.shard_of(image, group).is_some_and(|shard| shard.is_share_group(group))
     }
 
+    /// The recent rebalances and evictions of a group that this broker coordinates, oldest first.
+    pub(crate) fn history(&self, image: &Image, group: &str) -> &[kq_group::history::Event] {
+        self.shard_of(image, group).map(|shard| shard.history(group)).unwrap_or_default()
+    }
+
     /// Appends a transaction marker to a partition of the offsets topic, and returns the offset after it.
     pub(crate) fn write_marker(
         &mut self,

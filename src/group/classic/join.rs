@@ -20,6 +20,7 @@ impl ClassicGroup {
         let statics = request.instance_id.as_ref().and_then(|instance| self.static_members.get(instance)).cloned();
         let known = if request.member_id.is_empty() { statics.as_deref() } else { None };
         if !self.has_capacity_for(cx, known.unwrap_or(&request.member_id)) {
+            self.note_eviction("the group has reached group.max.size", &request.member_id);
             self.remove(&request.member_id);
             refuse(out, ErrorCode::GroupMaxSizeReached, "");
             // The removed member may have been the last one the rebalance was waiting for.
@@ -94,8 +95,9 @@ impl ClassicGroup {
             }
             State::PreparingRebalance | State::CompletingRebalance | State::Stable => {
                 let reason = if same { "the leader rejoined" } else { "a member rejoined with new metadata" };
+                let cause = join_cause(reason, &id, &request);
                 self.update(&id, token, request, out);
-                self.rebalance_or_complete(cx, Cause::member(reason, &id), out);
+                self.rebalance_or_complete(cx, cause, out);
             }
         }
     }
@@ -106,6 +108,7 @@ impl ClassicGroup {
             self.protocol_type = Some(request.protocol_type.clone());
         }
         self.pending.remove(&id);
+        let cause = join_cause("a member joined", &id, &request);
         let mut member = Member {
             instance_id: request.instance_id,
             protocols: request.protocols,
@@ -121,7 +124,6 @@ impl ClassicGroup {
         };
         arm(&mut member, &id, out);
         self.leader.get_or_insert_with(|| Arc::clone(&id));
-        let cause = Cause::member("a member joined", &id);
         self.insert(id, member);
         self.rebalance_or_complete(cx, cause, out);
     }
@@ -161,6 +163,7 @@ impl ClassicGroup {
             self.leader = Some(Arc::clone(&id));
         }
         self.unsynced.remove(old);
+        let cause = join_cause("a static member restarted", &id, &request);
         let may_skip = request.may_skip_assignment;
         member.joining = Some(token);
         member.protocols = request.protocols;
@@ -169,7 +172,6 @@ impl ClassicGroup {
         member.armed = Millis::MAX;
         self.insert(Arc::clone(&id), member);
         self.renew_session(cx, &id, out);
-        let cause = Cause::member("a static member restarted", &id);
         match self.state {
             State::Stable if self.elect_protocol() == self.protocol => {
                 out.records.push(self.to_record());
@@ -228,6 +230,10 @@ impl ClassicGroup {
             assignment: assignment.to_vec(),
         })
     }
+}
+
+fn join_cause(reason: &'static str, id: &str, request: &Join) -> Cause {
+    Cause::member(reason, id).with_client(&request.client_id, &request.client_host, &request.reason)
 }
 
 /// Formats a UUID like Java's `UUID.toString`.

@@ -166,6 +166,8 @@ pub(crate) struct ClassicGroup {
     cause: Option<Cause>,
     /// The cause of the last completed rebalance, until the shard takes it.
     completed: Option<Cause>,
+    /// The members that the last operation has evicted, until the shard takes them.
+    evictions: Vec<Cause>,
 }
 
 impl ClassicGroup {
@@ -192,6 +194,7 @@ impl ClassicGroup {
             sync_until: None,
             cause: None,
             completed: None,
+            evictions: Vec::new(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Rebalance phases and their timeouts.
 
 use super::{ClassicGroup, JoinPhase, State};
+use crate::history::EVENTS_MAX;
 use crate::{Alarm, Cause, Cx, GroupOutcome, GroupReply, Refusal};
 use kq_base::types::{ErrorCode, Millis};
 use std::sync::Arc;
@@ -9,6 +10,27 @@ impl ClassicGroup {
     /// Takes the cause of the rebalance that has completed since the last call.
     pub(crate) fn take_rebalance(&mut self) -> Option<Cause> {
         self.completed.take()
+    }
+
+    /// Takes the evictions since the last call.
+    pub(crate) fn take_evictions(&mut self) -> Vec<Cause> {
+        std::mem::take(&mut self.evictions)
+    }
+
+    /// Notes that a member is about to be evicted. It does nothing for the ID of a pending member.
+    pub(super) fn note_eviction(&mut self, reason: &'static str, id: &str) {
+        if self.members.contains_key(id) && self.evictions.len() < EVENTS_MAX {
+            let cause = self.with_client(Cause::member(reason, id), id, "");
+            self.evictions.push(cause);
+        }
+    }
+
+    /// Adds the client of the member `id` to a cause. Call it before the member is removed.
+    pub(super) fn with_client(&self, cause: Cause, id: &str, client_reason: &str) -> Cause {
+        match self.members.get(id) {
+            Some(member) => cause.with_client(&member.client_id, &member.client_host, client_reason),
+            None => cause,
+        }
     }
 
     pub(super) fn rebalance_or_complete(&mut self, cx: &Cx<'_>, cause: Cause, out: &mut GroupOutcome) {
@@ -81,6 +103,7 @@ impl ClassicGroup {
         let late = self.members.iter().filter(|(_, m)| m.joining.is_none() && m.instance_id.is_none());
         let late: Vec<Arc<str>> = late.map(|(id, _)| Arc::clone(id)).collect();
         for id in &late {
+            self.note_eviction("did not rejoin within the rebalance timeout (max.poll.interval.ms)", id);
             self.remove(id);
         }
         if !self.elect_leader() && !self.members.is_empty() {
@@ -157,10 +180,13 @@ impl ClassicGroup {
             self.sync_until = None;
             let late: Vec<Arc<str>> = std::mem::take(&mut self.unsynced).into_iter().collect();
             if !late.is_empty() && matches!(self.state, State::CompletingRebalance | State::Stable) {
+                let cause = Cause::member("a member did not send SyncGroup in time", &late[0]);
+                let cause = self.with_client(cause, &late[0], "");
                 for id in &late {
+                    self.note_eviction("did not send SyncGroup within the rebalance timeout", id);
                     self.remove(id);
                 }
-                self.prepare_rebalance(cx, Cause::member("a member did not send SyncGroup in time", &late[0]), out);
+                self.prepare_rebalance(cx, cause, out);
             }
         }
     }
@@ -179,17 +205,22 @@ impl ClassicGroup {
             return super::arm(member, id, out);
         }
         if !member.is_waiting() {
+            let reason = if member.is_new {
+                "timed out while it waited for its first rebalance"
+            } else {
+                "sent no heartbeat within the session timeout"
+            };
+            self.note_eviction(reason, id);
             self.remove_and_rebalance(cx, id, out);
         }
     }
 
     /// Removes a member whose session has expired, and starts or advances the rebalance.
     pub(super) fn remove_and_rebalance(&mut self, cx: &Cx<'_>, id: &Arc<str>, out: &mut GroupOutcome) {
+        let cause = self.with_client(Cause::member("a member timed out", id), id, "");
         self.remove_and_fail_requests(id, out);
         match self.state {
-            State::Stable | State::CompletingRebalance => {
-                self.prepare_rebalance(cx, Cause::member("a member timed out", id), out)
-            }
+            State::Stable | State::CompletingRebalance => self.prepare_rebalance(cx, cause, out),
             State::PreparingRebalance => self.maybe_complete_join_after_removal(cx, out),
             State::Empty => {}
         }

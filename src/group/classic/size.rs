@@ -13,6 +13,7 @@ pub(super) const TOO_LARGE: Cause = Cause {
     reason: "its subscriptions and assignments exceed the max.message.bytes of __consumer_offsets (hint: raise that, \
         or set offsets.topic.compression.codec)",
     member: None,
+    client: None,
     is_failure: true,
 };
 

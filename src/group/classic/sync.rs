@@ -98,9 +98,10 @@ impl ClassicGroup {
 
     /// Handles LeaveGroup. Returns an error code for each leaving member.
     pub(crate) fn handle_leave(&mut self, cx: &Cx<'_>, leavers: &[Leaver], out: &mut GroupOutcome) -> Vec<ErrorCode> {
-        let codes: Vec<ErrorCode> = leavers.iter().map(|leaver| self.leave_one(leaver, out)).collect();
-        if let Some((leaver, _)) = leavers.iter().zip(&codes).find(|(_, code)| **code == ErrorCode::None) {
-            let cause = Cause::member("a member left", leaver.instance_id.as_deref().unwrap_or(&leaver.member_id));
+        let left: Vec<Result<Cause, ErrorCode>> = leavers.iter().map(|leaver| self.leave_one(leaver, out)).collect();
+        let codes: Vec<ErrorCode> =
+            left.iter().map(|result| result.as_ref().err().copied().unwrap_or(ErrorCode::None)).collect();
+        if let Some(cause) = left.into_iter().find_map(Result::ok) {
             match self.state {
                 State::Stable | State::CompletingRebalance => self.prepare_rebalance(cx, cause, out),
                 State::PreparingRebalance => self.maybe_complete_join(cx, out),
@@ -110,24 +111,24 @@ impl ClassicGroup {
         codes
     }
 
-    fn leave_one(&mut self, leaver: &Leaver, out: &mut GroupOutcome) -> ErrorCode {
+    /// Removes a member. Returns the cause of the rebalance that may follow.
+    fn leave_one(&mut self, leaver: &Leaver, out: &mut GroupOutcome) -> Result<Cause, ErrorCode> {
         let instance = leaver.instance_id.as_deref();
+        let cause = Cause::member("a member left", instance.unwrap_or(&leaver.member_id));
         let id = if leaver.member_id.is_empty() {
             // An admin client identifies a static member by its instance id alone.
             match instance.and_then(|instance| self.static_members.get(instance)) {
                 Some(id) => Arc::clone(id),
-                None => return ErrorCode::UnknownMemberId,
+                None => return Err(ErrorCode::UnknownMemberId),
             }
         } else if self.pending.remove(&*leaver.member_id).is_some() {
-            return ErrorCode::None;
+            return Ok(cause);
         } else {
-            match self.check_member(&leaver.member_id, instance) {
-                Ok(id) => id,
-                Err(code) => return code,
-            }
+            self.check_member(&leaver.member_id, instance)?
         };
+        let cause = self.with_client(cause, &id, &leaver.reason);
         self.remove_and_fail_requests(&id, out);
-        ErrorCode::None
+        Ok(cause)
     }
 
     /// Checks that `who` may commit offsets.

@@ -94,6 +94,8 @@ pub(crate) struct ConsumerGroup {
     pub empty_since: Option<Millis>,
     /// The last new group epoch and its cause, until the shard takes them.
     rebalance: Option<(Epoch, Cause)>,
+    /// The member that the last alarm has evicted, until the shard takes it.
+    eviction: Option<Cause>,
 }
 
 impl ConsumerGroup {
@@ -102,7 +104,7 @@ impl ConsumerGroup {
         let state = State::default();
         let seen = SeenVersions::default();
         let deadlines = Deadlines::default();
-        ConsumerGroup { id: id.to_owned(), state, seen, deadlines, empty_since: None, rebalance: None }
+        ConsumerGroup { id: id.to_owned(), state, seen, deadlines, empty_since: None, rebalance: None, eviction: None }
     }
 
     /// Applies one of this group's records, from the log or from a [`Decision`]. The caller must drop the group after a
@@ -131,15 +133,21 @@ impl ConsumerGroup {
         let no_records = |alarms| Decision { records: Vec::new(), alarms, reply: Answer::plain(()) };
         let Alarm::Member(id) = alarm else { return no_records(Vec::new()) };
         let (overdue, next) = self.deadlines.check(cx.now, id);
-        let is_out = match (overdue, self.state.members.get(&**id)) {
-            (Overdue::No, _) | (_, None) => false,
-            (Overdue::Yes, Some(_)) => true,
-            (Overdue::InEpoch(epoch), Some(member)) => member.epoch == epoch,
+        let eviction_reason = match (overdue, self.state.members.get(&**id)) {
+            (Overdue::Yes, Some(member)) if member.classic.is_some() => {
+                Some("sent no heartbeat, JoinGroup or SyncGroup in time")
+            }
+            (Overdue::Yes, Some(_)) => Some("sent no heartbeat within the session timeout"),
+            (Overdue::InEpoch(epoch), Some(member)) if member.epoch == epoch => {
+                Some("did not revoke its partitions within the rebalance timeout (max.poll.interval.ms)")
+            }
+            (Overdue::No | Overdue::InEpoch(_), _) | (_, None) => None,
         };
-        if is_out {
+        if let Some(reason) = eviction_reason {
+            self.eviction = Some(self.with_client(Cause::member(reason, id)));
             let decision = self.fence(cx, &BTreeSet::from([id.to_string()]), ());
             if let Some((_, cause)) = &mut self.rebalance {
-                *cause = Cause::member("a member timed out", id);
+                cause.reason = "a member timed out";
             }
             return decision;
         }
@@ -159,7 +167,7 @@ impl ConsumerGroup {
         reply: Answer<A>,
     ) -> Decision<A> {
         let epoch = records.iter().find_map(|record| if let Record::Epoch(value) = record { *value } else { None });
-        self.rebalance = epoch.map(|(epoch, _)| (epoch, self.cause_of(&records)));
+        self.rebalance = epoch.map(|(epoch, _)| (epoch, self.with_client(self.cause_of(&records))));
         let alarms = self.deadlines.apply(cx.now, timers);
         Decision { records, alarms, reply }
     }
@@ -180,7 +188,23 @@ impl ConsumerGroup {
 
     /// Takes the group epoch that the last decision has started, with its cause.
     pub(crate) fn take_rebalance(&mut self) -> Option<(Epoch, Cause)> {
-        self.rebalance.take()
+        // A member that has joined is known only now that the decision's records are replayed.
+        let (epoch, cause) = self.rebalance.take()?;
+        Some((epoch, self.with_client(cause)))
+    }
+
+    /// Takes the eviction by the last alarm.
+    pub(crate) fn take_eviction(&mut self) -> Option<Cause> {
+        self.eviction.take()
+    }
+
+    /// Adds the client of the cause's member, if the group has that member.
+    fn with_client(&self, cause: Cause) -> Cause {
+        let member = cause.member.as_deref().and_then(|id| self.state.members.get(id));
+        match member {
+            Some(member) => cause.with_client(&member.client_id, &member.client_host, ""),
+            None => cause,
+        }
     }
 
     /// Removes members. If only classic protocol members remain, the group may be downgraded.

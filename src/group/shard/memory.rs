@@ -27,12 +27,12 @@ impl MemberMemory {
 }
 
 impl Shard {
-    /// Estimates the memory of the groups, their members and their offsets.
+    /// Estimates the memory of the groups, their members, their offsets and their histories.
     pub fn memory_bytes(&self) -> usize {
         let id_bytes = self.groups.first_key_value().map_or(0, |(id, _)| id.len());
         let group_bytes = self.groups.len() * (GROUP_BYTES + id_bytes);
         let member_bytes = self.member_memory.total_bytes + self.alarms.len() * ALARM_BYTES;
-        group_bytes + member_bytes + self.offsets.memory_bytes()
+        group_bytes + member_bytes + self.offsets.memory_bytes() + self.histories.memory_bytes()
     }
 
     pub(super) fn recount_members(&mut self, id: &GroupId) {

@@ -1,6 +1,7 @@
 //! The view of a shard that metrics and log messages need: recent rebalances, groups, and committed offsets.
 
 use super::{Group, Shard};
+use crate::history::{Event, EventKind};
 use crate::offsets::Stored;
 use crate::{GroupId, Rebalance};
 use kq_base::types::Partition;
@@ -12,13 +13,19 @@ use std::sync::Arc;
 const REBALANCES_MAX: usize = 100_000;
 
 impl Shard {
-    /// Notes the rebalance that the last operation on a group has completed, if any.
+    /// Notes the evictions of the last operation on a group, and the rebalance that it has completed, if any.
     pub(super) fn note_rebalance(&mut self, id: &GroupId) {
         let completed = match self.groups.get_mut(id) {
             Some(Group::Classic(group)) => {
+                for cause in group.take_evictions() {
+                    self.histories.record(id, EventKind::Eviction, &cause);
+                }
                 group.take_rebalance().map(|cause| ("classic", group.generation(), group.members().len(), cause))
             }
             Some(Group::Consumer(group)) => {
+                if let Some(cause) = group.take_eviction() {
+                    self.histories.record(id, EventKind::Eviction, &cause);
+                }
                 group.take_rebalance().map(|(epoch, cause)| ("consumer", epoch, group.size(), cause))
             }
             Some(Group::Share(group)) => {
@@ -29,9 +36,11 @@ impl Shard {
             }
             None => None,
         };
-        if let Some((protocol, generation, members, cause)) = completed
-            && self.rebalances.len() < REBALANCES_MAX
-        {
+        let Some((protocol, generation, members, cause)) = completed else { return };
+        if matches!(self.groups.get(id), Some(Group::Classic(_) | Group::Consumer(_))) {
+            self.histories.record(id, EventKind::Rebalance { generation, members }, &cause);
+        }
+        if self.rebalances.len() < REBALANCES_MAX {
             self.rebalances.push(Rebalance { group: Arc::clone(id), protocol, generation, members, cause });
         }
     }
@@ -39,6 +48,11 @@ impl Shard {
     /// Takes the rebalances since the last call.
     pub fn take_rebalances(&mut self) -> Vec<Rebalance> {
         std::mem::take(&mut self.rebalances)
+    }
+
+    /// The recent rebalances and evictions of a classic or consumer group, oldest first.
+    pub fn history(&self, group: &str) -> &[Event] {
+        self.histories.of(group)
     }
 
     /// The id, state and member count of each group from `first` on.

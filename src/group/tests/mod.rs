@@ -1,6 +1,7 @@
 //! Scripted tests of the classic protocol and offsets on one shard.
 
 mod classic;
+mod history;
 mod limits;
 mod offsets;
 mod overrides;

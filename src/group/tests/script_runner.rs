@@ -101,6 +101,14 @@ impl ScriptRunner {
                 }
                 "unstable" => writeln!(self.out, "{:?}", self.shard.unstable_partitions("g")).unwrap(),
                 "restart" => self.restart(),
+                "history" => {
+                    for event in self.shard.history("g") {
+                        let member = self.name_of(&event.member_id);
+                        let client = &event.client;
+                        let subject = format!("{member} ({}{}) {:?}", client.id, client.host, client.reason);
+                        writeln!(self.out, "{} {:?}: {}: {subject}", event.at, event.kind, event.reason).unwrap();
+                    }
+                }
                 "list" => {
                     for group in self.shard.list() {
                         writeln!(self.out, "{} {:?} {} {}", group.id, group.protocol_type, group.state, group.kind)
@@ -171,6 +179,7 @@ impl ScriptRunner {
             let bytes = |value: &str| if value == "BIG" { vec![b'x'; 10_001] } else { value.as_bytes().to_vec() };
             pairs.map(|(name, value)| (name.to_owned(), bytes(value))).collect()
         };
+        let reason = words.of("reason").unwrap_or_default().to_owned();
         let command = match verb {
             "join" => GroupCommand::Join(Join {
                 member_id: who.member_id,
@@ -186,6 +195,7 @@ impl ScriptRunner {
                 },
                 needs_member_id: words.number("v", 9) >= 4,
                 may_skip_assignment: words.number("v", 9) >= 9,
+                reason,
             }),
             "sync" => GroupCommand::Sync(Sync {
                 who,
@@ -197,7 +207,9 @@ impl ScriptRunner {
                     .collect(),
             }),
             "beat" => GroupCommand::Heartbeat(who),
-            "leave" => GroupCommand::Leave(vec![Leaver { member_id: who.member_id, instance_id: who.instance_id }]),
+            "leave" => {
+                GroupCommand::Leave(vec![Leaver { member_id: who.member_id, instance_id: who.instance_id, reason }])
+            }
             "commit" => {
                 let at = |word: &&str| {
                     let (at, offset) = word.split_once('=')?;

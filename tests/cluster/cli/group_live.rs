@@ -221,4 +221,14 @@ fn second_member_joins(broker: &Broker, mut one: Member) {
     one.leave();
     two.leave();
     assert_eq!(run(broker, "group describe lively-group --members -o tsv -q"), "", "{}", broker.name);
+
+    let rebalances = run(broker, "group describe lively-group --rebalances -o tsv -q");
+    let table = run(broker, "group describe lively-group -q");
+    if broker.name == "kafka" {
+        assert!(rebalances.is_empty() && !table.contains("REBALANCES"), "{rebalances}{table}");
+    } else {
+        assert!(rebalances.contains("\t2\tm-two\t/127.0.0.1\tcli-test\ta member joined\t"), "{rebalances}");
+        assert!(rebalances.contains("\t0\tm-two\t/127.0.0.1\tcli-test\ta member left\t"), "{rebalances}");
+        assert!(table.contains("REBALANCES"), "{table}");
+    }
 }

@@ -6,6 +6,7 @@ use crate::output::{Column, OutputSchema, Section, Ui, section};
 use kq_cli_base::failure::Failure;
 use kq_cli_base::time::format_time;
 use kq_client::admin::groups::describe::describe_any_groups;
+use kq_client::admin::groups::history::{Event, History};
 use kq_client::admin::groups::lag::uncommitted_notice;
 use kq_client::admin::groups::positions::{PartitionLag, fetch_group_offsets, named_or_all};
 use kq_client::admin::groups::streams::{TaskRow, missing_topics_notice, task_rows};
@@ -15,9 +16,9 @@ use serde_json::json;
 
 /// Show the offsets, lag, members, tasks or state of groups
 #[derive(clap::Args, Debug)]
-#[command(after_help = "Shows offsets unless --members, --tasks, --state or --waiting is given. -o wide adds more \
-         details from the coordinator. For a share group, CURRENT-OFFSET is the start offset, and only --members \
-         shows the assignment.\n\n\
+#[command(after_help = "Shows offsets unless --members, --tasks, --state, --rebalances or --waiting is given. \
+         -o wide adds more details from the coordinator. For a share group, CURRENT-OFFSET is the start offset, and \
+         only --members shows the assignment.\n\n\
          Examples:\n  kq group describe billing\n  kq group describe billing --members -o wide\n  \
          kq group describe --only-lag\n  kq group describe --state\n  kq group describe word-count --tasks")]
 pub(crate) struct Args {
@@ -39,12 +40,16 @@ pub(crate) struct Args {
     /// Show the state of each group
     #[arg(long)]
     state: bool,
+    /// Show the recent rebalances and evicted members of classic and consumer groups. The table of a named group's
+    /// offsets is followed by them in any case
+    #[arg(long)]
+    rebalances: bool,
     /// Show only the records of share groups that wait for a back-off, a delay or their key. The table of offsets is
     /// followed by them in any case
-    #[arg(long, conflicts_with_all = ["offsets", "members", "tasks", "state", "only_lag"])]
+    #[arg(long, conflicts_with_all = ["offsets", "members", "tasks", "state", "rebalances", "only_lag"])]
     waiting: bool,
     /// Show only partitions with lag
-    #[arg(long, conflicts_with_all = ["members", "tasks", "state"])]
+    #[arg(long, conflicts_with_all = ["members", "tasks", "state", "rebalances"])]
     only_lag: bool,
     #[command(flatten)]
     pub common: CommonArgs,
@@ -95,6 +100,23 @@ const WAITING: &[Column<PartitionWaits>] = &[
     }),
     Column::new("behind", "integer or null: records behind it", |w| json!(w.blocker.map(|(_, backlog)| backlog))),
     Column::new("blocking_key", "string or null: the start of that key, if it was read", |w| json!(w.key)),
+];
+
+const REBALANCES: &[Column<Event>] = &[
+    Column::new("group", "string: group id", |e| json!(e.group)),
+    Column::new("time", "string: when the rebalance ended, or the member was evicted", |e| {
+        json!(format_time(e.time_ms))
+    }),
+    Column::new("event", "string: rebalance or eviction", |e| json!(e.kind)),
+    Column::wide("generation", "integer or null: generation or group epoch after a rebalance", |e| json!(e.generation)),
+    Column::new("members", "integer or null: number of members after a rebalance", |e| json!(e.members)),
+    Column::wide("consumer_id", "string or null: the member that the reason is about", |e| json!(e.member_id)),
+    Column::new("host", "string or null: host of that member", |e| json!(e.host)),
+    Column::new("client_id", "string or null: client.id of that member", |e| json!(e.client_id)),
+    Column::new("reason", "string: the coordinator's reason", |e| json!(e.reason)),
+    Column::new("client_reason", "string or null: the client's reason for joining or leaving", |e| {
+        json!(e.client_reason)
+    }),
 ];
 
 /// A group id and one of the group's members.
@@ -152,7 +174,7 @@ pub(crate) fn schema(args: &Args) -> OutputSchema {
     if args.waiting {
         return OutputSchema::rows(WAITING);
     }
-    match sections(args, &[], &[], &[]).as_slice() {
+    match sections(args, &[], &[], &[], &[]).as_slice() {
         [only] => OutputSchema::unnamed(only),
         several => OutputSchema::sections(several),
     }
@@ -193,7 +215,14 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             }
         }
     }
+    let appends_history = offsets && !args.rebalances && !args.waiting && !named.is_empty() && ui.is_for_people();
+    let history =
+        if args.rebalances || appends_history { History::of(&mut kafka, &described) } else { History::default() };
+    history.warnings.iter().for_each(|warning| ui.warn(warning));
     if ui.is_for_people() {
+        if args.rebalances && !described.is_empty() && history.events.is_empty() {
+            ui.note("no rebalances are known; only kqd keeps them, until the group's coordinator restarts or moves");
+        }
         for group in described.iter().filter(|group| group.members.is_empty()) {
             ui.note(format!("group {} has no active members", group.group));
         }
@@ -210,7 +239,7 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.waiting {
         ui.rows(WAITING, &waiting)?;
     } else if !described.is_empty() || named.is_empty() || !ui.is_for_people() {
-        match sections(args, &described, &lines, &tasks).as_slice() {
+        match sections(args, &described, &lines, &tasks, &history.events).as_slice() {
             [only] => ui.unnamed(only)?,
             several => ui.sections(several)?,
         }
@@ -218,16 +247,26 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             ui.text("\n")?;
             ui.sections(&[section("waiting", WAITING, &waiting)])?;
         }
+        if appends_history && !history.events.is_empty() {
+            ui.text("\n")?;
+            ui.sections(&[section("rebalances", REBALANCES, &history.events)])?;
+        }
     }
     Failure::of_many(failures, groups.len())
 }
 
 fn shows_offsets(args: &Args) -> bool {
-    args.offsets || args.only_lag || !(args.members || args.tasks || args.state)
+    args.offsets || args.only_lag || !(args.members || args.tasks || args.state || args.rebalances)
 }
 
 /// The sections that the flags select.
-fn sections(args: &Args, described: &[GroupDescription], lines: &[PartitionLag], tasks: &[TaskRow]) -> Vec<Section> {
+fn sections(
+    args: &Args,
+    described: &[GroupDescription],
+    lines: &[PartitionLag],
+    tasks: &[TaskRow],
+    events: &[Event],
+) -> Vec<Section> {
     let mut sections = Vec::new();
     if args.state {
         sections.push(section("state", STATE, described));
@@ -244,6 +283,9 @@ fn sections(args: &Args, described: &[GroupDescription], lines: &[PartitionLag],
     }
     if shows_offsets(args) {
         sections.push(section("offsets", OFFSETS, lines));
+    }
+    if args.rebalances {
+        sections.push(section("rebalances", REBALANCES, events));
     }
     sections
 }

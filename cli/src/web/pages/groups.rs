@@ -9,6 +9,7 @@ use kq_base::collections::SharedSort;
 use kq_base::types::ErrorCode;
 use kq_cli_base::failure::Failure;
 use kq_client::admin::groups::describe::find_group;
+use kq_client::admin::groups::history::{Event, History};
 use kq_client::admin::groups::lag::{LagSummary, sum, uncommitted_notice};
 use kq_client::admin::groups::lag_time::{add_times, retention_warnings};
 use kq_client::admin::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, offsets_of};
@@ -144,8 +145,11 @@ pub(crate) fn lag(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure
     let mut waits = Waits::of(kafka, &offsets);
     waits.partitions.shared_sort_by_key(|row| Reverse((row.is_paused, row.total())));
     let waiting: Vec<Value> = waits.partitions.iter().take(WAITING_ROWS_MAX).map(waiting_row).collect();
+    let history = History::of(kafka, std::slice::from_ref(&offsets.described));
+    let events: Vec<Value> = history.events.iter().rev().map(event_row).collect();
     let page = context! {
         waiting,
+        events,
         rows,
         pager,
         lag,
@@ -154,6 +158,7 @@ pub(crate) fn lag(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure
         waiting_total => waits.total(),
         waiting_notice => waits.notice,
         waiting_warnings => waits.warnings,
+        history_warnings => history.warnings,
         lag_max => summary.max_lag,
         age => summary.time.and_then(|time| time.age_ms),
         retention_warnings => retention_warnings(&offsets),
@@ -161,6 +166,20 @@ pub(crate) fn lag(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure
         partition_count => summary.partitions,
     };
     Ok(Reply::page("group.html", page))
+}
+
+fn event_row(event: &Event) -> Value {
+    context! {
+        time => event.time_ms,
+        kind => event.kind,
+        generation => event.generation,
+        members => event.members,
+        reason => event.reason,
+        member_id => event.member_id,
+        client_id => event.client_id,
+        host => event.host.as_deref().map(|host| host.trim_start_matches('/')),
+        client_reason => event.client_reason,
+    }
 }
 
 fn waiting_row(row: &PartitionWaits) -> Value {

@@ -336,6 +336,7 @@ impl ScriptRunner {
             protocols: protocols.map(|name| (name.to_owned(), bytes.clone())).collect(),
             needs_member_id: options.contains_key("version"),
             may_skip_assignment: false,
+            reason: String::new(),
         };
         let decided = self.group.join(&Self::cx(self.now, &self.settings, &self.topics, self.fresh), &join);
         match decided {
@@ -402,10 +403,11 @@ impl ScriptRunner {
 
     fn classic_leave(&mut self, ids: &str, options: &BTreeMap<&str, &str>) {
         let instance_id = options.get("instance").map(|text| (*text).to_owned());
-        let mut leavers: Vec<Leaver> =
-            words(ids).map(|id| Leaver { member_id: id.to_owned(), instance_id: instance_id.clone() }).collect();
+        let mut leavers: Vec<Leaver> = words(ids)
+            .map(|id| Leaver { member_id: id.to_owned(), instance_id: instance_id.clone(), reason: String::new() })
+            .collect();
         if leavers.is_empty() {
-            leavers.push(Leaver { member_id: String::new(), instance_id });
+            leavers.push(Leaver { instance_id, ..Leaver::default() });
         }
         let decision = self.group.leave(&Self::cx(self.now, &self.settings, &self.topics, 0), &leavers);
         self.apply_decision(&decision);

@@ -421,7 +421,7 @@ impl Simulation {
                 self.done(decision);
             }
         } else if permanently || client.instance_id.is_none() {
-            let leaver = Leaver { member_id: client.id, instance_id: client.instance_id };
+            let leaver = Leaver { member_id: client.id, instance_id: client.instance_id, reason: String::new() };
             let decision = self.group.leave(&cx, &[leaver]);
             self.done(decision);
         }

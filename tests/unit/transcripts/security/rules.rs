@@ -353,8 +353,11 @@ fn groups_are_listed_and_described_by_their_rights() {
     let listed = call::<ListGroups>(&mut world, alice, 5, &ListGroupsRequest::default());
     assert_eq!(listed.groups.iter().map(|group| &*group.group_id).collect::<Vec<_>>(), ["g"]);
 
-    let request =
-        DescribeGroupsRequest { groups: vec!["g".into(), "other".into()], include_authorized_operations: true };
+    let request = DescribeGroupsRequest {
+        groups: vec!["g".into(), "other".into()],
+        include_authorized_operations: true,
+        ..Default::default()
+    };
     let response = call::<DescribeGroups>(&mut world, alice, 5, &request);
     let groups: Vec<_> = response.groups.iter().map(|group| (group.error_code, group.authorized_operations)).collect();
     assert_eq!(groups, [(0, (1 << Read.code()) | (1 << Describe.code())), (GROUP_DENIED, i32::MIN)]);
@@ -384,9 +387,11 @@ fn a_subscription_does_not_include_hidden_topics() {
 
     allow(&mut world, "bob", Describe, Group, "g");
     let bob = connect_as(&mut world, 1, "bob");
-    let describe = ConsumerGroupDescribeRequest { group_ids: vec!["g".into()], ..Default::default() };
+    let describe =
+        ConsumerGroupDescribeRequest { group_ids: vec!["g".into()], kq_include_history: true, ..Default::default() };
     for (conn, expected) in [(alice, (0, 1)), (bob, (TOPIC_DENIED, 0))] {
         let response = call::<ConsumerGroupDescribe>(&mut world, conn, 1, &describe);
         assert_eq!((response.groups[0].error_code, response.groups[0].members.len()), expected);
+        assert_eq!(response.groups[0].kq_history.is_empty(), conn == bob);
     }
 }

@@ -2,6 +2,7 @@
 
 use super::world::call;
 use super::{IDS, World, cluster};
+use kq::api::describe_groups::{DescribeGroups, DescribeGroupsRequest};
 use kq::api::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigs, IncrementalAlterConfigsRequest,
 };
@@ -224,4 +225,13 @@ fn a_rebalance_is_logged_with_its_reason() {
         assert_eq!(count_lines(&world, 1, &parts), 1, "{:#?}", world.log_lines);
     }
     scrape(&mut world, &[1]).check(&[("kqd_group_rebalances_total", 2)]);
+
+    let mut request = DescribeGroupsRequest { groups: vec!["my group".into()], ..Default::default() };
+    assert!(call::<DescribeGroups>(&mut world, conn, 5, &request).groups[0].kq_history.is_empty());
+    request.kq_include_history = true;
+    let response = call::<DescribeGroups>(&mut world, conn, 5, &request);
+    let history = response.groups[0].kq_history.iter();
+    let events: Vec<_> = history.map(|event| (event.generation, &*event.reason, &*event.client_id)).collect();
+    let eviction = (-1, "sent no heartbeat within the session timeout", "c");
+    assert_eq!(events, [(1, "a member joined", "c"), eviction, (2, "a member timed out", "c")]);
 }

@@ -19,7 +19,9 @@ use std::collections::{BTreeMap, BTreeSet};
 const NOT_FOUND_FROM: i16 = 6;
 /// The `member_type` of a member that uses the consumer protocol. 0 is a classic member, and -1 is unknown.
 const MEMBER_TYPE_CONSUMER: i8 = 1;
-/// The type of a share group.
+/// The types of groups.
+pub(super) const CLASSIC: &str = "Classic";
+pub(super) const CONSUMER: &str = "Consumer";
 pub(super) const SHARE: &str = "Share";
 
 /// A group as its coordinator describes it.
@@ -154,14 +156,14 @@ fn describe_consumer_groups(
 ) -> Result<GroupResults<GroupDescription>, Failure> {
     let request = ConsumerGroupDescribeRequest {
         group_ids: groups.iter().map(|group| group.as_str().into()).collect(),
-        include_authorized_operations: false,
+        ..Default::default()
     };
     let answer = kafka.call::<ConsumerGroupDescribe>(To::Broker(id), &request)?;
     let response = answer.read()?;
     let one = |group: &DescribedGroup<'_>| match ErrorCode::from_code(group.error_code) {
         ErrorCode::None => Ok(GroupDescription {
             group: group.group_id.to_string(),
-            kind: "Consumer",
+            kind: CONSUMER,
             protocol_type: PROTOCOL_TYPE.into(),
             state: GroupState::from(&*group.group_state),
             assignor: group.assignor_name.to_string(),
@@ -205,7 +207,7 @@ fn describe_classic_groups(
 ) -> Result<GroupResults<GroupDescription>, Failure> {
     let request = DescribeGroupsRequest {
         groups: groups.iter().map(|group| group.as_str().into()).collect(),
-        include_authorized_operations: false,
+        ..Default::default()
     };
     let answer = kafka.call::<DescribeGroups>(To::Broker(id), &request)?;
     let response = answer.read()?;
@@ -216,7 +218,7 @@ fn describe_classic_groups(
         ErrorCode::None if missing(group) => Err(ErrorCode::GroupIdNotFound.into()),
         ErrorCode::None => Ok(GroupDescription {
             group: group.group_id.to_string(),
-            kind: "Classic",
+            kind: CLASSIC,
             protocol_type: group.protocol_type.to_string(),
             state: GroupState::from(&*group.group_state),
             assignor: group.protocol_data.to_string(),

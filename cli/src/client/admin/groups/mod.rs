@@ -1,6 +1,7 @@
 //! Group administration: listing, describing and deleting.
 
 pub mod describe;
+pub mod history;
 pub mod lag;
 pub mod lag_time;
 pub mod offsets;
