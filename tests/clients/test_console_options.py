@@ -76,6 +76,8 @@ def test_slips_are_pointed_out(broker, topic):
     assert "finds nothing" in output(broker, "consume", f"{topic}-orders", "-e")[1]
     assert "{hex}" in output(broker, "consume", f"{topic}-orders", "-e", "-f", "%v{hex}")[1]
     assert "@1767225600000" in run(broker, "group", "seek", topic, "--to", "@1767225600", code=2)["stderr"]
+    for number, meant in [("20270104", "2027-01-04"), ("1799500000000", "@1799500000000")]:
+        assert meant in run(broker, "group", "seek", topic, "--topic", f"{topic}-orders", "--to", number, code=2)["stderr"]
 
 
 def test_protobuf_from_files_survives_a_typo_at_the_prompt(broker, topic, tmp_path):

@@ -288,6 +288,7 @@ def test_a_key_is_found_in_every_partition(plain, broker, topic):
     assert "Partitions 0, 1, 2 have this key" in plain.get("records", name=topic, with_key="o-1", last="on")
     assert plain.export(topic, format="csv", with_key="o-1", last="on")[0] == f"{topic}.csv"
     plain.get("records", 400, name=topic, last="on")
+    assert "write 2027-01-04" in plain.get("records", 400, name=topic, at="20270104")
     assert kq(broker, "consume", topic, "--key", "o-1", "-g", topic).returncode == 2
 
 

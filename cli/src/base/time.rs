@@ -107,20 +107,24 @@ pub fn refuse_seconds(text: &str) -> Result<(), String> {
 /// `text` is a date or time without separators, such as `20270104` or `202701040800`. As milliseconds, it would be
 /// decades or centuries away from that date.
 pub fn refuse_compact_date(text: &str) -> Result<(), String> {
-    let digits = text.strip_prefix('@').unwrap_or(text);
+    match compact_date(text.strip_prefix('@').unwrap_or(text)) {
+        Some(date) => Err(format!("`{text}` looks like a date, but a number counts milliseconds: write {date}")),
+        None => Ok(()),
+    }
+}
+
+/// Adds the separators to a date or time that has none, such as `20270104`.
+pub fn compact_date(digits: &str) -> Option<String> {
     let is_number = digits.bytes().all(|byte| byte.is_ascii_digit());
     if !is_number || !matches!(digits.len(), 8 | 12 | 14) || !matches!(&digits[..2], "19" | "20") {
-        return Ok(());
+        return None;
     }
     let mut date = digits[..4].to_owned();
     for (separator, at) in "--T::".chars().zip((4..digits.len()).step_by(2)) {
         date.push(separator);
         date.push_str(&digits[at..at + 2]);
     }
-    match parse_date(&date) {
-        Some(_) => Err(format!("`{text}` looks like a date, but a number counts milliseconds: write {date}")),
-        None => Ok(()),
-    }
+    parse_date(&date).map(|_| date)
 }
 
 /// An ISO 8601 date or time in milliseconds since 1970; UTC if it has no offset.

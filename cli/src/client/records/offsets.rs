@@ -6,6 +6,7 @@ use kq::client::{Verdict, verdict};
 use kq_base::collections::CollectSet;
 use kq_base::types::{ErrorCode, NodeId};
 use kq_cli_base::failure::Failure;
+use kq_cli_base::time::compact_date;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Requests the log start offset.
@@ -32,6 +33,22 @@ pub fn list_offsets(
     timestamp: i64,
 ) -> Result<BTreeMap<TopicPartition, Result<OffsetAndTimestamp, ErrorCode>>, Failure> {
     call_leaders(kafka, partitions, |kafka, leader, asked| offsets_at(kafka, leader, asked, timestamp))
+}
+
+/// Checks an offset that a user has typed. The topics must be in the metadata.
+///
+/// # Errors
+/// If it is past the end of every partition and looks like a date or a time in milliseconds.
+pub fn refuse_time_as_offset(kafka: &mut Kafka, partitions: &[TopicPartition], offset: i64) -> Result<(), Failure> {
+    let digits = offset.to_string();
+    let as_millis = || (offset > 0 && digits.len() == 13).then(|| format!("@{digits}"));
+    let Some(time) = compact_date(&digits).or_else(as_millis) else { return Ok(()) };
+    let ends = list_offsets(kafka, partitions, LATEST)?;
+    if ends.is_empty() || !ends.values().all(|found| matches!(found, Ok((end, _)) if *end < offset)) {
+        return Ok(());
+    }
+    Err(Failure::usage(format!("offset {offset} is past the end of the log, and looks like a time"))
+        .hint(format!("for that time, write {time}")))
 }
 
 /// Makes an idempotent `call` to each leader for its partitions, and retries those whose leader has changed.

@@ -15,7 +15,7 @@ use kq_client::records::consumer::filter::Filter;
 use kq_client::records::consumer::key_search::is_key;
 use kq_client::records::consumer::range::Point;
 use kq_client::records::consumer::scan::{Cursor, HiddenReason, Scan, Scanned};
-use kq_client::records::offsets::select_partitions;
+use kq_client::records::offsets::{refuse_time_as_offset, select_partitions};
 use kq_config::excerpt;
 use minijinja::{Value, context};
 
@@ -146,6 +146,9 @@ impl<'a> Selection<'a> {
         let decoders = DECODER_PARAMS.map(|param| request.get("hex").map(|_| "hex").or(request.get(param)));
         let decoding = Decoding::new(registry(kafka)?, decoders)?;
         let (partitions, warning) = readable_partitions(kafka, name, request.number("partition")?)?;
+        if let Point::At(offset) = start {
+            refuse_time_as_offset(kafka, &partitions, offset)?;
+        }
 
         let topic_id = kafka.topic(name)?.id;
         let is_recreated = request.get("topic_id").is_some_and(|earlier| earlier != topic_id.to_text());

@@ -9,7 +9,7 @@ use crate::admin::topics::lookup::split;
 use crate::connection::{Kafka, TopicPartition};
 use crate::procedures::plan_file::read_plan;
 use crate::records::commits::Offsets;
-use crate::records::offsets::{EARLIEST, LATEST, list_offsets};
+use crate::records::offsets::{EARLIEST, LATEST, list_offsets, refuse_time_as_offset};
 use kq_base::collections::CollectMap;
 use kq_cli_base::failure::Failure;
 use kq_config::excerpt;
@@ -70,6 +70,10 @@ pub fn plan(
     let mut topics: Vec<&str> = requested.keys().map(|partition| partition.0.as_str()).collect();
     topics.dedup();
     kafka.require_topics(&topics)?;
+    if let Target::At(offset) = target {
+        let partitions: Vec<TopicPartition> = requested.keys().cloned().collect();
+        refuse_time_as_offset(kafka, &partitions, *offset)?;
+    }
     resolve(kafka, group, current, target, requested)
 }
 
