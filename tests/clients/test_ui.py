@@ -176,6 +176,17 @@ def test_a_trim_deletes_what_its_preview_shows(browser, playground):
     assert "earlier topic" in browser.submit("topic-trim", confirm="trimmed").text("#failure")
     playground.kq("topic", "delete", "trimmed", "-y")
 
+    playground.kq("topic", "create", "trimmed", "-p", "2", "--wait")
+    playground.kq("group", "seek", "trimmers", "--to", "0", "--topic", "trimmed", "-y")
+    playground.kq("topic", "create", "untrimmed", "-p", "1", "--wait")
+    playground.kq("group", "seek", "trimmers", "--to", "0", "--topic", "untrimmed", "-y")
+    browser.open("group-reset", name="trimmers", to="earliest")
+    playground.kq("topic", "delete", "trimmed", "-y")
+    playground.kq("topic", "create", "trimmed", "-p", "2", "--wait")
+    assert "earlier topic" in browser.submit("group-commit", confirm="trimmers").text("#failure")
+    playground.kq("group", "delete", "trimmers", "-y")
+    playground.kq("topic", "delete", "trimmed", "untrimmed", "-y")
+
 
 def test_groups(browser, playground):
     consumer = Consumer({"bootstrap.servers": playground.address, "group.id": MARKUP, "client.id": MARKUP,

@@ -15,7 +15,7 @@ use kq_client::admin::groups::select::TopicSelection;
 use kq_client::connection::Kafka;
 use kq_client::connection::coordinator::explain;
 use kq_client::procedures::groups::overwrite::{commit_all, offsets_of_inactive_group};
-use kq_client::procedures::groups::reset_plan::{Reset, plan, read_csv_rows, to_csv};
+use kq_client::procedures::groups::reset_plan::{Plan, Reset, plan, read_csv_rows, to_csv};
 use kq_client::procedures::groups::reset_target::Target;
 use kq_client::records::commits::{Committed, Offsets};
 use kq_client::records::consumer::range::Point;
@@ -39,6 +39,18 @@ fn parse_target(request: &Request, to: &str) -> Result<Target, Failure> {
         "shift" => request.number("value")?.map(Target::Shift).ok_or_else(missing),
         _ => Err(Failure::usage("to: expected position, earliest, latest, time, offset or shift")),
     }
+}
+
+/// The IDs of a plan's topics. Its offsets mean nothing in a new topic of the same name.
+fn topic_ids(kafka: &mut Kafka, planned: &Plan) -> Result<String, Failure> {
+    let mut names: Vec<&str> = planned.keys().map(|key| key.0.as_str()).collect();
+    names.dedup();
+    kafka.refresh(&names)?;
+    let mut ids = Vec::new();
+    for name in names {
+        ids.push(kafka.topic(name)?.id.to_text());
+    }
+    Ok(ids.join(","))
 }
 
 pub(crate) fn preview(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
@@ -65,8 +77,18 @@ pub(crate) fn preview(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fai
     let (rows, pager) = table(request, changes, |(key, before, after, change)| {
         context! { topic => key.0, partition => key.1, before, after, change }
     })?;
-    let page =
-        context! { group, rows, pager, warnings, replayed, skipped, count => planned.len(), plan => to_csv(&planned) };
+    let topic_ids = topic_ids(kafka, &planned)?;
+    let page = context! {
+        group,
+        rows,
+        pager,
+        warnings,
+        replayed,
+        skipped,
+        topic_ids,
+        count => planned.len(),
+        plan => to_csv(&planned),
+    };
     Ok(Reply::page("group_reset.html", page))
 }
 
@@ -74,6 +96,13 @@ pub(crate) fn commit(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fail
     let name = request.require("name")?;
     request.confirm(name)?;
     let planned = read_csv_rows(request.require("plan")?, name, Some(name)).map_err(Failure::usage)?;
+    // A script may send a plan without a preview.
+    if let Some(previewed) = request.get("topic-ids")
+        && previewed != topic_ids(kafka, &planned)?
+    {
+        return Err(Failure::usage("the preview is for an earlier topic of the same name")
+            .hint("nothing was changed; preview the reset again"));
+    }
     let (kind, _) = offsets_of_inactive_group(kafka, name)?;
     let kind = kind.ok_or_else(|| explain(ErrorCode::GroupIdNotFound, format!("group {name}"), None))?;
     let offsets: Offsets = planned.into_iter().map(|(key, offset)| (key, Committed::at(offset))).collect_map();
