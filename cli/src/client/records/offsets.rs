@@ -8,6 +8,7 @@ use kq_base::types::{ErrorCode, NodeId};
 use kq_cli_base::failure::Failure;
 use kq_cli_base::time::compact_date;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// Requests the log start offset.
 pub const EARLIEST: i64 = -2;
@@ -33,6 +34,38 @@ pub fn list_offsets(
     timestamp: i64,
 ) -> Result<BTreeMap<TopicPartition, Result<OffsetAndTimestamp, ErrorCode>>, Failure> {
     call_leaders(kafka, partitions, |kafka, leader, asked| offsets_at(kafka, leader, asked, timestamp))
+}
+
+/// The log start offsets that [`start_offsets_once`] has found.
+#[derive(Default)]
+pub struct StartOffsets {
+    pub found: BTreeMap<TopicPartition, Result<OffsetAndTimestamp, ErrorCode>>,
+    /// The leaders that did not answer.
+    pub silent: BTreeSet<NodeId>,
+}
+
+/// Asks all leaders in parallel, and without retries, so that one that is down leaves out only its own partitions.
+pub fn start_offsets_once(kafka: &mut Kafka, partitions: &[TopicPartition], timeout: Duration) -> StartOffsets {
+    let mut by_leader: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
+    for key in partitions {
+        if let Ok(leader) = kafka.cluster.leader(&key.0, key.1) {
+            by_leader.entry(leader.id).or_default().push(key.clone());
+        }
+    }
+    let answers = kafka.ask_each_broker(timeout, |kafka, to| {
+        let To::Broker(id) = to else { return None };
+        by_leader.get(&id).map(|keys| offsets_at(kafka, id, keys, EARLIEST))
+    });
+
+    let mut starts = StartOffsets::default();
+    for (id, answer) in answers {
+        match answer {
+            Some(Ok(found)) => starts.found.extend(found),
+            Some(Err(_)) => starts.silent.extend([id]),
+            None => {}
+        }
+    }
+    starts
 }
 
 /// Checks an offset that a user has typed. The topics must be in the metadata.

@@ -6,7 +6,7 @@ use crate::admin::configs::{Documented, Entity, describe_configs};
 use crate::admin::guard_rails::{protection_failure, protections, values};
 use crate::connection::{Kafka, To, TopicPartition};
 use crate::records::consumer::range::Point;
-use crate::records::offsets::{EARLIEST, LATEST, call_leaders, list_offsets};
+use crate::records::offsets::{EARLIEST, LATEST, call_leaders, list_offsets, start_offsets_once};
 use kq::api::delete_records::{DeleteRecords, DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use kq_base::types::ErrorCode;
 use kq_cli_base::failure::Failure;
@@ -139,8 +139,7 @@ pub fn delete_records(
     failures: &mut Vec<Failure>,
 ) -> Result<Vec<Row>, Failure> {
     let partitions: Vec<TopicPartition> = targets.keys().cloned().collect();
-    let old_starts =
-        kafka.with_timeout(COUNT_TIMEOUT, |kafka| list_offsets(kafka, &partitions, EARLIEST)).unwrap_or_default();
+    let old_starts = start_offsets_once(kafka, &partitions, COUNT_TIMEOUT).found;
 
     let confirmed = RefCell::default();
     let sent = send_deletions(kafka, targets, &confirmed);
