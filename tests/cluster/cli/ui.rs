@@ -92,6 +92,10 @@ fn the_overview_explains_a_dead_broker_and_a_lost_cluster() {
     eventually("the cluster is healthy", || shows(&["The cluster is healthy", "topic?name=orders", ": leader"]));
     run(home, "playground kill 2");
     eventually("the broker is down", || shows(&["is unhealthy", "down: broker 2", ": out of sync"]));
+    // Without a quorum, the metadata keeps the dead leader.
+    run(home, "topic create spread -p 4 --replication-factor 2 --wait");
+    run(home, "playground kill 3");
+    eventually("the health is unknown", || console.get("topic?name=spread").1.contains("<strong>unknown</strong>"));
     assert_eq!(interrupt(playground).0, Some(0));
     let (status, page) = console.get("");
     assert!(status == 503 && page.contains("A broker is not responding"), "{page}");

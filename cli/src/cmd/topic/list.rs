@@ -121,7 +121,8 @@ fn add_details(ui: &Ui, kafka: &mut Kafka, rows: &mut [Row]) {
         row.leader_bytes = bytes;
     }
     if let Some(failure) = failures.first() {
-        ui.warn(format!("some sizes are unknown: {}", failure.message));
+        let doubt = if failure.is_authorization() { "" } else { ", and the partitions' health may be out of date" };
+        ui.warn(format!("some sizes are unknown{doubt}: {}", failure.message));
     }
 }
 

@@ -7,7 +7,7 @@ use crate::web::paging::{is_sorted_by, paginate, sort};
 use crate::web::request::Request;
 use crate::web::route::Reply;
 use kq::client::Topic;
-use kq_base::types::ErrorCode;
+use kq_base::types::{ErrorCode, NodeId};
 use kq_cli_base::failure::Failure;
 use kq_cli_base::loss::{Loss, LossKind};
 use kq_client::admin::backup::back_up_before_deletion;
@@ -21,9 +21,10 @@ use kq_client::admin::topics::create::{self, NewTopics};
 use kq_client::admin::topics::{alter, delete, describe};
 use kq_client::connection::{Kafka, TopicPartition};
 use kq_client::procedures::topics::split_keys::loss_of_more_partitions;
+use kq_client::records::offsets::start_offsets_once;
 use kq_config::excerpt;
 use minijinja::{Value, context};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Maximum number of partitions whose offsets and sizes one page looks up, unless it is sorted by them.
@@ -37,6 +38,8 @@ struct Measurements {
     bytes: BTreeMap<TopicPartition, i64>,
     remote: BTreeMap<TopicPartition, RemoteLog>,
     warning: Option<String>,
+    /// The leaders that did not answer.
+    silent: BTreeSet<NodeId>,
 }
 
 impl Measurements {
@@ -47,7 +50,20 @@ impl Measurements {
             let result = kafka.with_timeout(timeout, |kafka| found.look_up(kafka, &keys));
             found.warning = result.err().map(|failure| failure.message);
         }
+        if found.warning.is_some() {
+            kafka.reset_deadline();
+            found.silent = start_offsets_once(kafka, &keys, DETAILS_TIMEOUT).silent;
+        }
         found
+    }
+
+    /// Whether the metadata counts on a broker that did not answer. Without a quorum, it keeps listing dead brokers.
+    fn doubts(&self, isr: &[NodeId]) -> bool {
+        isr.iter().any(|id| self.silent.contains(id))
+    }
+
+    fn doubts_topic(&self, topic: &Topic) -> bool {
+        topic.partitions.iter().any(|partition| self.doubts(&partition.isr))
     }
 
     fn look_up(&mut self, kafka: &mut Kafka, keys: &[TopicPartition]) -> Result<(), Failure> {
@@ -129,6 +145,7 @@ pub(crate) fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failur
             offline,
             under_replicated,
             problems => (offline, under_replicated),
+            is_unknown => found.doubts_topic(topic),
             records,
             bytes,
             remote_bytes => found.remote_total(topic),
@@ -165,7 +182,7 @@ fn partition_row(row: &describe::PartitionRow, found: &Measurements) -> Value {
         leader => row.partition.leader,
         replicas => row.partition.replicas,
         isr => row.partition.isr,
-        health => row.health(),
+        health => if found.doubts(&row.partition.isr) { "unknown" } else { row.health() },
         problems,
         start => found.offsets.get(&key).map(|offsets| offsets.0),
         end => found.offsets.get(&key).map(|offsets| offsets.1),
@@ -210,6 +227,7 @@ pub(crate) fn partitions(request: &Request, kafka: &mut Kafka) -> Result<Reply, 
         partition_count => topic.partitions.len(),
         replication_factor => replication_factor(&topic),
         offline => offline_count(&topic),
+        is_unknown => found.doubts_topic(&topic),
         under_replicated => under_replicated(&topic, &moves),
         internal => topic.internal,
         warning => found.warning,
