@@ -44,6 +44,6 @@ pub(super) fn print_last(ui: &Ui, newest: Newest<Vec<u8>>) -> Result<u64, Failur
     }
     let Some(mut last) = newest.finish() else { return Ok(0) };
     write_out(&mut last.kept)?;
-    ui.note(format!("The newest record is in partition {} at offset {}", last.partition, last.offset));
+    ui.note(format!("The newest match that was read is in partition {} at offset {}", last.partition, last.offset));
     Ok(1)
 }

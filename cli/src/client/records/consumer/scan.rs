@@ -234,8 +234,8 @@ impl Scan<'_> {
     }
 
     /// Finds the newest selected record, except those of aborted and open transactions. Also returns the
-    /// [`Newest::caveat`]. If the scan ends early, a newer record may exist, and a scan of the unread ranges continues
-    /// the search: they include the candidates so far.
+    /// [`Newest::caveat`], and says so if an open transaction may change the result. If the scan ends early, a newer
+    /// record may exist, and a scan of the unread ranges continues the search: they include the candidates so far.
     ///
     /// # Errors
     /// See [`Scan::run`].
@@ -245,13 +245,22 @@ impl Scan<'_> {
         select: &mut Select<'_, T>,
     ) -> Result<(Scanned<T>, Option<String>), Failure> {
         let mut newest = Newest::default();
+        // The highest selected offset of each partition whose transaction may still be aborted.
+        let mut undecided = Cursor::new();
         // Each partition is read backwards to its first match.
         let scan = Scan { newest_first: true, records_max: 1, ..self };
         let scanned = scan.run(kafka, &mut |fetched: &Fetched<'_>, mark: Option<HiddenReason>| {
-            if matches!(mark, Some(HiddenReason::Aborted | HiddenReason::Uncommitted)) {
+            if mark == Some(HiddenReason::Aborted) {
                 return None;
             }
             let (kept, size) = select(fetched, mark)?;
+            if mark.is_some() {
+                let highest = undecided.entry(fetched.partition).or_default();
+                *highest = fetched.record.offset.max(*highest);
+            }
+            if mark == Some(HiddenReason::Uncommitted) {
+                return None;
+            }
             newest.offer(fetched, kept);
             Some(((), size))
         })?;
@@ -261,8 +270,12 @@ impl Scan<'_> {
             if let Some(range) = unread.get_mut(&candidate.partition) {
                 range.end = if ended_early { range.end.max(candidate.offset + 1) } else { range.start };
             }
+            undecided.retain(|partition, offset| *partition != candidate.partition || *offset >= candidate.offset);
         }
-        let caveat = newest.caveat();
+        let open = "the key has a record in or after an open transaction, so the result may change when that ends";
+        let caveats: Vec<String> =
+            newest.caveat().into_iter().chain((!undecided.is_empty()).then(|| open.to_owned())).collect();
+        let caveat = (!caveats.is_empty()).then(|| caveats.join("; "));
         let records = newest.finish().into_iter().map(|candidate| candidate.kept).collect();
         Ok((Scanned { records, unread, ends, examined, ended_early }, caveat))
     }
