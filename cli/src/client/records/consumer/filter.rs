@@ -9,11 +9,19 @@ use std::sync::LazyLock;
 /// Maximum number of conditions in a filter.
 const CONDITIONS_MAX: usize = 16;
 
-/// Matches an operator between conditions, or else text that hides one: an escape, a character class or a quotation.
+/// Text that hides an operator: an escape, a character class or a quotation.
+const HIDING: &str = r#"\\.|\[[^\]]*\]|(?:^|[ :=~<>.])(?:"(?:\\.|[^"\\])*"|'[^']*')"#;
+
+/// Matches a second condition within one, or else [`HIDING`].
+static SECOND_CONDITION: LazyLock<Regex> = LazyLock::new(|| {
+    let comparison = r"(?: (?:and|AND|or|OR) +|[ ,][kv]\.)[^ =!<>~]+ *(?:!=|[=<>~])";
+    Regex::new(&format!("(?s){HIDING}|(?<second>{comparison}| [kvh]:)")).expect("a valid pattern")
+});
+
+/// Matches an operator between conditions, or else [`HIDING`].
 static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
-    let hiding = r#"\\.|\[[^\]]*\]|(?:^|[ :=~<>.])(?:"(?:\\.|[^"\\])*"|'[^']*')"#;
     let unsupported = r"\|\||(?: (?:and|AND|or|OR) |[ ][&|]) *[kvh][.:]";
-    Regex::new(&format!("(?s){hiding}|(?<and>&&)|(?<unsupported>{unsupported})")).expect("a valid pattern")
+    Regex::new(&format!("(?s){HIDING}|(?<and>&&)|(?<unsupported>{unsupported})")).expect("a valid pattern")
 });
 
 /// Conditions that are joined with `&&`. A record passes if all hold.
@@ -100,6 +108,13 @@ impl Filter {
 impl Condition {
     fn parse(text: &str) -> Result<Condition, String> {
         let text = text.trim();
+        let has_second = SECOND_CONDITION.captures_iter(text).any(|token| token.name("second").is_some());
+        if has_second && Condition::has_form(text) {
+            return Err(format!(
+                "`{}` looks like two conditions: join them with &&, or put single quotes around the operand",
+                excerpt(text)
+            ));
+        }
         match text.split_once(':') {
             Some(("k", pattern)) => Ok(Condition::Key(Operand::new(pattern, compile)?)),
             Some(("v", pattern)) => Ok(Condition::Value(Operand::new(pattern, compile)?)),
@@ -214,6 +229,12 @@ mod tests {
             ["a || b", "v.a=1||v.a=2", "v.a=1 or v.a=2", "v.a=1 & k:user", "v.a=1 &&", "(v.a=1)", "v.a=>1", "v.b='x"]
         {
             assert!(holds(text).is_err(), "{text}");
+        }
+        for text in ["v.n=bob or t>1", "v.n=bob v.t>1", "v.n=bob, v.t>1", "k:user v:x"] {
+            assert!(holds(text).is_err(), "{text}");
+        }
+        for text in ["v.n='bob or t>1'", "v.n=this or that"] {
+            assert_eq!(holds(text), Ok(false), "{text}");
         }
         assert!("v:a&&b".parse::<Filter>().is_err());
     }
