@@ -55,7 +55,7 @@ const COLUMNS: &[Column<Row>] = &[
     }),
     Column::new("duplicates", "integer: dead letters whose record was already sent", |r| json!(r.summary.duplicates)),
     Column::new("lost", "integer: dead letters without a copy whose original is gone", |r| json!(r.summary.lost)),
-    Column::new("result", "string: sent, or planned (--dry-run)", |r| json!(r.result)),
+    Column::new("result", "string: sent, lost, nothing sent, or planned (--dry-run)", |r| json!(r.result)),
     Column::wide("skipped", "integer: dead letters that wait for --include-aborted or --allow-data-loss", |r| {
         json!(r.summary.aborted + r.summary.superseded)
     }),
@@ -107,9 +107,25 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         }
         summaries = redrive.run(&mut kafka, false)?.topics;
     }
-    let result = if args.change.dry_run { "planned" } else { "sent" };
-    let rows: Vec<Row> = summaries.into_iter().map(|(topic, summary)| Row { topic, summary, result }).collect();
-    ui.rows(COLUMNS, &rows)
+    let row = |(topic, summary): (String, TopicSummary)| {
+        let result = match (summary.sent, summary.lost) {
+            _ if args.change.dry_run => "planned",
+            (0, 0) => "nothing sent",
+            (0, _) => "lost",
+            _ => "sent",
+        };
+        Row { topic, summary, result }
+    };
+    let rows: Vec<Row> = summaries.into_iter().map(row).collect();
+    ui.rows(COLUMNS, &rows)?;
+
+    let lost: u64 = rows.iter().map(|row| row.summary.lost).sum();
+    if lost > 0 && !args.letters.is_empty() && !args.change.dry_run {
+        let message = format!("the records of {lost} selected dead letter(s) are lost");
+        return Err(Failure::new("RECORD_NOT_FOUND", message)
+            .hint("set errors.deadletterqueue.copy.record.enable=true for the group, to keep copies from now on"));
+    }
+    Ok(())
 }
 
 fn warn(ui: &Ui, topic: &str, summary: &TopicSummary) {
