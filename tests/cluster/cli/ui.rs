@@ -76,6 +76,7 @@ fn the_overview_works_on_any_broker_and_escapes_its_parameters() {
         assert!(page.contains("&quot;&gt;&lt;mark&gt;") && !page.contains("<mark>"), "{page}");
         assert!(!console.get("topics?notice=Deleted").1.contains("alert ok"));
         assert_eq!(console.get("?page=last").0, 400);
+        assert!(console.get("topic?name=Call%20555").1.contains("&quot;Call 555&quot;"));
     }
 }
 

@@ -358,7 +358,10 @@ impl Kafka {
         let found = self.cluster.topics.get(name);
         found.filter(|topic| topic.error.is_none()).ok_or_else(|| {
             let code = found.map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error);
-            let mut failure = Failure::from_error_code(code, format!("topic {name}"), None);
+            // A link can supply the name, so it must not read as a part of the message.
+            let is_invalid = code == ErrorCode::InvalidTopicException || name.contains(char::is_whitespace);
+            let what = if is_invalid { format!("topic {:?}", kq_config::excerpt(name)) } else { format!("topic {name}") };
+            let mut failure = Failure::from_error_code(code, what, None);
             failure.hint.get_or_insert_with(|| "run `kq topic list` to see the existing topics".into());
             failure
         })

@@ -163,7 +163,10 @@ fn explain_age(retention_ms: i64, age_ms: Option<i64>) -> String {
         Some(age) if age > retention_ms => {
             format!("the oldest record is past {limit}, but a segment expires only with its newest record")
         }
-        Some(age) => format!("the oldest record reaches {limit} in {}", format_age(retention_ms.saturating_sub(age))),
+        Some(age) => format!(
+            "the oldest record reaches {limit} in {}, but a segment expires only with its latest timestamp",
+            format_age(retention_ms.saturating_sub(age))
+        ),
     }
 }
 
@@ -228,7 +231,7 @@ mod tests {
         let compacted = "cleanup.policy=compact retention.ms=1 min.cleanable.dirty.ratio=0.5";
         for (settings, age_ms, largest, expected) in [
             (hourly, None, None, "records are kept for retention.ms (1h)"),
-            (hourly, Some(600_000), None, "the oldest record reaches retention.ms (1h) in 50m"),
+            (hourly, Some(600_000), None, "the oldest record reaches retention.ms (1h) in 50m, but a segment"),
             (hourly, Some(3_600_001), None, "newest record; a segment takes records up to segment.bytes (1.00 KiB)"),
             (capped, None, Some(100), "the largest partition (100 B) is within retention.bytes (100 B)"),
             (capped, None, Some(101), "the largest partition (101 B) exceeds"),
