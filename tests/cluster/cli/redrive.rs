@@ -168,7 +168,8 @@ fn a_later_record_at_the_offset_of_a_dead_letter_is_not_sent() {
     reject("reborn", "reborn", false, 1);
     run(broker(), "topic delete reborn -y");
     fill("reborn", 1, 1);
-    let selected = command(broker(), "group redrive reborn --topic reborn --letter 0:0 -y -o tsv").output().expect("run kq");
+    let selected =
+        command(broker(), "group redrive reborn --topic reborn --letter 0:0 -y -o tsv").output().expect("run kq");
     assert_eq!(selected.status.code(), Some(1), "{selected:?}");
     assert!(String::from_utf8_lossy(&selected.stdout).contains("\tlost\t"), "{selected:?}");
     run(broker(), "group redrive reborn --topic reborn -y");

@@ -360,7 +360,8 @@ impl Kafka {
             let code = found.map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error);
             // A link can supply the name, so it must not read as a part of the message.
             let is_invalid = code == ErrorCode::InvalidTopicException || name.contains(char::is_whitespace);
-            let what = if is_invalid { format!("topic {:?}", kq_config::excerpt(name)) } else { format!("topic {name}") };
+            let what =
+                if is_invalid { format!("topic {:?}", kq_config::excerpt(name)) } else { format!("topic {name}") };
             let mut failure = Failure::from_error_code(code, what, None);
             failure.hint.get_or_insert_with(|| "run `kq topic list` to see the existing topics".into());
             failure
