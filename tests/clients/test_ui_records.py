@@ -311,7 +311,7 @@ def test_a_page_stays_in_proportion_to_its_records(plain, broker, topic):
 def test_records_of_transactions_are_marked(plain, broker, topic):
     def begin(producer, value):
         producer.begin_transaction()
-        producer.produce(topic, value)
+        producer.produce(topic, value, key="k")
         assert producer.flush(60) == 0
         return producer
 
