@@ -76,6 +76,12 @@ pub(crate) struct DeployLossArgs {
     cut_off_plaintext: bool,
 }
 
+impl From<DataLossArgs> for DeployLossArgs {
+    fn from(records: DataLossArgs) -> DeployLossArgs {
+        DeployLossArgs { records, cut_off_plaintext: false }
+    }
+}
+
 impl DeployLossArgs {
     pub(crate) fn consent(self, is_dry_run: bool) -> Consent {
         self.records.consent(is_dry_run).with(LossKind::PlaintextClients, self.cut_off_plaintext)

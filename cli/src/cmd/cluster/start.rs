@@ -1,6 +1,7 @@
 //! `kq cluster start`.
 
 use super::fleet::{FleetArgs, WaitArgs};
+use crate::args::DataLossArgs;
 use crate::cmd::Ctx;
 use crate::output::Ui;
 use kq_cli_base::failure::Failure;
@@ -34,6 +35,8 @@ pub(crate) struct Args {
     #[arg(short = 'y', long)]
     yes: bool,
     #[command(flatten)]
+    loss: DataLossArgs,
+    #[command(flatten)]
     start: StartArgs,
     #[command(flatten)]
     pub fleet: FleetArgs,
@@ -62,7 +65,7 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let plan = steps(plan, &topology, &nodes, &down, args.start);
     let is_first = is_first_start(&topology);
-    args.fleet.execute(ui, ctx, &plan)?;
+    args.fleet.deploy(ui, ctx, &plan, args.loss.into())?;
     if args.fleet.dry_run {
         return Ok(());
     }

@@ -21,6 +21,8 @@ pub enum Action {
     Inspect,
     /// It writes their files.
     Deploy,
+    /// It starts the stopped ones with the files that they have.
+    Start,
     /// It restarts them with the files that they have.
     Restart,
     /// It neither writes their files nor starts kqd, so only the files are compared.
@@ -35,10 +37,19 @@ enum Drift {
         changes: String,
         /// False without a copy of the deployed file: the host may also have missed a deployment.
         is_certain: bool,
-        is_in_effect: bool,
+        kqd: Kqd,
     },
     /// The running kqd lacks something that is deployed.
     Outdated(String),
+}
+
+/// Whether kqd has the values of an edit.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kqd {
+    Stopped,
+    HasThem,
+    LacksThem,
+    Unknown,
 }
 
 /// The differences of some nodes.
@@ -99,20 +110,24 @@ impl<'a> Differences<'a> {
     fn describe(&self, drift: &Drift, hosts: &str, action: Action) -> Option<String> {
         let path = self.topology.path.display();
         match drift {
-            Drift::Edited { changes, is_certain, is_in_effect } => {
+            Drift::Edited { changes, is_certain, kqd } => {
                 let cause = if *is_certain { "was edited" } else { "was edited, or missed a deployment," };
                 let finding = format!("server.properties {cause} on {hosts} ({changes})");
                 let effect = match action {
                     Action::Deploy => return Some(format!("{finding}; this command restores the values of {path}")),
-                    _ if *is_in_effect => "kqd runs with these values",
+                    _ if *kqd == Kqd::HasThem => "kqd runs with these values",
+                    Action::Start if *kqd == Kqd::Stopped => "this start puts these values into effect",
                     Action::Restart => "this restart puts these values into effect",
                     _ => "the next start or restart puts these values into effect",
                 };
-                Some(format!("{finding}; {effect}; to keep them, copy them to {path}; `kq cluster apply` undoes them"))
+                let doubt = if *kqd == Kqd::Unknown { ", unless kqd already runs with them" } else { "" };
+                Some(format!(
+                    "{finding}; {effect}{doubt}; to keep them, copy them to {path}; `kq cluster apply` undoes them"
+                ))
             }
             Drift::Outdated(reason) => {
                 let next = match action {
-                    Action::Inspect => "`kq cluster apply` reloads or restarts it, one host at a time",
+                    Action::Inspect | Action::Start => "`kq cluster apply` reloads or restarts it, one host at a time",
                     Action::Restart => "this restart puts that into effect",
                     Action::Deploy | Action::Other => return None,
                 };
@@ -159,9 +174,16 @@ impl<'a> Differences<'a> {
         let running = configs.in_effect.as_ref().and_then(|config| config.text.as_deref());
         let at_restart = running.map(|text| diff(text, file));
         if !edited.is_empty() {
-            let is_in_effect =
-                at_restart.as_ref().is_some_and(|pending| edited.iter().all(|change| !contains(pending, change)));
-            self.add(node, Drift::Edited { changes: list(&edited), is_certain: deployed.is_some(), is_in_effect });
+            let kqd = match &at_restart {
+                Some(pending) if edited.iter().any(|change| contains(pending, change)) => Kqd::LacksThem,
+                Some(_) => Kqd::HasThem,
+                None if configs.in_effect.is_some() => Kqd::Unknown,
+                None => Kqd::Stopped,
+            };
+            // The topology file may have values that the host never had.
+            let mut shown = since_deployment.or(since_revision).unwrap_or_else(|| diff(&wanted, file));
+            shown.retain(|change| contains(&edited, change));
+            self.add(node, Drift::Edited { changes: list(&shown), is_certain: deployed.is_some(), kqd });
         }
 
         let outdated = configs.service.running.as_ref().and_then(|kqd| kqd.outdated.as_deref());
@@ -238,12 +260,12 @@ mod tests {
     }
 
     /// `values` has the setting in the topology file, the revision, the deployed copy, the host's file and the running
-    /// kqd. A `?` is unknown.
+    /// kqd. A `?` is unknown, and a `-` is a stopped kqd.
     fn lines(values: &str, action: Action) -> Vec<String> {
         let values: Vec<char> = values.chars().collect();
         let render = |topology: Topology| topology.server_properties(&topology.nodes[0]);
         let text = |index: usize| Some(values[index]).filter(char::is_ascii_digit).map(topology).map(render);
-        let in_effect = Some(InEffect { text: text(4), is_exact: text(4).is_some() });
+        let in_effect = (values[4] != '-').then(|| InEffect { text: text(4), is_exact: text(4).is_some() });
         let configs = Configs { file: text(3), deployed: text(2), in_effect, ..Configs::default() };
         let wanted = topology(values[0]);
         let mut differences = Differences::none(&wanted);
@@ -261,10 +283,13 @@ mod tests {
             ("22111", Action::Inspect, vec![undeployed]),
             ("1112?", Action::Restart, vec!["was edited on a (num.partitions: 1 -> 2); this restart puts"]),
             ("11121", Action::Inspect, vec!["the next start or restart puts"]),
+            ("1112?", Action::Inspect, vec!["unless kqd already runs with them"]),
+            ("1112-", Action::Start, vec!["this start puts"]),
+            ("11121", Action::Start, vec!["the next start or restart puts"]),
             ("11122", Action::Inspect, vec!["kqd runs with these values"]),
             ("11122", Action::Deploy, vec!["this command restores the values of cluster.toml"]),
             ("11?22", Action::Inspect, vec!["was edited, or missed a deployment, on a"]),
-            ("31121", Action::Inspect, vec![undeployed, "was edited on a (num.partitions: 3 -> 2)"]),
+            ("31121", Action::Inspect, vec![undeployed, "was edited on a (num.partitions: 1 -> 2)"]),
             ("22221", Action::Inspect, vec!["kqd needs a restart on a (num.partitions: 1 -> 2); `kq cluster apply`"]),
             ("2222?", Action::Restart, vec!["(its configuration was changed); this restart"]),
             ("22221", Action::Other, vec![]),

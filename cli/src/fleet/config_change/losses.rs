@@ -2,6 +2,7 @@
 
 use crate::agent::losses::{CountRetentionLoss, ListPlaintextClients};
 use crate::agent::service::{Configs, InspectData, ReadConfigs};
+use crate::known_cluster::KnownCluster;
 use crate::plan::{HostContext, Hosts};
 use crate::topology::{BrokerAccess, Role, SecurityStage, Topology};
 use kq_cli_base::failure::Failure;
@@ -10,8 +11,9 @@ use kq_client::procedures::retention::{FileChange, file_keeps_fewer, unknown_los
 use kq_config::guard_rails::is_retention_default;
 use kq_config::{Entry, parse_properties};
 
-/// The losses from writing the configuration of the nodes with the IDs in `deploying`, and from restarting those in
-/// `restarting`. Both compare with what a running kqd has in effect, because an earlier run may have written the file.
+/// The losses from writing the configuration of the nodes with the IDs in `deploying`, from restarting those in
+/// `restarting`, and from starting the stopped ones in `starting`. All compare with what kqd has in effect, because an
+/// earlier run may have written the file. If that is unknown, the worst case counts.
 ///
 /// # Errors
 /// A host does not respond.
@@ -20,41 +22,52 @@ pub(crate) fn losses(
     hosts: &Hosts<'_>,
     deploying: &[i32],
     restarting: &[i32],
+    starting: &[i32],
 ) -> Result<Vec<Loss>, Failure> {
-    if deploying.is_empty() && restarting.is_empty() {
+    if deploying.is_empty() && starting.is_empty() {
         return Ok(Vec::new());
     }
+    let latest = KnownCluster::load(topology).latest.and_then(|latest| latest.in_place_of(topology).ok());
     let configs = hosts.each(|host| {
-        let Configs { file, deployed, in_effect, .. } = host.agent.call(&ReadConfigs(host.deployment.clone()))?;
+        let configs = host.agent.call(&ReadConfigs(host.deployment.clone()))?;
+        let render = |topology: &Topology| Some(topology.server_properties(topology.node(&host.node.host)?));
+        let written = configs.deployed.clone().into_iter().chain(latest.as_ref().and_then(render));
+        let mut written: Vec<String> = written.collect();
+        if written.is_empty() {
+            written.extend(render(topology));
+        }
+        let candidates = candidates(&configs, written, deploying.contains(&host.node.id));
+        let Configs { file, deployed, in_effect, .. } = configs;
         Ok(HostConfig {
             node: host.node.id,
             is_running: in_effect.is_some(),
-            // After an edit on the host, kqd most likely runs with the file that kq wrote.
-            in_effect: in_effect.and_then(|it| it.text.or(deployed)).or(file.clone()),
+            likely: in_effect.and_then(|it| it.text.or(deployed)).or(file.clone()),
+            candidates,
             file,
         })
     });
     let configs = configs.into_iter().collect::<Result<Vec<_>, _>>()?;
     // A new node takes over partitions from the others, so its file is compared with one of theirs.
-    let first = configs.iter().enumerate().find_map(|(index, config)| Some((index, config.in_effect.as_ref()?)));
-    let Some((deployed, of_any)) = first else { return Ok(Vec::new()) };
+    let Some(deployed) = configs.iter().position(|config| config.likely.is_some()) else { return Ok(Vec::new()) };
 
     let mut files = Vec::new();
     let mut closes_plaintext = false;
     let mut closes_registry = false;
     for node in topology.nodes.iter().filter(|node| node.is(Role::Broker)) {
         let own = configs.iter().find(|config| config.node == node.id);
-        let before = own.and_then(|config| config.in_effect.as_ref());
+        let before = own.and_then(|config| config.likely.as_ref());
+        let is_stopped = own.is_some_and(|config| !config.is_running);
         let after = match own.and_then(|config| config.file.clone()) {
             _ if deploying.contains(&node.id) => topology.server_properties(node),
-            Some(file) if restarting.contains(&node.id) => file,
+            Some(file) if restarting.contains(&node.id) || (is_stopped && starting.contains(&node.id)) => file,
             _ => continue,
         };
-        files.push(FileChange {
+        let compared = own.filter(|config| config.likely.is_some()).unwrap_or(&configs[deployed]);
+        files.extend(compared.candidates.iter().map(|text| FileChange {
             broker: node.id,
-            before: retention_settings(before.unwrap_or(of_any)),
+            before: retention_settings(text),
             after: retention_settings(&after),
-        });
+        }));
         let Some(before) = before else { continue };
         let stage = SecurityStage::of(&after);
         // A later check refuses to take a running node there in one step.
@@ -92,8 +105,29 @@ struct HostConfig {
     node: i32,
     is_running: bool,
     file: Option<String>,
-    /// What kqd runs with, or else the file.
-    in_effect: Option<String>,
+    /// What kqd most likely runs with, or else the file.
+    likely: Option<String>,
+    candidates: Vec<String>,
+}
+
+/// Every text whose retention may have applied to the node's records until now. `written` has what kq may have written on
+/// the host, the most likely first.
+fn candidates(configs: &Configs, written: Vec<String>, is_deploying: bool) -> Vec<String> {
+    let Configs { file, in_effect, last_run, .. } = configs;
+    match in_effect.as_ref().map(|config| config.text.clone()) {
+        Some(Some(text)) => vec![text],
+        Some(None) => written.into_iter().chain(last_run.clone()).chain(file.clone()).collect(),
+        None => {
+            // The command that wrote a file has already asked about it.
+            let is_edited =
+                written.first().map(|text| retention_settings(text)) != file.as_deref().map(retention_settings);
+            if is_edited && !is_deploying {
+                last_run.clone().map_or(written, |text| vec![text])
+            } else {
+                file.iter().cloned().collect()
+            }
+        }
+    }
 }
 
 fn retention_settings(config: &str) -> Vec<(String, String)> {
@@ -121,4 +155,31 @@ fn plaintext_clients(host: &mut HostContext<'_>, access: BrokerAccess) -> Option
     let listed = host.agent.call(&ListPlaintextClients(access));
     let clients = listed.unwrap_or_else(|failure| vec![format!("the clients are not known: {failure}")]);
     Loss::of(LossKind::PlaintextClients, "the stage secured cuts off the clients that have no login", clients)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::agent::service::InEffect;
+
+    #[test]
+    fn every_retention_that_kqd_may_have_counts() {
+        let text = |hours: &str| format!("log.retention.hours={hours}");
+        let unknown = Some(InEffect::default());
+        let known = Some(InEffect { text: Some(text("5")), is_exact: true });
+        for (in_effect, file, last_run, expected) in [
+            (known, "1", None, vec!["5"]),
+            (unknown.clone(), "9000", None, vec!["168", "9000"]),
+            (unknown, "1", Some("9000"), vec!["168", "9000", "1"]),
+            (None, "1", None, vec!["168"]),
+            (None, "1", Some("1"), vec!["1"]),
+            (None, "500", Some("9000"), vec!["9000"]),
+            (None, "168", Some("9000"), vec!["168"]),
+        ] {
+            let configs =
+                Configs { file: Some(text(file)), in_effect, last_run: last_run.map(text), ..Configs::default() };
+            let expected: Vec<String> = expected.into_iter().map(text).collect();
+            assert_eq!(candidates(&configs, vec![text("168")], false), expected);
+        }
+    }
 }

@@ -90,9 +90,9 @@ impl<'a> ClusterFiles<'a> {
                     .map_err(|failure| failure.and_hint("nothing was changed"))?;
             }
             let edits = Edits::of(self.topology);
-            edits.check_run(reporter, hosts, &node_ids(nodes), &[], false)?;
+            edits.check_run(reporter, hosts, &node_ids(nodes), &[], &[])?;
             Differences::of(self.topology, &self.settings(hosts, false)).report(reporter, Action::Deploy);
-            reporter.accept(losses(self.topology, hosts, &node_ids(nodes), &[])?, &run.consent)?;
+            reporter.accept(losses(self.topology, hosts, &node_ids(nodes), &[], &[])?, &run.consent)?;
             let mut publisher = Publisher::begin(self.topology, hosts, run)?;
             let deliver = |host: &mut HostContext<'_>| {
                 let began = Instant::now();

@@ -125,9 +125,9 @@ impl Run<'_> {
         tracing::debug!("connected in {:?}", connecting.elapsed());
         let deploying = plan.deployed_nodes();
         let restarting = plan.restarted_nodes();
-        let starts_kqd = plan.steps.iter().any(|planned| planned.step.starts_kqd());
-        Edits::of(&plan.cluster).check_run(reporter, &hosts, &deploying, &restarting, starts_kqd)?;
-        reporter.accept(losses(&plan.cluster, &hosts, &deploying, &restarting)?, &order.consent)?;
+        let starting = plan.nodes_with(|step| step.starts_kqd());
+        Edits::of(&plan.cluster).check_run(reporter, &hosts, &deploying, &restarting, &starting)?;
+        reporter.accept(losses(&plan.cluster, &hosts, &deploying, &restarting, &starting)?, &order.consent)?;
         if plan.checks_peers {
             check_before_start(reporter, &plan.cluster, &hosts, order)?;
         }
@@ -145,7 +145,7 @@ impl Run<'_> {
         if is_new && !order.dry_run {
             record_new_cluster(reporter, &plan.cluster, order.hosts);
         }
-        publisher.finish(reporter, &hosts, starts_kqd)?;
+        publisher.finish(reporter, &hosts, !starting.is_empty())?;
         if !order.dry_run {
             hosts.uninstall_agents(reporter, &plan.nodes_with(|step| step.removes_node()));
         }

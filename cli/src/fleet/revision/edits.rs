@@ -38,8 +38,8 @@ impl<'a> Edits<'a> {
         Edits { topology, keys: keys.unwrap_or_default() }
     }
 
-    /// Checks a run before its first step. It writes the configuration of the nodes in `deploying`, and restarts those in
-    /// `restarting`.
+    /// Checks a run before its first step. It writes the configuration of the nodes in `deploying`, restarts those in
+    /// `restarting`, and starts those in `starting`.
     ///
     /// # Errors
     /// One of those nodes cannot take an edit.
@@ -49,8 +49,9 @@ impl<'a> Edits<'a> {
         hosts: &Hosts<'_>,
         deploying: &[i32],
         restarting: &[i32],
-        starts_kqd: bool,
+        starting: &[i32],
     ) -> Result<(), Failure> {
+        let starts_kqd = !starting.is_empty();
         let results = hosts.each(|host| {
             // A node that is leaving the cluster is no longer in the topology.
             let Some(node) = self.topology.node(&host.node.host) else { return Ok(None) };
@@ -71,7 +72,13 @@ impl<'a> Edits<'a> {
         let (restarted, others): (Vec<_>, Vec<_>) =
             unchanged.into_iter().flatten().partition(|(node, _)| restarting.contains(&node.id));
         Differences::of(self.topology, &restarted).report(reporter, Action::Restart);
-        let action = if starts_kqd { Action::Inspect } else { Action::Other };
+        let action = if !starts_kqd {
+            Action::Other
+        } else if others.iter().all(|(node, _)| starting.contains(&node.id)) {
+            Action::Start
+        } else {
+            Action::Inspect
+        };
         Differences::of(self.topology, &others).report(reporter, action);
 
         let path = self.topology.path.display();

@@ -1,6 +1,7 @@
 //! Keeps a copy of the configuration file as kq last wrote it. The copy distinguishes an edit on the host from a change
 //! of the topology that has not reached the host.
 
+use super::in_effect::last_run;
 use super::prepare::replace_private;
 use super::state::{kqd, service_status};
 use super::{Deployment, InEffect, ServiceStatus};
@@ -41,6 +42,8 @@ pub(crate) struct Configs {
     pub deployed: Option<String>,
     /// `None` if kqd is not running.
     pub in_effect: Option<InEffect>,
+    /// The last content with which kq has started kqd or has seen it run.
+    pub last_run: Option<String>,
     pub service: ServiceStatus,
 }
 
@@ -54,6 +57,7 @@ impl AgentRequest for ReadConfigs {
             file: fs::read_to_string(deployment.config()).ok(),
             deployed: fs::read_to_string(copy_path(deployment)).ok(),
             in_effect: kqd(deployment).map(|pid| InEffect::load(deployment, pid)),
+            last_run: last_run(deployment),
             service: service_status(deployment),
         })
     }

@@ -1,7 +1,7 @@
 //! Tracks which content of the configuration file the running kqd has in effect.
 //!
 //! A process uses the file that it started with, so no record is needed until the file is replaced. A record names its
-//! process and does not apply to any later one.
+//! process and does not apply to any later one. A start and a stop leave a record too, for the next start to compare with.
 
 use super::Deployment;
 use super::prepare::other_user;
@@ -36,7 +36,7 @@ struct Record {
 }
 
 /// Identifies a process, also across reboots and reused pids.
-#[derive(PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Process {
     boot_id: String,
     pid: i32,
@@ -53,8 +53,7 @@ impl Process {
 impl InEffect {
     /// The configuration of the kqd process `pid`.
     pub(super) fn load(deployment: &Deployment, pid: Pid) -> InEffect {
-        let bytes = fs::read(record_path(deployment)).unwrap_or_default();
-        if let Ok(record) = serde_json::from_slice::<Record>(&bytes)
+        if let Some(record) = read(deployment)
             && Process::of(pid).is_some_and(|process| process == record.process)
         {
             return record.config;
@@ -81,12 +80,35 @@ impl InEffect {
     }
 }
 
+/// The last content with which kq has started kqd or has seen it run. kqd may have started without kq since.
+pub(super) fn last_run(deployment: &Deployment) -> Option<String> {
+    read(deployment)?.config.text
+}
+
+/// Records the file with which kqd is about to start. Best effort: without the record, a later start may ask again.
+pub(super) fn record_start(deployment: &Deployment) {
+    let config = InEffect { text: fs::read_to_string(deployment.config()).ok(), is_exact: true };
+    let _ = write(deployment, &record_path(deployment), &Record { process: Process::default(), config });
+}
+
+/// Like [`record_start`], for a process that is about to stop.
+pub(super) fn record_stop(deployment: &Deployment, pid: Pid) {
+    let config = InEffect::load(deployment, pid);
+    if config.text.is_some() {
+        let _ = config.save(deployment, pid);
+    }
+}
+
+fn read(deployment: &Deployment) -> Option<Record> {
+    serde_json::from_slice(&fs::read(record_path(deployment)).ok()?).ok()
+}
+
 fn record_path(deployment: &Deployment) -> PathBuf {
     deployment.config().with_file_name("in-effect.json")
 }
 
 /// Replaces the record atomically. It may contain secrets, and a temporary file is readable only by its owner. It is
-/// not flushed, because it is obsolete after a power failure.
+/// not flushed, because its loss only makes a later check stricter.
 fn write(deployment: &Deployment, path: &Path, record: &Record) -> io::Result<()> {
     let mut file = NamedTempFile::new_in(path.parent().unwrap_or(Path::new("/")))?;
     file.write_all(&serde_json::to_vec(record)?)?;
@@ -131,5 +153,10 @@ mod tests {
         let earlier = Process { boot_id: "an earlier boot".to_owned(), ..Process::of(getpid()).unwrap() };
         write(&deployment, &record_path(&deployment), &Record { process: earlier, config: at_start }).unwrap();
         assert_eq!(InEffect::load(&deployment, getpid()), InEffect::default());
+
+        record_start(&deployment);
+        write_config("num.partitions=3", SystemTime::now() + Duration::from_secs(60));
+        record_stop(&deployment, getpid());
+        assert_eq!(last_run(&deployment).as_deref(), Some("num.partitions=2"));
     }
 }

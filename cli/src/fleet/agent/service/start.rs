@@ -1,5 +1,6 @@
 //! Starting kqd.
 
+use super::in_effect::record_start;
 use super::state::{kqd, service_status, supervisor_pid};
 use super::unit::start_unit;
 use super::{Deployment, prepare, privacy};
@@ -74,6 +75,7 @@ fn start(deployment: &Deployment, flag: Option<&str>) -> Result<(), Failure> {
         return Ok(());
     }
     require_prepared(deployment)?;
+    record_start(deployment);
     // Keep the previous run's stderr, but move it so that it is not mistaken for this run's.
     if fs::metadata(deployment.stderr_file()).is_ok_and(|meta| meta.len() > 0) {
         let _ = fs::rename(deployment.stderr_file(), deployment.stderr_file().with_added_extension("1"));

@@ -1,6 +1,7 @@
 //! Stops kqd gracefully: it hands over leadership, flushes, and writes the clean shutdown marker that lets the next
 //! start skip log recovery.
 
+use super::in_effect::record_stop;
 use super::ready::Probe;
 use super::state::{kqd, proc, supervisor_pid};
 use super::stored::has_partitions;
@@ -68,6 +69,9 @@ impl AgentRequest for Stop {
             let _ = fs::write(deployment.restart_marker(), "");
         } else {
             let _ = fs::remove_file(deployment.restart_marker());
+        }
+        if let Some(pid) = kqd(&deployment) {
+            record_stop(&deployment, pid);
         }
         let by_systemd = deployment.systemd && is_ours(&deployment);
         if by_systemd {
