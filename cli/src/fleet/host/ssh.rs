@@ -273,7 +273,8 @@ fn timeout_failure(name: &str, test_command: &str, options: ConnectOptions) -> F
 }
 
 fn ssh_failure(name: &str, test_command: &str, why: &str) -> Failure {
-    let hint = match why {
+    // An earlier line may be part of a login banner.
+    let hint = match why.rsplit_once("; ").map_or(why, |(_, last)| last) {
         why if why.contains("Permission denied") => {
             format!("kq never prompts for a password: make `{test_command}` work without one (ssh-copy-id, ssh-add)")
         }

@@ -69,9 +69,25 @@ pub(crate) fn diagnose(log: &str, stderr: &str) -> (Verdict, String) {
         return (Verdict::Dropped, own);
     }
 
-    let verdict = proxy_verdict(stderr);
-    let of_proxy = last_lines(stderr);
-    (verdict, if of_proxy.is_empty() { own } else { format!("the jump host: {of_proxy}") })
+    let stderr = without_banners(stderr);
+    let verdict = proxy_verdict(&stderr);
+    let of_proxy = last_lines(&stderr);
+    (verdict, if of_proxy.is_empty() { own } else { format!("{last}; the jump host: {of_proxy}") })
+}
+
+/// Removes what a verbose proxy prints during a login, except the last lines of a refusal, which no debug line follows.
+fn without_banners(stderr: &str) -> String {
+    let lines: Vec<&str> = stderr.lines().collect();
+    let last_debug = lines.iter().rposition(|line| line.starts_with("debug")).unwrap_or_default();
+    let mut is_logging_in = false;
+    let mut kept = Vec::new();
+    for (index, line) in lines.into_iter().enumerate() {
+        is_logging_in = (is_logging_in || line.contains(LOGIN_BEGAN)) && !has(line, &LOGIN_SUCCEEDED);
+        if !is_logging_in || line.starts_with("debug") || index > last_debug {
+            kept.push(line);
+        }
+    }
+    kept.join("\n")
 }
 
 /// Judges a proxy that has ended before the host answered.
@@ -141,7 +157,18 @@ mod tests {
         let too_many = "Received disconnect from 192.0.2.1 port 22:2: Too many authentication failures\r\n\
                         Disconnected from 192.0.2.1 port 22\r\n";
         let banner = "Authorized use only. Permission denied to others.\n";
+        let greeted =
+            format!("debug1: Local version string\r\ndebug1: {LOGIN_BEGAN}\r\n{banner}debug1: Offering key\r\n");
+        let forwarded = format!("{greeted}Authenticated to jump\r\ndebug1: channel 0: free\r\n");
+        let refused = format!("{greeted}a@jump: Permission denied (publickey).\r\n");
         for (log, stderr, verdict, shown) in [
+            (proxied.as_str(), forwarded.as_str(), Verdict::Dropped, "UNKNOWN port 65535"),
+            (
+                proxied.as_str(),
+                refused.as_str(),
+                Verdict::Other,
+                "65535; the jump host: a@jump: Permission denied (publickey).",
+            ),
             (closed, "", Verdict::Dropped, closed),
             (before.as_str(), "", Verdict::Dropped, closed),
             (during.as_str(), banner, Verdict::ClosedInLogin, closed),
