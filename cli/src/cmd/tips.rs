@@ -28,14 +28,18 @@ const HABITS: &[(&[&str], &str, &str)] = &[
 
 /// Commands of tiup that kq has under another name, and what to do instead.
 const TIUP_COMMANDS: &[(&str, &str)] = &[
+    ("clean", "use `kq topic delete` to remove records, or `kq cluster destroy` to remove the cluster"),
     ("display", "use `kq cluster status`"),
     ("edit-config", "edit cluster.toml, then run `kq cluster apply`"),
     ("exec", "use `kq xcall`"),
     ("import", "use `kq cluster init --from server.properties`"),
     ("list", "use `kq cluster list` for clusters, `kq topic list` for topics, or `kq releases`"),
+    ("meta", "the hosts keep a copy of cluster.toml, which `kq cluster pull` gets"),
     ("patch", "use `kq cluster upgrade`"),
+    ("prune", "there is nothing to prune, because `kq cluster scale-in` removes a node completely"),
     ("push", "use `kq dist`"),
     ("reload", "use `kq cluster apply`"),
+    ("rename", "a deployed cluster cannot be renamed"),
     ("replay", "use `kq resume`"),
     ("show-config", "use `kq cluster show`"),
     ("template", "use `kq cluster init`"),
@@ -123,6 +127,8 @@ mod tests {
             ("kq -C prod status", "`kq cluster status`", "set-aside"),
             ("kq cluster display prod", "`kq cluster status`", "disable"),
             ("kq cluster reload", "`kq cluster apply`", "replace"),
+            ("kq cluster prune", "nothing to prune", "similar"),
+            ("kq cluster rename", "cannot be renamed", "similar"),
             ("kq cluster audit", "`kq audit`", "similar"),
             ("kq cluster statsu", "'status'", "use `"),
             ("kq consume orders --from-begining", "--from-beginning", "--color"),
