@@ -146,6 +146,7 @@ fn upgrade(stage: &Stage) {
 /// Only the dead host keeps its files.
 fn destroy(stage: &Stage) {
     stage.run("cluster destroy --yes-name prod").exits_with(0);
+    stage.link_agents();
     for machine in stage.machines.iter().filter(|machine| machine.name != "kq2") {
         for path in ["/opt/kq", "/var/lib/kq"] {
             assert!(!machine.path(path).exists(), "{path} was not removed from {}", machine.name);

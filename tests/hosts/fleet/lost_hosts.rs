@@ -118,6 +118,7 @@ fn wiped_hosts(stage: &mut Stage) {
     stage.kq(&DEPLOY).exits_with(3).prints(&format!("records cluster ID {id}")).prints("kq cluster destroy");
     stage.kq(&["cluster", "recover", "-y"]).exits_with(3).prints("no reachable host has the metadata");
     stage.kq(&["cluster", "destroy", "--yes-name", "prod"]).exits_with(0);
+    stage.link_agents();
     stage.kq(&[&DEPLOY[..], &["--dry-run"]].concat()).exits_with(0);
 }
 
@@ -138,6 +139,7 @@ fn metadata_disks(stage: &mut Stage) {
     assert_restored(stage);
 
     stage.run("cluster destroy --yes-name prod").exits_with(0);
+    stage.link_agents();
     assert!(stage.machines.iter().all(|machine| !machine.path(METADATA).exists()));
 }
 

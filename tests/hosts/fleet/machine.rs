@@ -96,7 +96,10 @@ impl Machine {
             String::from_utf8_lossy(&glibc).trim().replace("glibc ", &format!("{}-", std::env::consts::ARCH));
         let name = format!("agent-{}-{:x}-{modified_ns:x}-{platform}", env!("CARGO_PKG_VERSION"), metadata.size());
         fs::create_dir_all(&cache).expect("a cache");
-        symlink(kq, cache.join(name)).expect("a link");
+        let link = cache.join(name);
+        if !link.is_symlink() && !link.exists() {
+            symlink(kq, link).expect("a link");
+        }
     }
 
     /// Whether root's cache has an agent.

@@ -255,7 +255,7 @@ fn perform(dir: &Path, words: &[&str]) -> ExitCode {
             let image = if WITH_PROGRAMS.contains(name) { Image::WithPrograms } else { Image::Bare };
             let mut stage = Stage::up(&dir.join(name), *hosts, image);
             if !WITHOUT_AGENT.contains(name) {
-                stage.machines.iter().for_each(machine::Machine::link_agent);
+                stage.link_agents();
             }
             story(&mut stage);
         }));

@@ -104,6 +104,7 @@ fn same_name(stage: &mut Stage) {
     stage.run("cluster destroy -C prod-2 --yes-name prod").exits_with(3).prints("lists other hosts");
     stage.write("2.toml", &second);
     stage.run("cluster destroy -C prod-2 --yes-name prod").exits_with(0);
+    stage.link_agents();
     stage.run("topic list -C prod").exits_with(0).prints("on-kq1");
     let id = stage.machines[0].read("/var/lib/kq/meta.properties");
     let id = id.lines().find_map(|line| line.strip_prefix("cluster.id=")).expect("a cluster ID");

@@ -150,6 +150,7 @@ fn wiped_cluster(stage: &mut Stage) {
     drop(producer);
     stage.kq(&["cluster", "recover", "-y"]).exits_with(3).prints("`kq restore --all`");
     stage.kq(&["cluster", "destroy", "--yes-name", "prod"]).exits_with(0).prints("s3://records/prod are kept");
+    stage.link_agents();
     stage.kq(&DEPLOY).exits_with(0);
     stage.kq(&["restore", "-C", "prod", "--list"]).exits_with(0).prints("orders").prints("prices");
     stage.kq(&["restore", "-C", "prod", "--all", "-y"]).exits_with(0);

@@ -139,6 +139,11 @@ impl Stage {
         }
     }
 
+    /// Saves the upload of the agent, which a host needs at first and again after it has left a cluster.
+    pub fn link_agents(&self) {
+        self.machines.iter().for_each(Machine::link_agent);
+    }
+
     /// Reads a file in the user's home.
     pub fn read(&self, name: &str) -> String {
         fs::read_to_string(self.home.join(name)).expect(name)

@@ -24,8 +24,10 @@ fn lifecycle(stage: &mut Stage) {
 
     // Destroying some of the nodes leaves the metadata to the others.
     stage.kq(&[&DESTROY[..], &["-N", "kq1"]].concat()).exits_with(0).prints("metadata stays in ZooKeeper");
+    stage.link_agents();
     stage.kq(&["topic", "list", "-C", "prod"]).exits_with(0).prints("orders");
     stage.kq(&DESTROY).exits_with(0).prints("removed the znodes of cluster");
+    stage.link_agents();
     wait_until("only the chroot is left", || znode_count(&ensemble) == empty + 1);
 
     stage.kq(&["cluster", "deploy", "--start"]).exits_with(0).prints("3 brokers, 0 partitions");
@@ -39,6 +41,7 @@ fn lifecycle(stage: &mut Stage) {
         stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
         if !is_last {
             stage.kq(&DESTROY).exits_with(0);
+            stage.link_agents();
             std::fs::remove_dir_all(stage.home.join("prod-secrets")).expect("the secrets");
         }
     }
@@ -123,6 +126,7 @@ fn keeps_the_znodes_of_another_cluster(stage: &Stage) {
     }
     stage.kq(&["cluster", "check", "-o", "tsv"]).exits_with(3).prints("cluster in ZooKeeper\tfail");
     stage.kq(&DESTROY).exits_with(0).prints("kept the znodes: they belong to cluster");
+    stage.link_agents();
 }
 
 fn without_the_ensemble(stage: &Stage) {
