@@ -4026,7 +4026,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__start)
-            opts="-y -N -R -x -c -C -o -v -q -h --accept-lost-logs --yes --skip-peer-check --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --accept-lost-logs --yes --allow-data-loss --skip-peer-check --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5924,7 +5924,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__group__subcmd__describe)
-            opts="-b -C -X -o -v -q -h --group --offsets --members --tasks --state --waiting --only-lag --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-b -C -X -o -v -q -h --group --offsets --members --tasks --state --rebalances --waiting --only-lag --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
