@@ -223,3 +223,13 @@ fn a_cluster_setting_takes_effect_at_once() {
         "#]],
     );
 }
+
+#[test]
+fn a_secret_is_not_printed_when_it_is_set() {
+    let broker = start_kqd("secret-setting", &[]);
+    let setting = r#"listener.name.plaintext.plain.sasl.jaas.config=x required password="hidden";"#;
+    let output = kq("none").args(["config", "set", "-b", &broker.address, "broker", "1", setting]).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let printed = String::from_utf8(output.stdout).unwrap();
+    assert!(printed.contains("sasl.jaas.config") && !printed.contains("hidden"), "{printed}");
+}

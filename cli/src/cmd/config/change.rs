@@ -56,7 +56,7 @@ struct Row {
 const COLUMNS: &[Column<Row>] = &[
     Column::new("name", "string: setting name", |r| json!(r.name)),
     Column::new("before", "string or null: old value", |r| json!(r.before)),
-    Column::new("after", "string or null: new value", |r| json!(r.after)),
+    Column::new("after", "string or null: new value, unless it is a secret", |r| json!(r.after)),
     Column::new("result", "string: set, unset, or valid (--dry-run)", |r| json!(r.result)),
 ];
 
@@ -118,10 +118,16 @@ fn change(
     }
     let row = |(change, name, value): &(Change, String, Option<String>)| {
         let setting = find(name);
+        let is_secret = match setting {
+            Some(setting) => setting.sensitive,
+            // A broker lists a listener's setting only once it has a value.
+            None => matches!(entity, Entity::Broker(_) | Entity::Cluster) && kq_config::table::is_sensitive(name),
+        };
+        let after = value.clone().or_else(|| setting.and_then(|setting| setting.inherited.clone()));
         Row {
             name: name.clone(),
             before: setting.and_then(|setting| setting.value.clone()),
-            after: value.clone().or_else(|| setting.and_then(|setting| setting.inherited.clone())),
+            after: if is_secret { None } else { after },
             result: match (validate, change) {
                 (ValidateOnly::Yes, _) => "valid",
                 (ValidateOnly::No, Change::Unset) => "unset",
