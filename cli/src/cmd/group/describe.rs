@@ -221,7 +221,7 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     history.warnings.iter().for_each(|warning| ui.warn(warning));
     if ui.is_for_people() {
         if args.rebalances && !described.is_empty() && history.events.is_empty() {
-            ui.note("no rebalances are known; only kqd keeps them, until the group's coordinator restarts or moves");
+            ui.note("no rebalances are known; only a recent kqd keeps them, until the group's coordinator restarts or moves");
         }
         for group in described.iter().filter(|group| group.members.is_empty()) {
             ui.note(format!("group {} has no active members", group.group));
