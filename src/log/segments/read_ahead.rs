@@ -2,8 +2,8 @@
 //! still fetches the previous one, so that the disk and the network work at the same time.
 //!
 //! The job reads sequentially, and so leaves the loading to the kernel's readahead, which is twice as fast as
-//! [`DiskFile::prefetch`](crate::disk::DiskFile::prefetch). The kernel also loads bytes after the job's, which nobody has
-//! verified. A read that leaves its reader's load therefore counts as missing, until a load has reached the segment's end.
+//! [`DiskFile::prefetch`](crate::disk::DiskFile::prefetch). The kernel also loads bytes after the job's, and those are
+//! unverified. A read that leaves its reader's load therefore counts as missing, until a load has reached the segment's end.
 //!
 //! A log reads ahead for one reader at a time. Its other readers wait for the disk when they [need it](super::probe).
 

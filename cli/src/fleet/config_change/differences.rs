@@ -17,15 +17,15 @@ use std::collections::BTreeSet;
 /// What the command that shows the differences does to the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// It resolves no difference.
+    /// The command resolves no difference.
     Inspect,
-    /// It writes their files.
+    /// The command writes the nodes' files.
     Deploy,
-    /// It starts the stopped ones with the files that they have.
+    /// The command starts the stopped nodes with the files that they have.
     Start,
-    /// It restarts them with the files that they have.
+    /// The command restarts the nodes with the files that they have.
     Restart,
-    /// It neither writes their files nor starts kqd, so only the files are compared.
+    /// The command neither writes the nodes' files nor starts kqd, so only the files are compared.
     Other,
 }
 
