@@ -211,7 +211,8 @@ fn recovery_points<D: Disk>(cx: &Cx<'_, D>, dir: usize) -> Offsets {
         None => entry.kept_recovery_point(),
     };
     let stored = &cx.dirs[dir].checkpoints.stored().recovery_points;
-    offsets_in(cx.logs, dir, point).chain(cx.dirs[dir].inventory.of_unopened(stored)).collect_map()
+    // A partition's first sync waits for this map. The logs are nearly in order, so sorting them is quicker than insertion.
+    offsets_in(cx.logs, dir, point).chain(cx.dirs[dir].inventory.of_unopened(stored)).collect()
 }
 
 fn cleaner_offsets<D: Disk>(cx: &Cx<'_, D>, dir: usize) -> Offsets {
