@@ -6,16 +6,21 @@
 //! does a thread's time on a core or in the queue for one. A stall of the device fills only one sample.
 //!
 //! Those samples also show the rate that the device allows with copies, and the bypass lasts while it keeps up with that
-//! rate. It falls behind when the load ends, or if the syncs of many segments use up the device's operations.
+//! rate. It falls behind when the load ends, or if the syncs of many segments use up the device's operations. A bypass
+//! that was never ahead is not repeated for a while, but only during the same load: a short burst ends before it can win.
 
 /// The share of a sample in which a saturated device is seen to transfer bytes. It is well below 100, because the device
 /// also works while the threads prepare their next writes.
 const SATURATED_PERCENT: u64 = 50;
+/// A sample with a lower share contains a break in the load. The distance from saturation keeps noise from counting as one.
+const IDLE_PERCENT: u64 = SATURATED_PERCENT / 2;
 /// How long a decision holds. The device or the load may have changed by then, so the other way is tried again. That loses
 /// about a second on a volume of 30 MB/s, and less on a faster one.
 const DECISION_US: u64 = 30_000_000;
 /// A bypass may fall behind by the time of one sample, which absorbs a slow round, but by no more than this.
 const HEAD_START_US_MAX: u64 = 1_000_000;
+/// The longest time that a bypass gets for the backlog of the copies. A volume of 30 MB/s syncs 120 MB in it.
+const BACKLOG_US_MAX: u64 = 4_000_000;
 
 /// The part of a round of group commit that makes its appends durable.
 #[derive(Clone, Copy, Debug, Default)]
@@ -71,13 +76,17 @@ impl Sample {
         self.busy_us += busy_us;
     }
 
-    /// Whether the device was saturated, mostly by appends that a bypass would write once.
-    fn calls_for_bypass(&self, length_us: u64, latency_us: u64, at_end: Gauges) -> bool {
+    /// The time for which the flusher and the background jobs have waited for transfers.
+    fn transfer_us(&self, latency_us: u64, at_end: Gauges) -> u64 {
         let scheduled_us = at_end.scheduled_us.saturating_sub(self.at_start.scheduled_us);
         let flusher_us = self.busy_us.saturating_sub(scheduled_us);
         let background_syncs = at_end.background.syncs - self.at_start.background.syncs;
         let background_us = at_end.background.wait_us - self.at_start.background.wait_us;
-        let transfer_us = flusher_us + background_us.saturating_sub(background_syncs * latency_us);
+        flusher_us + background_us.saturating_sub(background_syncs * latency_us)
+    }
+
+    /// Whether the device was saturated, mostly by appends that a bypass would write once.
+    fn calls_for_bypass(&self, length_us: u64, transfer_us: u64) -> bool {
         transfer_us * 100 > length_us * SATURATED_PERCENT && self.large_bytes * 2 > self.appended_bytes
     }
 
@@ -101,6 +110,8 @@ struct Race {
     /// The time from one round to the next with copies.
     copy_round_us: u64,
     head_start_us: u64,
+    /// The rounds before this time also sync the backlog that the copies have left, so they do not count.
+    counts_from_us: u64,
     /// The time that it has earned reaches until then.
     behind_at_us: u64,
     /// The bypass has doubled its head start.
@@ -109,13 +120,17 @@ struct Race {
 }
 
 impl Race {
-    fn start(now_us: u64, copy_rate: u64, copy_round_us: u64, sample_bytes: u64) -> Race {
+    fn start(now_us: u64, copy_rate: u64, copy_round_us: u64, sample_bytes: u64, backlog_bytes: u64) -> Race {
         let head_start_us = (sample_bytes * 1_000_000 / copy_rate).min(HEAD_START_US_MAX);
+        let device_rate = 2 * copy_rate;
+        let backlog_us = backlog_bytes * 1_000_000 / device_rate;
+        let counts_from_us = now_us + backlog_us.min(BACKLOG_US_MAX);
         Race {
             copy_rate,
             copy_round_us,
             head_start_us,
-            behind_at_us: now_us + head_start_us,
+            counts_from_us,
+            behind_at_us: counts_from_us + head_start_us,
             has_won: false,
             ends_at_us: now_us + DECISION_US,
         }
@@ -123,7 +138,7 @@ impl Race {
 
     /// The lead is limited and small appends earn nothing, so that a bypass ends soon after its load.
     fn add(&mut self, round: Round) {
-        if round.large_bytes * 2 > round.appended_bytes {
+        if round.ended_us >= self.counts_from_us && round.large_bytes * 2 > round.appended_bytes {
             let earned_us = round.appended_bytes * 1_000_000 / self.copy_rate;
             let limit_us = round.ended_us + 2 * self.head_start_us;
             self.behind_at_us = limit_us.min(self.behind_at_us + earned_us);
@@ -138,7 +153,7 @@ pub(super) struct Bypass {
     /// The rate of copies in the previous sample, if that has called for a bypass.
     previous_rate: Option<u64>,
     race: Option<Race>,
-    /// A bypass has lost its race, and no other begins before this time.
+    /// A bypass has lost its race, and no other begins before this time or the next break in the load.
     paused_until_us: u64,
     /// The fixed latency of a round, estimated as the shortest one.
     latency_us: Option<u64>,
@@ -158,15 +173,17 @@ impl Bypass {
         let now_us = round.ended_us;
         let Some(race) = &mut self.race else { return self.add_to_sample(round, sample_bytes, read_gauges) };
         race.add(round);
-        if now_us <= race.behind_at_us.min(race.ends_at_us) {
+        let ended_us = race.behind_at_us.min(race.ends_at_us);
+        if now_us <= ended_us {
             return;
         }
 
         if !race.has_won {
-            self.paused_until_us = now_us + DECISION_US;
+            self.paused_until_us = ended_us + DECISION_US;
         }
         self.race = None;
-        self.sample = Sample { started_us: now_us, at_start: read_gauges(), ..Sample::default() };
+        // This round may be the first after a break, which the next sample must include.
+        self.sample = Sample { started_us: ended_us, at_start: read_gauges(), ..Sample::default() };
     }
 
     fn add_to_sample(&mut self, round: Round, sample_bytes: u64, read_gauges: impl FnOnce() -> Gauges) {
@@ -187,7 +204,11 @@ impl Bypass {
         let sample = std::mem::replace(&mut self.sample, next);
         let length_us = (now_us - sample.started_us).max(1);
         let previous_rate = self.previous_rate.take();
-        if now_us < self.paused_until_us || !sample.calls_for_bypass(length_us, latency_us, gauges) {
+        let transfer_us = sample.transfer_us(latency_us, gauges);
+        if transfer_us * 100 < length_us * IDLE_PERCENT {
+            self.paused_until_us = 0;
+        }
+        if now_us < self.paused_until_us || !sample.calls_for_bypass(length_us, transfer_us) {
             return;
         }
 
@@ -197,7 +218,8 @@ impl Bypass {
             // The estimates vary by a quarter. A tie should go to the bypass, which writes half as many bytes.
             Some(previous_rate) => {
                 let copy_round_us = length_us / sample.rounds;
-                self.race = Some(Race::start(now_us, copy_rate.min(previous_rate), copy_round_us, sample_bytes));
+                let copy_rate = copy_rate.min(previous_rate);
+                self.race = Some(Race::start(now_us, copy_rate, copy_round_us, sample_bytes, gauges.backlog_bytes));
             }
         }
     }
@@ -305,6 +327,30 @@ mod tests {
         assert!(flusher.run(Load { interval_us: 200_000, ..SATURATED }, 10) <= 10);
         assert!(flusher.run(SATURATED, 10) >= 90);
         assert!(flusher.run(Load { has_large_appends: false, ..SATURATED }, 10) <= 10);
+    }
+
+    #[test]
+    fn a_burst_that_ends_before_its_bypass_has_won_does_not_slow_the_next_load() {
+        for break_us in [2_000_000, 3_600_000_000] {
+            let mut flusher = Flusher::with_latency(300);
+            assert!(flusher.run(Load { bypass_us: 17_000, ..SATURATED }, 1) > 0);
+            flusher.now_us += break_us;
+            assert!(flusher.run(SATURATED, 10) >= 90, "{break_us}");
+        }
+    }
+
+    #[test]
+    fn a_bypass_does_not_lose_because_it_syncs_the_backlog_of_the_copies() {
+        let mut flusher = Flusher::with_latency(300);
+        flusher.gauges.backlog_bytes = 100_000_000;
+        flusher.run(Load { interval_us: 50_000, ..SATURATED }, 2);
+        let round = Round { appended_bytes: 1_000_000, large_bytes: 1_000_000, ..Round::default() };
+        while !flusher.bypass.is_on() {
+            flusher.round(SATURATED.copy_us, Round { copied_bytes: 1_000_000, ..round });
+        }
+        flusher.round(800_000, round);
+        flusher.gauges.backlog_bytes = 0;
+        assert_eq!(flusher.run(SATURATED, 10), 100);
     }
 
     #[test]
