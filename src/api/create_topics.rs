@@ -2,6 +2,7 @@
 //!
 //! The response includes the configs from v5 (KIP-525) and the topic id from v7 (KIP-516).
 
+use super::setting_author::SettingAuthor;
 use super::{Api, Context, ServedBy, required_fields, throttle};
 use crate::broker::{Broker, ReplyTo, respond};
 use kq_base::collections::CollectMap;
@@ -9,7 +10,7 @@ use kq_base::message;
 use kq_base::types::Uuid;
 use kq_base::wire::Str;
 use kq_config::Described;
-use kq_meta::{Command, Created, DryRun, NewTopic, Refusal, Reply};
+use kq_meta::{Command, ConfigChange, Created, DryRun, NewTopic, Refusal, Reply, ResourceType};
 use kq_step::Effect;
 use std::collections::BTreeMap;
 
@@ -77,6 +78,9 @@ message! {
     }
 }
 
+/// The settings in the request, by topic.
+type RequestedConfigs = BTreeMap<String, Vec<(String, Option<String>)>>;
+
 pub fn handle(broker: &mut Broker, cx: Context<'_>, request: CreateTopicsRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let topics: Vec<NewTopic> = request
         .topics
@@ -96,16 +100,36 @@ pub fn handle(broker: &mut Broker, cx: Context<'_>, request: CreateTopicsRequest
     let to = cx.to;
     let dry_run = if request.validate_only { DryRun::Yes } else { DryRun::No };
     let (topics, throttled) = throttle::admit_new_topics(broker, to, topics, dry_run);
-    let requested_configs: BTreeMap<String, Vec<(String, Option<String>)>> =
+    let requested_configs: RequestedConfigs =
         topics.iter().map(|topic| (topic.name.clone(), topic.configs.clone())).collect_map();
-    let send = respond(move |broker, reply, out| send_response(broker, to, requested_configs, throttled, reply, out));
+    let author = SettingAuthor::of(broker, &cx);
+    let send = respond(move |broker, reply: Option<Reply>, out| {
+        if let (DryRun::No, Some(Reply::Topics(results))) = (dry_run, &reply) {
+            log_author(broker, &author, &requested_configs, results);
+        }
+        send_response(broker, to, requested_configs, throttled, reply, out)
+    });
     broker.command(Command::CreateTopics { topics, dry_run }, send, out);
+}
+
+fn log_author(
+    broker: &Broker,
+    author: &SettingAuthor,
+    requested_configs: &RequestedConfigs,
+    results: &[(String, Result<Created, Refusal>)],
+) {
+    for (name, _) in results.iter().filter(|(_, result)| result.is_ok()) {
+        let values = requested_configs.get(name).cloned().unwrap_or_default();
+        if !values.is_empty() {
+            author.report(broker, &ConfigChange { resource: ResourceType::Topic, name: name.clone(), values });
+        }
+    }
 }
 
 fn send_response(
     broker: &Broker,
     to: ReplyTo,
-    requested_configs: BTreeMap<String, Vec<(String, Option<String>)>>,
+    requested_configs: RequestedConfigs,
     throttled: Vec<(String, Result<Created, Refusal>)>,
     reply: Option<Reply>,
     out: &mut Vec<Effect<'_>>,
@@ -127,7 +151,7 @@ fn send_response(
 
 fn topic_result(
     broker: &Broker,
-    requested_configs: &BTreeMap<String, Vec<(String, Option<String>)>>,
+    requested_configs: &RequestedConfigs,
     name: String,
     result: Result<Created, Refusal>,
 ) -> CreatableTopicResult<'static> {

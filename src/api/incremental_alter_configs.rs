@@ -3,9 +3,9 @@
 //! Operations: 0 set, 1 delete, 2 append, 3 subtract.
 
 use super::loggers::{self, BROKER_LOGGER};
+use super::setting_author::SettingAuthor;
 use super::{Api, Context, ServedBy};
-use crate::broker::security::UNKNOWN_HOST;
-use crate::broker::{Broker, Caller, ReplyTo, cx, report_setting_author, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond};
 use kq_base::message;
 use kq_base::types::{ErrorCode, NodeId};
 use kq_base::wire::{Message, Str};
@@ -176,13 +176,12 @@ pub fn alter(
         }
         records.clear();
     }
-    let author = author_of(broker, &cx);
-    let client_id = cx.client_id.to_owned();
+    let author = SettingAuthor::of(broker, &cx);
     let submitted: Vec<ConfigChange> = records.clone();
     let done = move |broker: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         if matches!(reply, Some(Reply::Done)) {
             for change in &submitted {
-                report_setting_author(&broker.state, change, &author, &client_id);
+                author.report(broker, change);
             }
         } else {
             let refusal = Refusal::of(reply);
@@ -193,22 +192,6 @@ pub fn alter(
         send(broker, results, out);
     };
     broker.command(Command::SetConfigs(records), respond(done), out);
-}
-
-/// The client that has sent a request. A broker of an earlier release forwards an anonymous client's request without an
-/// Envelope, and its address must not be taken for the client's.
-fn author_of(broker: &Broker, cx: &Context<'_>) -> Caller {
-    let ReplyTo { conn, slot, .. } = cx.to;
-    let caller = broker.security.caller(conn, slot, cx.peer);
-    let is_from_node = if broker.state.settings.is_controller_listener(cx.peer.listener) {
-        !broker.connections.is_controller_client(conn)
-    } else {
-        broker.connections.is_broker_connection(conn)
-    };
-    if is_from_node && broker.security.forwarded(conn, slot).is_none() {
-        return Caller { host: UNKNOWN_HOST.to_owned(), ..caller };
-    }
-    caller
 }
 
 /// The settings that would change, with their new values. `is_direct`: the client is connected to the controller itself.

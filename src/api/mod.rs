@@ -123,6 +123,7 @@ pub mod sasl_authenticate;
 pub mod sasl_handshake;
 pub mod scrub_logs;
 mod security_changes;
+mod setting_author;
 pub mod share_acknowledge;
 pub mod share_fetch;
 pub mod share_group_describe;

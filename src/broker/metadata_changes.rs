@@ -217,7 +217,7 @@ fn report_setting(state: &NodeState, r: &ConfigRecord<'_>) {
     });
 }
 
-/// Logs the client whose change of settings is committed. Records do not name it, so only the controller can.
+/// Logs the client whose change of settings is committed.
 pub(crate) fn report_setting_author(state: &NodeState, change: &ConfigChange, caller: &Caller, client_id: &str) {
     let (kind, name) = resource_labels(change.resource, &change.name);
     state.log_change(Change::info("setting changed by a client", &name, ""), |line| {

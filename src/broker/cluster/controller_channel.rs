@@ -18,9 +18,9 @@ use std::collections::VecDeque;
 /// APIs from this key on are always sent in an Envelope. A controller that lacks them then refuses the one request,
 /// and keeps the connection that also carries the heartbeats.
 const ENVELOPED_KEY_MIN: i16 = 16020;
-/// AlterConfigs and IncrementalAlterConfigs are always sent in an Envelope too, because the controller logs the address
-/// of the client that changes a setting.
-const ALTER_CONFIGS_KEYS: [i16; 2] = [33, 44];
+/// CreateTopics, AlterConfigs and IncrementalAlterConfigs are always sent in an Envelope too, because the controller logs
+/// the address of the client that changes a setting.
+const SETTING_KEYS: [i16; 3] = [19, 33, 44];
 /// Maximum number of queued requests. Further ones fail immediately.
 const QUEUED_REQUESTS_MAX: usize = 10_000;
 /// Maximum number of in-flight requests per node.
@@ -183,7 +183,7 @@ impl ControllerChannel {
             || !client.principal.is_anonymous()
             || !cx.image.quotas().is_empty();
         let key = frame.bytes.first_chunk().map(|key| i16::from_be_bytes(*key));
-        let is_always_enveloped = key.is_some_and(|key| key >= ENVELOPED_KEY_MIN || ALTER_CONFIGS_KEYS.contains(&key));
+        let is_always_enveloped = key.is_some_and(|key| key >= ENVELOPED_KEY_MIN || SETTING_KEYS.contains(&key));
         let client = (needs_envelope || is_always_enveloped).then_some(client);
         let on_timeout = Box::new(ControllerCall::Forwarded(frame.conn));
         if self.outbox.len() >= QUEUED_REQUESTS_MAX

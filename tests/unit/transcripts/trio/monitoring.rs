@@ -2,6 +2,7 @@
 
 use super::world::call;
 use super::{IDS, World, cluster};
+use kq::api::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopics, CreateTopicsRequest};
 use kq::api::describe_groups::{DescribeGroups, DescribeGroupsRequest};
 use kq::api::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigs, IncrementalAlterConfigsRequest,
@@ -199,6 +200,32 @@ fn a_changed_setting_is_logged_with_its_client() {
         let client = format!(r#"client_id="night job" host={host} principal=User:ANONYMOUS"#);
         let parts = ["setting changed by a client resource=topic name=t settings=retention.ms", client.as_str()];
         let count: usize = IDS.into_iter().map(|node| count_lines(&world, node, &parts)).sum();
+        assert_eq!(count, 1, "{:#?}", world.log_lines);
+    }
+}
+
+#[test]
+fn the_settings_of_a_new_topic_are_logged_with_its_client() {
+    let mut world = cluster();
+    for id in IDS {
+        let host = format!("10.0.0.{id}");
+        let conn = world.connect_from(id, 0, &host);
+        let name = format!("t{id}");
+        // A dry run, the creation, and a repeat that fails.
+        for validate_only in [true, false, false] {
+            let topic = CreatableTopic {
+                name: name.as_str().into(),
+                num_partitions: 1,
+                replication_factor: 3,
+                configs: vec![CreatableTopicConfig { name: "retention.ms".into(), value: Some("5000".into()) }],
+                ..Default::default()
+            };
+            let request = CreateTopicsRequest { topics: vec![topic], validate_only, ..Default::default() };
+            call::<CreateTopics>(&mut world, conn, 7, &request);
+        }
+        let change = format!("setting changed by a client resource=topic name={name} settings=retention.ms");
+        let client = format!("host={host} ");
+        let count: usize = IDS.into_iter().map(|node| count_lines(&world, node, &[&change, &client])).sum();
         assert_eq!(count, 1, "{:#?}", world.log_lines);
     }
 }
