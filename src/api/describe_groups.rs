@@ -53,11 +53,12 @@ message! {
         /// Oldest first.
         kq_history: Vec<GroupEvent<'a>> [5.., tag 27505],
     }
-    /// A rebalance or an eviction. A text is empty if it is unknown or does not apply.
+    /// An event of a group. A text is empty if it is unknown or does not apply.
     struct GroupEvent<'a> {
         time_ms: i64 [0..],
-        is_eviction: bool [0..],
-        /// The generation or group epoch after a rebalance, and its number of members. -1 for an eviction.
+        /// `rebalance`, `eviction` or `leave`.
+        kind: Str<'a> [0..],
+        /// The generation or group epoch after a rebalance, and its number of members. -1 for other events.
         generation: i32 [0..],
         members: i32 [0..],
         reason: Str<'a> [0..],
@@ -102,13 +103,16 @@ pub(super) fn history(broker: &Broker, group: &str) -> Vec<GroupEvent<'static>> 
 }
 
 fn group_event(event: &Event) -> GroupEvent<'static> {
-    let (generation, members) = match event.kind {
-        EventKind::Rebalance { generation, members } => (generation, i32::try_from(members).unwrap_or(i32::MAX)),
-        EventKind::Eviction => (-1, -1),
+    let (kind, generation, members) = match event.kind {
+        EventKind::Rebalance { generation, members } => {
+            ("rebalance", generation, i32::try_from(members).unwrap_or(i32::MAX))
+        }
+        EventKind::Eviction => ("eviction", -1, -1),
+        EventKind::Leave => ("leave", -1, -1),
     };
     GroupEvent {
         time_ms: event.at,
-        is_eviction: event.kind == EventKind::Eviction,
+        kind: Str::Borrowed(kind),
         generation,
         members,
         reason: Str::Borrowed(event.reason),

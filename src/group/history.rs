@@ -5,9 +5,10 @@
 use crate::{Cause, GroupId};
 use kq_base::types::Millis;
 use std::collections::BTreeMap;
+use std::mem::discriminant;
 use std::sync::Arc;
 
-/// A group keeps this many rebalances and as many evictions, so that a series of rebalances does not hide an eviction.
+/// A group keeps this many events of each kind, so that a series of rebalances does not hide an eviction.
 pub(crate) const EVENTS_MAX: usize = 10;
 /// The memory of a group's entry, in a map that is half full.
 const ENTRY_BYTES: usize = 100;
@@ -21,9 +22,11 @@ pub enum EventKind {
     Rebalance { generation: i32, members: usize },
     /// The coordinator has removed a member that did not ask to leave.
     Eviction,
+    /// A member of a classic group has left during a rebalance, which already has another cause.
+    Leave,
 }
 
-/// A rebalance or an eviction. A text is empty if it is unknown or does not apply.
+/// An event of a group. A text is empty if it is unknown or does not apply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
     pub at: Millis,
@@ -35,10 +38,6 @@ pub struct Event {
 }
 
 impl Event {
-    fn is_eviction(&self) -> bool {
-        self.kind == EventKind::Eviction
-    }
-
     fn text_bytes(&self) -> usize {
         self.member_id.len() + self.client.id.len() + self.client.host.len() + self.client.reason.len()
     }
@@ -84,7 +83,7 @@ impl Histories {
 
         let events = self.by_group.entry(Arc::clone(group)).or_default();
         self.total_bytes -= bytes_of(events);
-        let is_same_kind = |other: &Event| other.is_eviction() == event.is_eviction();
+        let is_same_kind = |other: &Event| discriminant(&other.kind) == discriminant(&kind);
         if events.iter().filter(|other| is_same_kind(other)).count() >= EVENTS_MAX
             && let Some(oldest) = events.iter().position(is_same_kind)
         {

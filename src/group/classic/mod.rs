@@ -24,6 +24,7 @@ use super::counts::NAME_BYTES;
 use super::offsets::Expiry;
 use super::record::{GroupMetadataKey, GroupMetadataValue, MemberMetadata};
 use super::{Alarm, Cause, Cx, GroupId, GroupOutcome, GroupRecord, GroupReply};
+use crate::history::EventKind;
 use kq_base::types::{ErrorCode, Millis};
 use kq_base::wire::Reader;
 use std::collections::{BTreeMap, BTreeSet};
@@ -166,8 +167,8 @@ pub(crate) struct ClassicGroup {
     cause: Option<Cause>,
     /// The cause of the last completed rebalance, until the shard takes it.
     completed: Option<Cause>,
-    /// The members that the last operation has evicted, until the shard takes them.
-    evictions: Vec<Cause>,
+    /// The members that the last operation has evicted or has seen leave a rebalance, until the shard takes them.
+    removals: Vec<(EventKind, Cause)>,
 }
 
 impl ClassicGroup {
@@ -194,7 +195,7 @@ impl ClassicGroup {
             sync_until: None,
             cause: None,
             completed: None,
-            evictions: Vec::new(),
+            removals: Vec::new(),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Rebalance phases and their timeouts.
 
 use super::{ClassicGroup, JoinPhase, State};
-use crate::history::EVENTS_MAX;
+use crate::history::{EVENTS_MAX, EventKind};
 use crate::{Alarm, Cause, Cx, GroupOutcome, GroupReply, Refusal};
 use kq_base::types::{ErrorCode, Millis};
 use std::sync::Arc;
@@ -12,16 +12,22 @@ impl ClassicGroup {
         self.completed.take()
     }
 
-    /// Takes the evictions since the last call.
-    pub(crate) fn take_evictions(&mut self) -> Vec<Cause> {
-        std::mem::take(&mut self.evictions)
+    /// Takes the removals since the last call.
+    pub(crate) fn take_removals(&mut self) -> Vec<(EventKind, Cause)> {
+        std::mem::take(&mut self.removals)
+    }
+
+    pub(super) fn note_removal(&mut self, kind: EventKind, cause: Cause) {
+        if self.removals.len() < EVENTS_MAX {
+            self.removals.push((kind, cause));
+        }
     }
 
     /// Notes that a member is about to be evicted. It does nothing for the ID of a pending member.
     pub(super) fn note_eviction(&mut self, reason: &'static str, id: &str) {
-        if self.members.contains_key(id) && self.evictions.len() < EVENTS_MAX {
+        if self.members.contains_key(id) {
             let cause = self.with_client(Cause::member(reason, id), id, "");
-            self.evictions.push(cause);
+            self.note_removal(EventKind::Eviction, cause);
         }
     }
 

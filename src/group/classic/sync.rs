@@ -2,6 +2,7 @@
 
 use super::{ClassicGroup, State, size};
 use crate::command::{Identity, Leaver, Sync, Token};
+use crate::history::EventKind;
 use crate::{Cause, Cx, GroupOutcome, GroupReply, Refusal};
 use kq_base::collections::CollectMap;
 use kq_base::types::ErrorCode;
@@ -127,6 +128,9 @@ impl ClassicGroup {
             self.check_member(&leaver.member_id, instance)?
         };
         let cause = self.with_client(cause, &id, &leaver.reason);
+        if self.state == State::PreparingRebalance {
+            self.note_removal(EventKind::Leave, Cause { reason: "left during a rebalance", ..cause.clone() });
+        }
         self.remove_and_fail_requests(&id, out);
         Ok(cause)
     }

@@ -13,12 +13,12 @@ use std::sync::Arc;
 const REBALANCES_MAX: usize = 100_000;
 
 impl Shard {
-    /// Notes the evictions of the last operation on a group, and the rebalance that it has completed, if any.
+    /// Notes the members that the last operation on a group has removed, and the rebalance that it has completed, if any.
     pub(super) fn note_rebalance(&mut self, id: &GroupId) {
         let completed = match self.groups.get_mut(id) {
             Some(Group::Classic(group)) => {
-                for cause in group.take_evictions() {
-                    self.histories.record(id, EventKind::Eviction, &cause);
+                for (kind, cause) in group.take_removals() {
+                    self.histories.record(id, kind, &cause);
                 }
                 group.take_rebalance().map(|cause| ("classic", group.generation(), group.members().len(), cause))
             }

@@ -32,6 +32,17 @@ fn an_eviction_is_listed_before_its_rebalance_ends() {
 }
 
 #[test]
+fn a_member_that_leaves_during_a_rebalance_keeps_its_reason() {
+    check_newest(
+        &format!("{TWO}; join a reason=metadata; leave b reason=slow"),
+        &[
+            r#"0 Leave: left during a rebalance: b (b/h) "slow""#,
+            r#"0 Rebalance { generation: 2, members: 1 }: the leader rejoined: a (a/h) "metadata""#,
+        ],
+    );
+}
+
+#[test]
 fn a_consumer_group_lists_its_evictions() {
     check_newest(
         "consume a; time 45000",

@@ -104,10 +104,10 @@ const WAITING: &[Column<PartitionWaits>] = &[
 
 const REBALANCES: &[Column<Event>] = &[
     Column::new("group", "string: group id", |e| json!(e.group)),
-    Column::new("time", "string: when the rebalance ended, or the member was evicted", |e| {
+    Column::new("time", "string: when the rebalance ended, or the member was removed", |e| {
         json!(format_time(e.time_ms))
     }),
-    Column::new("event", "string: rebalance or eviction", |e| json!(e.kind)),
+    Column::new("event", "string: rebalance, eviction, or leave (during a rebalance)", |e| json!(e.kind)),
     Column::wide("generation", "integer or null: generation or group epoch after a rebalance", |e| json!(e.generation)),
     Column::new("members", "integer or null: number of members after a rebalance", |e| json!(e.members)),
     Column::wide("consumer_id", "string or null: the member that the reason is about", |e| json!(e.member_id)),

@@ -12,13 +12,13 @@ use kq_base::wire::Str;
 use kq_cli_base::failure::Failure;
 use std::collections::BTreeMap;
 
-/// A rebalance or an eviction.
+/// A rebalance, an eviction, or a member that has left during a rebalance.
 #[derive(Clone, Debug)]
 pub struct Event {
     pub group: String,
     pub time_ms: i64,
-    /// `rebalance` or `eviction`.
-    pub kind: &'static str,
+    /// `rebalance`, `eviction` or `leave`.
+    pub kind: String,
     /// The generation or group epoch after a rebalance.
     pub generation: Option<i32>,
     /// The number of members after a rebalance.
@@ -101,12 +101,13 @@ impl History {
 }
 
 fn read_event(group: &str, event: &GroupEvent<'_>) -> Event {
+    let is_rebalance = &*event.kind == "rebalance";
     Event {
         group: group.to_owned(),
         time_ms: event.time_ms,
-        kind: if event.is_eviction { "eviction" } else { "rebalance" },
-        generation: if event.is_eviction { None } else { Some(event.generation) },
-        members: if event.is_eviction { None } else { Some(event.members) },
+        kind: event.kind.to_string(),
+        generation: if is_rebalance { Some(event.generation) } else { None },
+        members: if is_rebalance { Some(event.members) } else { None },
         reason: event.reason.to_string(),
         member_id: non_empty(&event.member_id),
         client_id: non_empty(&event.client_id),
