@@ -7,13 +7,13 @@ use crate::plan::{HostContext, Hosts};
 use crate::topology::{BrokerAccess, Role, SecurityStage, Topology};
 use kq_cli_base::failure::Failure;
 use kq_cli_base::loss::{Loss, LossKind};
-use kq_client::procedures::retention::{FileChange, file_keeps_fewer, unknown_loss};
+use kq_client::procedures::retention::{Before, FileChange, file_keeps_fewer, unknown_loss};
 use kq_config::guard_rails::is_retention_default;
 use kq_config::{Entry, parse_properties};
 
 /// The losses from writing the configuration of the nodes with the IDs in `deploying`, from restarting those in
 /// `restarting`, and from starting the stopped ones in `starting`. All compare with what kqd has in effect, because an
-/// earlier run may have written the file. If that is unknown, the worst case counts.
+/// earlier run may have written the file. If that is unknown, kqd is asked.
 ///
 /// # Errors
 /// A host does not respond.
@@ -31,18 +31,15 @@ pub(crate) fn losses(
     let configs = hosts.each(|host| {
         let configs = host.agent.call(&ReadConfigs(host.deployment.clone()))?;
         let render = |topology: &Topology| Some(topology.server_properties(topology.node(&host.node.host)?));
-        let written = configs.deployed.clone().into_iter().chain(latest.as_ref().and_then(render));
-        let mut written: Vec<String> = written.collect();
-        if written.is_empty() {
-            written.extend(render(topology));
-        }
-        let candidates = candidates(&configs, written, deploying.contains(&host.node.id));
+        let written =
+            configs.deployed.clone().or_else(|| latest.as_ref().and_then(render)).or_else(|| render(topology));
+        let retention = retention_so_far(host.node.id, &configs, &written.unwrap_or_default(), deploying);
         let Configs { file, deployed, in_effect, .. } = configs;
         Ok(HostConfig {
             node: host.node.id,
             is_running: in_effect.is_some(),
             likely: in_effect.and_then(|it| it.text.or(deployed)).or(file.clone()),
-            candidates,
+            retention,
             file,
         })
     });
@@ -63,11 +60,11 @@ pub(crate) fn losses(
             _ => continue,
         };
         let compared = own.filter(|config| config.likely.is_some()).unwrap_or(&configs[deployed]);
-        files.extend(compared.candidates.iter().map(|text| FileChange {
+        files.push(FileChange {
             broker: node.id,
-            before: retention_settings(text),
+            before: compared.retention.clone(),
             after: retention_settings(&after),
-        }));
+        });
         let Some(before) = before else { continue };
         let stage = SecurityStage::of(&after);
         // A later check refuses to take a running node there in one step.
@@ -107,26 +104,21 @@ struct HostConfig {
     file: Option<String>,
     /// What kqd most likely runs with, or else the file.
     likely: Option<String>,
-    candidates: Vec<String>,
+    retention: Before,
 }
 
-/// Every text whose retention may have applied to the node's records until now. `written` has what kq may have written on
-/// the host, the most likely first.
-fn candidates(configs: &Configs, written: Vec<String>, is_deploying: bool) -> Vec<String> {
-    let Configs { file, in_effect, last_run, .. } = configs;
-    match in_effect.as_ref().map(|config| config.text.clone()) {
-        Some(Some(text)) => vec![text],
-        Some(None) => written.into_iter().chain(last_run.clone()).chain(file.clone()).collect(),
-        None => {
-            // The command that wrote a file has already asked about it.
-            let is_edited =
-                written.first().map(|text| retention_settings(text)) != file.as_deref().map(retention_settings);
-            if is_edited && !is_deploying {
-                last_run.clone().map_or(written, |text| vec![text])
-            } else {
-                file.iter().cloned().collect()
-            }
-        }
+/// The retention that has applied to the node's records until now. `written` is the file as kq last wrote it.
+fn retention_so_far(node: i32, configs: &Configs, written: &str, deploying: &[i32]) -> Before {
+    if let Some(in_effect) = &configs.in_effect {
+        return in_effect.text.as_deref().map(retention_settings).map_or(Before::InEffectOn(node), Before::Known);
+    }
+    let in_file = retention_settings(configs.file.as_deref().unwrap_or(written));
+    // The command that wrote a file has already asked about it.
+    let is_edited = in_file != retention_settings(written);
+    if is_edited && !deploying.contains(&node) {
+        Before::Known(retention_settings(configs.last_run.as_deref().unwrap_or(written)))
+    } else {
+        Before::Known(in_file)
     }
 }
 
@@ -163,23 +155,23 @@ mod tests {
     use crate::agent::service::InEffect;
 
     #[test]
-    fn every_retention_that_kqd_may_have_counts() {
+    fn a_running_kqd_is_asked_if_its_file_has_changed() {
         let text = |hours: &str| format!("log.retention.hours={hours}");
         let unknown = Some(InEffect::default());
         let known = Some(InEffect { text: Some(text("5")), is_exact: true });
         for (in_effect, file, last_run, expected) in [
-            (known, "1", None, vec!["5"]),
-            (unknown.clone(), "9000", None, vec!["168", "9000"]),
-            (unknown, "1", Some("9000"), vec!["168", "9000", "1"]),
-            (None, "1", None, vec!["168"]),
-            (None, "1", Some("1"), vec!["1"]),
-            (None, "500", Some("9000"), vec!["9000"]),
-            (None, "168", Some("9000"), vec!["168"]),
+            (known, "1", None, Some("5")),
+            (unknown, "1", Some("9000"), None),
+            (None, "1", None, Some("168")),
+            (None, "1", Some("1"), Some("1")),
+            (None, "500", Some("9000"), Some("9000")),
+            (None, "168", Some("9000"), Some("168")),
         ] {
             let configs =
                 Configs { file: Some(text(file)), in_effect, last_run: last_run.map(text), ..Configs::default() };
-            let expected: Vec<String> = expected.into_iter().map(text).collect();
-            assert_eq!(candidates(&configs, vec![text("168")], false), expected);
+            let expected =
+                expected.map_or(Before::InEffectOn(1), |hours| Before::Known(retention_settings(&text(hours))));
+            assert_eq!(retention_so_far(1, &configs, &text("168"), &[]), expected);
         }
     }
 }

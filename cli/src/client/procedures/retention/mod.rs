@@ -29,8 +29,15 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FileChange {
     pub broker: NodeId,
-    pub before: Vec<(String, String)>,
+    pub before: Before,
     pub after: Vec<(String, String)>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Before {
+    Known(Vec<(String, String)>),
+    /// Only this running broker knows, because its file has changed since it started.
+    InEffectOn(NodeId),
 }
 
 /// The loss from changing the dynamic settings of these entities, which are topics or else one broker or the cluster.
@@ -51,16 +58,22 @@ pub fn loss_of_change(kafka: &mut Kafka, entities: &[Entity], changes: &[Alterat
 pub fn loss_of_files(kafka: &mut Kafka, files: &[FileChange]) -> Option<Loss> {
     let transitions = brokers_defaults(kafka).and_then(|running| {
         let cluster = running.first().map(|(_, defaults)| defaults.cluster.clone()).unwrap_or_default();
-        let pair = |file: &FileChange| {
-            let own = running.iter().find(|(id, _)| *id == file.broker).map(|(_, defaults)| defaults.own.clone());
-            let with_file = |settings: &[(String, String)]| Defaults {
-                own: own.clone().unwrap_or_default(),
-                cluster: cluster.clone(),
-                file: settings.iter().cloned().collect(),
+        let of_broker = |broker: NodeId| running.iter().find(|(id, _)| *id == broker).map(|(_, defaults)| defaults);
+        let mut pairs = Vec::new();
+        for change in files {
+            let before = match &change.before {
+                Before::Known(settings) => settings.iter().cloned().collect(),
+                Before::InEffectOn(broker) => {
+                    let unknown =
+                        || Failure::new("UNKNOWN_DEFAULT", format!("broker {broker} does not report its settings"));
+                    of_broker(*broker).ok_or_else(unknown)?.file.clone()
+                }
             };
-            (with_file(&file.before), with_file(&file.after))
-        };
-        of_all_topics(kafka, files.iter().map(pair).collect())
+            let own = of_broker(change.broker).map(|defaults| defaults.own.clone()).unwrap_or_default();
+            let with_file = |file: Values| Defaults { own: own.clone(), cluster: cluster.clone(), file };
+            pairs.push((with_file(before), with_file(change.after.iter().cloned().collect())));
+        }
+        of_all_topics(kafka, pairs)
     });
     transitions.map_or_else(|failure| unknown_loss(&failure), |transitions| loss_of(kafka, &transitions))
 }

@@ -1,5 +1,6 @@
 //! The settings that decide how long a topic keeps its records, and the brokers' defaults for them.
 
+use super::{Before, FileChange};
 use crate::admin::configs::{Entity, Setting, Source};
 use kq_config::setting::{list, parse_bool};
 use kq_config::{table, topic};
@@ -114,10 +115,11 @@ pub(super) fn may_keep_fewer(before: &Defaults, after: &Defaults) -> bool {
 }
 
 /// Whether some topic could keep fewer records once a broker's file has changed so.
-pub fn file_keeps_fewer(change: &super::FileChange) -> bool {
+pub fn file_keeps_fewer(change: &FileChange) -> bool {
+    let Before::Known(before) = &change.before else { return true };
     let of_file =
         |settings: &[(String, String)]| Defaults { file: settings.iter().cloned().collect(), ..Defaults::default() };
-    may_keep_fewer(&of_file(&change.before), &of_file(&change.after))
+    may_keep_fewer(&of_file(before), &of_file(&change.after))
 }
 
 #[cfg(test)]
@@ -158,7 +160,7 @@ mod tests {
             ("", "log.retention.ms=-1", false),
         ] {
             let [before, after] = [before, after].map(|text| values(text).into_iter().collect());
-            assert_eq!(file_keeps_fewer(&super::super::FileChange { broker: 1, before, after }), expected);
+            assert_eq!(file_keeps_fewer(&FileChange { broker: 1, before: Before::Known(before), after }), expected);
         }
     }
 }
