@@ -332,7 +332,8 @@ def test_records_of_transactions_are_marked(plain, broker, topic):
     until(lambda: marks() == [*decided, ["d", "uncommitted"], ["e", "unstable"]])
     assert marks(capture="records-transactions", q="v:[bd]") == [["b", "aborted"], ["d", "uncommitted"]]
     assert ">aborted<" in plain.get("record", name=topic, partition=0, offset=1)
-    assert "the result may change" in plain.get("records", name=topic, with_key="k", last="on", q="v:[cd]")
+    assert "the result may change" in plain.get("records", name=topic, with_key="k", last="on")
+    assert plain.previews(topic, with_key="k", last="on") == ["c"]
     exported = [json.loads(line).get("transaction") for line in plain.export(topic, format="jsonl")[1].splitlines()]
     assert exported == [None, "aborted", None, "uncommitted", "unstable"]
     with started(broker, "-X", "isolation.level=read_committed") as committed:

@@ -233,34 +233,33 @@ impl Scan<'_> {
         Ok(Scanned { records, unread, ends, examined, ended_early })
     }
 
-    /// Finds the newest selected record, except those of aborted and open transactions. Also returns the
-    /// [`Newest::caveat`], and says so if an open transaction may change the result. If the scan ends early, a newer
+    /// Finds the newest selected record that a `read_committed` consumer gets, as `kq consume --last` does. Also returns the
+    /// [`Newest::caveat`], and says so if an open transaction holds records back. If the scan ends early, a newer
     /// record may exist, and a scan of the unread ranges continues the search: they include the candidates so far.
     ///
     /// # Errors
     /// See [`Scan::run`].
     pub fn run_for_newest<T>(
-        self,
+        mut self,
         kafka: &mut Kafka,
         select: &mut Select<'_, T>,
     ) -> Result<(Scanned<T>, Option<String>), Failure> {
+        // The log ends are read first, so that new records do not look like an open transaction.
+        let log_ends = OffsetResolver::new(kafka, 0).offsets(self.partitions, Point::End)?;
+        let mut is_held_back = false;
+        for (key, stable_end) in OffsetResolver::new(kafka, 1).offsets(self.partitions, Point::End)? {
+            is_held_back |= log_ends.get(&key).is_some_and(|end| *end > stable_end);
+            self.upper.entry(key.1).or_insert(stable_end);
+        }
+
         let mut newest = Newest::default();
-        // The highest selected offset of each partition whose transaction may still be aborted.
-        let mut undecided = Cursor::new();
         // Each partition is read backwards to its first match.
         let scan = Scan { newest_first: true, records_max: 1, ..self };
         let scanned = scan.run(kafka, &mut |fetched: &Fetched<'_>, mark: Option<HiddenReason>| {
-            if mark == Some(HiddenReason::Aborted) {
+            if mark.is_some() {
                 return None;
             }
             let (kept, size) = select(fetched, mark)?;
-            if mark.is_some() {
-                let highest = undecided.entry(fetched.partition).or_default();
-                *highest = fetched.record.offset.max(*highest);
-            }
-            if mark == Some(HiddenReason::Uncommitted) {
-                return None;
-            }
             newest.offer(fetched, kept);
             Some(((), size))
         })?;
@@ -270,12 +269,13 @@ impl Scan<'_> {
             if let Some(range) = unread.get_mut(&candidate.partition) {
                 range.end = if ended_early { range.end.max(candidate.offset + 1) } else { range.start };
             }
-            undecided.retain(|partition, offset| *partition != candidate.partition || *offset >= candidate.offset);
         }
-        let open = "the key has a record in or after an open transaction, so the result may change when that ends";
-        let caveats: Vec<String> =
-            newest.caveat().into_iter().chain((!undecided.is_empty()).then(|| open.to_owned())).collect();
-        let caveat = (!caveats.is_empty()).then(|| caveats.join("; "));
+        let mut caveats = Vec::from_iter(newest.caveat());
+        if is_held_back {
+            caveats
+                .push("an open transaction holds back later records, so the result may change when it ends".to_owned());
+        }
+        let caveat = if caveats.is_empty() { None } else { Some(caveats.join("; ")) };
         let records = newest.finish().into_iter().map(|candidate| candidate.kept).collect();
         Ok((Scanned { records, unread, ends, examined, ended_early }, caveat))
     }
