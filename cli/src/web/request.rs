@@ -3,6 +3,7 @@
 use super::lag_history::LagHistory;
 use super::overview::Monitor;
 use kq_cli_base::failure::Failure;
+use kq_cli_base::report::printable;
 use kq_cli_base::time::now_ms;
 use kq_client::records::consumer::range::Point;
 use kq_config::excerpt;
@@ -79,7 +80,8 @@ impl Request {
     /// # Errors
     /// If the text differs.
     pub(crate) fn confirm(&self, name: &str) -> Result<(), Failure> {
-        if self.get("confirm") == Some(name) {
+        // The page shows the name's control characters as escapes, which can be typed.
+        if self.get("confirm").is_some_and(|typed| printable(typed) == printable(name)) {
             return Ok(());
         }
         Err(Failure::usage("the confirmation does not match, so nothing was changed")

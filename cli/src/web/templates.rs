@@ -1,9 +1,10 @@
 //! The embedded templates and assets.
 
 use super::{format, pages};
+use crate::output::printable_lines;
 use kq_cli_base::failure::Failure;
 use kq_client::connection::{Settings, host_port};
-use minijinja::{AutoEscape, Environment, Value, context, escape_formatter};
+use minijinja::{AutoEscape, Environment, HtmlEscape, Output, State, Value, context, escape_formatter};
 
 /// Failure code for a bug in the console.
 pub(crate) const INTERNAL: &str = "INTERNAL";
@@ -36,13 +37,10 @@ pub(crate) fn environment(settings: &Settings, root: &str, read_only: bool) -> R
     let mut environment = Environment::new();
     // The default would depend on the template's file extension.
     environment.set_auto_escape_callback(|_| AutoEscape::Html);
-    environment.set_formatter(
-        |out, state, value| {
-            if value.is_none() { Ok(()) } else { escape_formatter(out, state, value) }
-        },
-    );
+    environment.set_formatter(write_value);
     environment.set_trim_blocks(true);
     environment.set_lstrip_blocks(true);
+    environment.add_filter("exact", exact);
     environment.add_filter("number", format::number);
     environment.add_filter("bytes", format::bytes);
     environment.add_filter("duration", format::duration);
@@ -60,6 +58,24 @@ pub(crate) fn environment(settings: &Settings, root: &str, read_only: bool) -> R
         environment.add_template(name, source).map_err(template_failure)?;
     }
     Ok(environment)
+}
+
+/// Shows control characters as escapes, because any name may contain one that reverses or hides the text around it. A form's
+/// value must reach the server unchanged, so it has the filter [`exact`].
+fn write_value(out: &mut Output<'_>, state: &State<'_, '_>, value: &Value) -> Result<(), minijinja::Error> {
+    match value.as_str() {
+        Some(text) if !value.is_safe() => escape_formatter(out, state, &Value::from(printable_lines(text))),
+        _ if value.is_none() => Ok(()),
+        _ => escape_formatter(out, state, value),
+    }
+}
+
+/// Escapes only the markup in a value, and keeps its control characters.
+fn exact(value: Value) -> Value {
+    match value.as_str() {
+        Some(text) if !value.is_safe() => Value::from_safe_string(HtmlEscape(text).to_string()),
+        _ => value,
+    }
 }
 
 pub(crate) fn template_failure(error: minijinja::Error) -> Failure {
@@ -83,6 +99,19 @@ mod tests {
                 assert!(!source.contains(forbidden), "{name} contains {forbidden}");
             }
         }
+    }
+
+    #[test]
+    fn a_control_character_is_shown_as_an_escape_and_submitted_unchanged() {
+        let mut environment = Environment::new();
+        environment.set_formatter(write_value);
+        environment.add_filter("exact", exact);
+        for &(name, source) in TEMPLATES {
+            environment.add_template(name, source).unwrap();
+        }
+        let page = r#"{% import "macros.html" as ui %}{{ ui.badge(name) }}{{ ui.hidden("name", name) }}"#;
+        let html = environment.render_named_str("page.html", page, context! { name => "<a\u{202e}" }).unwrap();
+        assert!(html.contains(r">&lt;a\u{202e}</span>") && html.contains("value=\"&lt;a\u{202e}\""), "{html}");
     }
 
     #[test]
