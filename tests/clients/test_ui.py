@@ -401,6 +401,10 @@ def test_transactions(browser, playground):
     producer = playground.produce("payments", [{"value": "open"}], {"transactional.id": MARKUP})
     browser.open("transactions", ongoing="on").capture("transactions").click(MARKUP).capture("transaction")
     assert browser.texts("h1") == [MARKUP] and browser.texts("td.name") == ["payments"]
+    start_time = browser.script("return document.querySelector('[name=start_time]').value")
+    with pytest.raises(AssertionError, match="has changed"):
+        Page.post(browser.root, "transaction-abort", name=MARKUP, confirm=MARKUP, start_time=start_time,
+                  producer_id="987654", producer_epoch="0")
     assert "Ongoing" not in browser.confirm("transaction-abort", MARKUP).text(".facts")
     with pytest.raises(Exception, match="(?i)fenced"):
         producer.commit_transaction(60)

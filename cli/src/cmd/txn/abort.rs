@@ -4,7 +4,7 @@ use crate::args::{ChangeArgs, CommonArgs};
 use crate::cmd::Ctx;
 use crate::output::{Column, OutputSchema, Ui};
 use kq_cli_base::failure::Failure;
-use kq_client::admin::transactions::abort::{Method, Target};
+use kq_client::admin::transactions::abort::{Method, Target, transaction_changed};
 use kq_client::connection::Kafka;
 use serde_json::json;
 
@@ -77,10 +77,8 @@ pub(crate) fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         };
         args.change.confirm(ui, &question)?;
         kafka.reset_deadline();
-        // The producer may have begun another transaction since the lookup.
         if find(&mut kafka, args)? != target {
-            return Err(Failure::new("TRANSACTION_CHANGED", "the transaction has changed; nothing was aborted")
-                .hint("check it with `kq txn describe`, then try again"));
+            return Err(transaction_changed().hint("check it with `kq txn describe`, then try again"));
         }
         target.abort(&mut kafka)?;
     }

@@ -5,7 +5,7 @@ use crate::web::paging::table;
 use crate::web::request::Request;
 use crate::web::route::Reply;
 use kq_cli_base::failure::Failure;
-use kq_client::admin::transactions::abort::{Method, Target};
+use kq_client::admin::transactions::abort::{Method, Target, transaction_changed};
 use kq_client::admin::transactions::{Filter, Listing, describe_transaction, list_transactions};
 use kq_client::connection::Kafka;
 use minijinja::context;
@@ -48,12 +48,13 @@ pub(crate) fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failur
 pub(crate) fn abort(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     request.confirm(name)?;
-    let shown = request.number::<i64>("start_time")?;
+    let shown_start = request.number::<i64>("start_time")?;
+    let shown_producer = request.number::<i64>("producer_id")?.zip(request.number::<i16>("producer_epoch")?);
     let target = Target::of_id(kafka, name)?;
-    // The producer may have begun another transaction since the page was loaded.
-    if !matches!(target.method, Method::Fence { start_time, .. } if start_time == shown) {
-        return Err(Failure::new("TRANSACTION_CHANGED", "the transaction has changed; nothing was aborted")
-            .hint("reload the transaction's page, then try again"));
+    let is_same_start = matches!(target.method, Method::Fence { start_time, .. } if start_time == shown_start);
+    let is_same_producer = shown_producer.is_none_or(|shown| shown == (target.producer_id, target.producer_epoch));
+    if !is_same_start || !is_same_producer {
+        return Err(transaction_changed().hint("reload the transaction's page, then try again"));
     }
     target.abort(kafka)?;
     Ok(Reply::redirect("transaction", &[("name", name)], "Aborted the transaction and fenced its producer."))

@@ -124,6 +124,11 @@ impl Target {
     }
 }
 
+/// The producer has begun another transaction since the operator looked at it.
+pub fn transaction_changed() -> Failure {
+    Failure::new("TRANSACTION_CHANGED", "the transaction has changed; nothing was aborted")
+}
+
 /// Finds the transactional id whose coordinator is going to end the producer's transaction.
 fn find_owner(kafka: &mut Kafka, producer: &Producer, what: &str) -> Result<Option<Failure>, Failure> {
     let tracked = tracked_partitions(kafka, BTreeSet::from([producer.id]))?;
