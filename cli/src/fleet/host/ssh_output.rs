@@ -72,7 +72,12 @@ pub(crate) fn diagnose(log: &str, stderr: &str) -> (Verdict, String) {
     let stderr = without_banners(stderr);
     let verdict = proxy_verdict(&stderr);
     let of_proxy = last_lines(&stderr);
-    (verdict, if of_proxy.is_empty() { own } else { format!("{last}; the jump host: {of_proxy}") })
+    if of_proxy.is_empty() {
+        return (verdict, own);
+    }
+    // Only debug lines tell a login banner from an error, and ssh does not pass -v on to a ProxyCommand.
+    let source = if stderr.contains("debug1: ") { "the jump host" } else { "the ProxyCommand also printed" };
+    (verdict, format!("{last}; {source}: {of_proxy}"))
 }
 
 /// Removes what a verbose proxy prints during a login, except the last lines of a refusal, which no debug line follows.
@@ -176,7 +181,7 @@ mod tests {
             (proxied.as_str(), before.as_str(), Verdict::Dropped, closed),
             (proxied.as_str(), during.as_str(), Verdict::ClosedInLogin, closed),
             (proxied.as_str(), too_many, Verdict::Other, "Too many authentication failures"),
-            (proxied.as_str(), "The token has expired\n", Verdict::Other, "The token has expired"),
+            (proxied.as_str(), "The token has expired\n", Verdict::Other, "also printed: The token has expired"),
             (proxied.as_str(), "", Verdict::SilentProxy, "UNKNOWN port 65535"),
         ] {
             let (found, reason) = diagnose(log, stderr);
