@@ -74,8 +74,8 @@ pub fn start_offsets_once(kafka: &mut Kafka, partitions: &[TopicPartition], time
 /// If it is past the end of every partition and looks like a date or a time in milliseconds.
 pub fn refuse_time_as_offset(kafka: &mut Kafka, partitions: &[TopicPartition], offset: i64) -> Result<(), Failure> {
     let digits = offset.to_string();
-    let as_millis = || (offset > 0 && digits.len() == 13).then(|| format!("@{digits}"));
-    let Some(time) = compact_date(&digits).or_else(as_millis) else { return Ok(()) };
+    let as_millis = if offset > 0 && digits.len() == 13 { Some(format!("@{digits}")) } else { None };
+    let Some(time) = compact_date(&digits).or(as_millis) else { return Ok(()) };
     let ends = list_offsets(kafka, partitions, LATEST)?;
     if ends.is_empty() || !ends.values().all(|found| matches!(found, Ok((end, _)) if *end < offset)) {
         return Ok(());

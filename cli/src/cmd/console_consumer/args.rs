@@ -270,7 +270,7 @@ impl ConsumerArgs {
         if let Some((flag, ..)) = self.waits.given().first().filter(|_| self.queue.is_none()) {
             return Err(Failure::usage(format!("{flag} needs --queue, because it configures a share group")));
         }
-        let group_id = group_id.filter(|_| self.from_group.is_none() && self.key.is_none());
+        let group_id = if self.from_group.is_some() || self.key.is_some() { None } else { group_id };
         let Some(group) = self.group.as_deref().or(group_id).filter(|group| !group.is_empty()) else { return Ok(None) };
         if let Some(id) = group_id.filter(|id| *id != group) {
             return Err(Failure::usage(format!("--group {group} conflicts with group.id={id}")));

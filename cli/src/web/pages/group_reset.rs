@@ -57,7 +57,7 @@ pub(crate) fn preview(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fai
     let name = request.require("name")?;
     let described = describe(kafka, name)?;
     let group = heading(&described);
-    let to = request.get("to").filter(|_| request.get("edit").is_none());
+    let to = if request.get("edit").is_some() { None } else { request.get("to") };
     let Some(to) = to else { return Ok(Reply::page("group_reset.html", context! { group })) };
     let target = parse_target(request, to)?;
     let selection = request.get("topic").map(|text| text.trim().parse::<TopicSelection>());

@@ -130,7 +130,7 @@ fn explain(settings: &Values, age_ms: Option<i64>, largest: Option<i64>) -> Vec<
     let expires = policy.deletes && policy.retention_ms < i64::MAX;
     let is_capped = policy.deletes && policy.retention_bytes < i64::MAX;
     // The limit of a tiered topic includes its remote segments.
-    let largest = largest.filter(|_| !policy.is_tiered);
+    let largest = if policy.is_tiered { None } else { largest };
     let is_too_old = expires && age_ms.is_some_and(|age| age > policy.retention_ms);
     let is_too_large = is_capped && largest.is_some_and(|bytes| bytes > policy.retention_bytes);
 

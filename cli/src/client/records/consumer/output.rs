@@ -111,9 +111,11 @@ impl Output {
     /// The text of a key, if a key deserializer other than the default is chosen and accepts it.
     pub fn deserialized_key(&self, key: Option<&[u8]>) -> Option<Vec<u8>> {
         let Output::Text(text) = self else { return None };
-        let key = key.filter(|_| text.key != Decoder::Bytes)?;
+        if text.key == Decoder::Bytes {
+            return None;
+        }
         let mut written = Vec::new();
-        text.key.write(key, &mut written).ok()?;
+        text.key.write(key?, &mut written).ok()?;
         Some(written)
     }
 }
