@@ -24,7 +24,7 @@ from console import (
     until,
 )
 
-from broker import BIN, Broker
+from broker import BIN, Broker, free_port
 
 
 @pytest.fixture(scope="module")
@@ -422,6 +422,24 @@ def test_users_and_acls(browser, playground):
     assert browser.capture("acls").texts("td.name") == [f"User:{MARKUP}", MARKUP]
     assert "no ACLs" in browser.click("Remove").capture("acl").confirm("acl-remove", f"User:{MARKUP}").text()
     assert "no SCRAM users" in browser.open("user", name=MARKUP).confirm("user-delete", MARKUP).text()
+
+
+def test_a_change_of_the_consoles_own_password_has_a_warning(playground, tmp_path):
+    plain, secured, controller = (f"127.0.0.1:{free_port()}" for _ in range(3))
+    listeners = f"PLAINTEXT://{plain},SASL_PLAINTEXT://{secured}"
+    settings = {"listeners": f"{listeners},CONTROLLER://{controller}", "advertised.listeners": listeners,
+                "controller.quorum.voters": f"1@{controller}", "sasl.enabled.mechanisms": "SCRAM-SHA-512",
+                "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"}
+    login = ["-Xsecurity.protocol=SASL_PLAINTEXT", "-Xsasl.mechanism=SCRAM-SHA-512", "-Xsasl.username=ui",
+             "-Xsasl.password=a-secret"]
+    with contextlib.closing(Broker("kqd", tmp_path, settings, port=int(plain.split(":")[1]))) as broker:
+        with Playground(None, broker.start().bootstrap, playground.env).console() as (_, root):
+            for name in ["ui", "ann"]:
+                Page.post(root, "user-create", name=name, password="a-secret", repeated="a-secret")
+        with Playground(None, secured, playground.env).console(*login) as (_, root), chromium(root) as session:
+            warning = "form[action=user-password] .alert"
+            assert "this console logs in as ui" in session.open("user", name="ui").text(warning)
+            assert not session.open("user", name="ann").texts(warning)
 
 
 def test_mirrors(browser, playground, tmp_path):

@@ -2,11 +2,14 @@
 
 The tests share one playground, and the last one kills two of its brokers.
 """
+import html
 import json
+import re
 import subprocess
 
+import pytest
 import test_ui
-from console import until
+from console import Page, until
 
 from broker import BIN
 
@@ -73,6 +76,20 @@ def test_the_live_view_updates_its_warnings(browser, playground):
     until(lambda: "1 of 2 partitions have no leader" in browser.text(".alert.warn"))
     subprocess.run([BIN / "kq", "playground", "restart", "2"], env=playground.env, check=True)
     until(lambda: not browser.texts(".alert.warn"))
+
+
+def test_a_trim_reports_what_it_has_deleted_although_a_leader_died(browser, playground):
+    playground.kq("topic", "create", "halved", "--replica-assignment", "1,2", "--wait")
+    playground.produce("halved", [{"partition": n % 2, "value": "old"} for n in range(6)])
+    with playground.console("--timeout", "3s") as (_, root):
+        page = Page.post(root, "topic-trim", name="halved", before="end")
+        plan = dict(re.findall(r'name="(topic-id|plan)" value="([^"]*)"', html.unescape(page.html)))
+        subprocess.run([BIN / "kq", "playground", "kill", "2"], env=playground.env, check=True)
+        with pytest.raises(AssertionError, match=r"Partition 0: deleted 3 record\(s\) before offset 3\.") as failure:
+            Page.post(root, "topic-trim", name="halved", confirm="halved", **plan)
+    assert "Partition 1: deleted" not in str(failure.value)
+    subprocess.run([BIN / "kq", "playground", "restart", "2"], env=playground.env, check=True)
+    until(lambda: sorted(browser.open("records", name="halved").positions()) == [(1, 0), (1, 1), (1, 2)])
 
 
 def test_a_lost_majority_makes_the_leaders_unknown(browser, playground):
