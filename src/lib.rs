@@ -5,7 +5,7 @@
 //! does the same with a virtual clock, network and disks, so a seed reproduces any run.
 //!
 //! This crate is the top of the core, and has the five modules below. Each other folder of `src` is a crate of its own,
-//! which docs/architecture.md lists.
+//! which docs/internals.md lists.
 //!
 //! # Where to begin
 //!

@@ -1,5 +1,5 @@
 //! Deterministic simulation of the whole product: nodes as kqd assembles them, with a virtual clock, network, disks and
-//! bucket, and clients that check every response. docs/testing.md describes it.
+//! bucket, and clients that check every response. docs/contributing.md describes it.
 //!
 //! `KQ_SEED=17 cargo test --profile ci --test sim replay` prints every event of one run.
 

@@ -7,7 +7,7 @@
 //! 2. Add it to `SCRIPTS` in `cli/src/scripts/mod.rs`, to `cli/src/fleet/release/scripts.rs` and to
 //!    `config/container/install.sh`.
 //! 3. Add Kafka's main class to `run_class.rs` and `tests/clients/scripts.py`, and compare the two tools in a test.
-//! 4. List the script and its differences in docs/kafka-scripts.md.
+//! 4. List the script and its differences in docs/deployment.md.
 
 mod acls;
 mod add_scram;

@@ -8,7 +8,7 @@
 //! 1. Write a handler in `cli/src/web/pages` and a template. The content security policy forbids inline styles and scripts.
 //! 2. List them in `ROUTES` and `TEMPLATES`. A change must use POST, because `--read-only` allows every GET. A destructive
 //!    change also calls `Request::confirm`. The server makes a form act once, and shows it again if its handler fails.
-//! 3. Test the page in `tests/clients/test_ui.py`, list it in `test_compare_ui.py`, and describe it in docs/ui.md.
+//! 3. Test the page in `tests/clients/test_ui.py`, list it in `test_compare_ui.py`, and describe it in docs/cli.md.
 
 mod chart;
 mod clients;

@@ -1,4 +1,4 @@
-# docs/kubernetes.md describes the chart. It is a preview: see docs/status.md.
+# docs/containers.md describes the chart. It is a preview: see docs/limitations.md.
 
 image:
   # Required: the image that you have built from config/container/Containerfile and pushed.

@@ -1,4 +1,4 @@
-//! Replication tests, one for each rule in `docs/replication.md`.
+//! Replication tests, one for each rule in `docs/internals.md`.
 
 mod commit_set;
 mod follower;

@@ -38,7 +38,7 @@ from broker import Broker
 
 pytestmark = pytest.mark.skipif(KIND != "kqd", reason="Kafka has no mirrors")
 
-RUNBOOKS = pathlib.Path(__file__).parents[3] / "docs/migration.md"
+RUNBOOKS = pathlib.Path(__file__).parents[3] / "docs/mirrors.md"
 # The new cluster checks retention often, and its defaults would refuse, alter or delete the records.
 NEW_SETTINGS = SMALL | {
     "log.retention.check.interval.ms": "50",

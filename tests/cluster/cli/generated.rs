@@ -50,7 +50,7 @@ fn every_command_explains_itself() {
     assert_eq!(tree["name"], "create");
 }
 
-/// The previews of docs/status.md. A row without flags needs the mark in the command's own text.
+/// The previews of docs/limitations.md. A row without flags needs the mark in the command's own text.
 #[test]
 fn the_help_marks_previews() {
     let previews = [

@@ -1,4 +1,4 @@
-//! The cases in which a check does not apply. Each use is counted, and docs/testing.md gives the reasons.
+//! The cases in which a check does not apply. Each use is counted, and docs/contributing.md gives the reasons.
 
 use crate::coverage::{self, Counter};
 
@@ -43,8 +43,8 @@ impl Exemption {
 
 #[test]
 fn the_manual_lists_every_exemption() {
-    let manual = include_str!("../../../docs/testing.md");
+    let manual = include_str!("../../../docs/contributing.md");
     for case in Exemption::ALL {
-        assert!(manual.contains(&format!("| `{case:?}` |")), "docs/testing.md does not explain {case:?}");
+        assert!(manual.contains(&format!("| `{case:?}` |")), "docs/contributing.md does not explain {case:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! Generates the tables of `docs/cluster-toml.md`, and checks their keys and defaults against the parser.
+//! Generates the tables of `docs/deployment.md`, and checks their keys and defaults against the parser.
 //! `UPDATE_EXPECT=1` rewrites the page.
 
 use super::Topology;
@@ -139,7 +139,7 @@ const GLOBAL: Table = Table {
             name: "schema_registry_port",
             kind: "Integer",
             default: IfOmitted::Unset,
-            meaning: "Serves the [schema registry](schema-registry.md) on this port of every broker. It conflicts with \
+            meaning: "Serves the [schema registry](schemas.md) on this port of every broker. It conflicts with \
                 `schema.registry.listener` under `[server]`.",
         },
     ],
@@ -206,8 +206,8 @@ const SECURITY: Table = Table {
 
 const REMOTE_STORAGE: Table = Table {
     header: "[remote_storage]",
-    introduction: "This optional table names the [remote store](remote-stores.md). Cloud stores are a \
-        [preview](status.md).\nEach key stands for a `remote.log.storage.*` setting, which `[server]` must \
+    introduction: "This optional table names the [remote store](backups.md#remote-stores). Cloud stores are a \
+        [preview](limitations.md#feature-status).\nEach key stands for a `remote.log.storage.*` setting, which `[server]` must \
         not repeat.",
     keys: &[
         Key {
@@ -229,7 +229,7 @@ const REMOTE_STORAGE: Table = Table {
             kind: "String",
             default: IfOmitted::Unset,
             meaning: "The access key ID for S3, or the account name for Azure. Without one, kqd uses the [host's \
-                credentials](remote-stores.md#credentials).",
+                credentials](backups.md#credentials).",
         },
         Key {
             name: "secret_access_key",
@@ -369,7 +369,7 @@ fn setting_a_key_to_its_default_changes_nothing() {
 
 #[test]
 fn the_page_is_fresh() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/cluster-toml.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/deployment.md");
     let page = std::fs::read_to_string(&path).expect("the page");
     let (prose, _) = page.split_once(MARKER).expect("the marker");
     let tables: String = TABLES.iter().map(Table::markdown).collect();
