@@ -49,13 +49,18 @@ fn readme(stage: &mut Stage) {
 }
 
 /// Runs the tutorial's kq commands in order, and checks the first and the last word of what each one shows.
+/// Before step 2 it adds the README's topic and records, as a reader who comes from the README has them.
 fn tutorial(stage: &mut Stage) {
-    let blocks = |page: &'static str| page.split("```").skip(1).step_by(2).collect::<Vec<&str>>();
     assert_eq!(blocks(TUTORIAL), blocks(include_str!("../../../docs/tutorial.zh-CN.md")));
-    let with_test_hosts = |text: &str| {
-        (1..=3).fold(text.to_owned(), |text, id| text.replace(&format!("hadoop{}", 101 + id), &format!("kq{id}")))
-    };
-    let entries = blocks(TUTORIAL).into_iter().flat_map(|block| block.split("\n$ ").skip(1)).map(with_test_hosts);
+    let (first_step, later_steps) = TUTORIAL.split_once("\n## 2. ").expect("step 2");
+    let start = kq_commands(first_step);
+    let in_readme: Vec<(&str, &str)> = commands(transcript(README)).collect();
+    let (readme_start, readme_records) = in_readme.split_at(start.len());
+    for (ours, readmes) in start.iter().zip(readme_start) {
+        assert_eq!(ours.0, readmes.0, "a reader of the README skips step 1");
+    }
+    let entries = start.into_iter().chain(readme_records.iter().copied()).chain(kq_commands(later_steps));
+
     let stage = &*stage;
     let run = |command: &str, shown: &str| {
         let output = shell(stage, command).exits_with(0);
@@ -71,8 +76,7 @@ fn tutorial(stage: &mut Stage) {
     };
     std::thread::scope(|scope| {
         let mut second_terminal = None;
-        for entry in entries.filter(|entry| entry.lines().next().is_some_and(|command| command.contains("kq "))) {
-            let (command, shown) = entry.split_once('\n').expect("a command and its output");
+        for (command, shown) in entries {
             let mut command = command.to_owned();
             let shown = shown.to_owned();
             if command.starts_with("for n in") {
@@ -91,6 +95,19 @@ fn tutorial(stage: &mut Stage) {
     });
 }
 
+fn blocks(page: &str) -> Vec<&str> {
+    page.split("```").skip(1).step_by(2).collect()
+}
+
+/// Each command of a console block, with the output that the block shows for it.
+fn commands(block: &str) -> impl Iterator<Item = (&str, &str)> {
+    block.split("\n$ ").skip(1).map(|entry| entry.split_once('\n').unwrap_or((entry, "")))
+}
+
+fn kq_commands(page: &str) -> Vec<(&str, &str)> {
+    blocks(page).into_iter().flat_map(commands).filter(|(command, _)| command.contains("kq ")).collect()
+}
+
 fn transcript(readme: &str) -> &str {
     readme.split("```").find(|block| block.contains("\n$ kq dist\n")).expect("the commands for a cluster")
 }
@@ -100,8 +117,7 @@ pub fn follow_readme(stage: &Stage, kq: &Path, launcher: &str) {
     // Counts and times vary, and with them the widths of columns.
     let shape = |line: &str| line.replace(|c: char| c.is_ascii_digit() || " .".contains(c), "");
     let mut last = String::new();
-    for entry in transcript(README).split("\n$ ").skip(1) {
-        let (command, shown) = entry.split_once('\n').unwrap_or((entry, ""));
+    for (command, shown) in commands(transcript(README)) {
         let output = shell_with(stage, kq, launcher, command).exits_with(0);
         let printed: Vec<String> = output.stdout.lines().chain(output.stderr.lines()).map(shape).collect();
         for line in shown.lines().filter(|line| *line != "…") {
