@@ -1,4 +1,4 @@
-# docs/containers.md describes the chart. It is a preview: see docs/limitations.md.
+# docs/containers.md#kubernetes describes the chart. It is a preview: see docs/limitations.md#feature-status.
 
 image:
   # Required: the image that you have built from config/container/Containerfile and pushed.

@@ -124,7 +124,7 @@ def old_chart(tmp_path):
 
 
 def test_the_first_example_of_the_manual_gives_a_closed_cluster(engine, api_server):
-    example = re.search(r"```sh\n(.*?)```", (REPOSITORY / "docs/containers.md").read_text(), re.DOTALL)[1]
+    example = re.search(r"(?s)\n## Kubernetes\n.*?```sh\n(.*?)```", (REPOSITORY / "docs/containers.md").read_text())[1]
     run("kubectl", "create", "namespace", "shop")
     # The remaining commands need a kubelet.
     run("bash", "-ec", example[:example.index("kubectl rollout")], cwd=REPOSITORY)
