@@ -27,7 +27,7 @@ fn secured(stage: &mut Stage) {
     }
     keeps_its_files_private(stage);
     asks_before_a_shorter_retention(stage);
-    asks_before_an_edit_on_a_host(stage, "cluster restart --rolling");
+    asks_before_an_edit_on_a_host(stage, "cluster restart --rolling", "existing record");
     forms_no_cluster_without_its_disks(stage);
 }
 
@@ -58,16 +58,16 @@ fn asks_before_a_shorter_retention(stage: &Stage) {
 }
 
 /// The host has none of kq's records, as after a deployment by release 0.8.0.
-fn asks_before_an_edit_on_a_host(stage: &Stage, command: &str) {
+fn asks_before_an_edit_on_a_host(stage: &Stage, command: &str, loss: &str) {
     let in_config = |script: &str| on(stage, "kq1", &format!("cd /opt/kq/config && {script}"));
     in_config("rm -f last-deployed in-effect.json && echo log.retention.hours=1 >>server.properties");
-    stage.run(command).exits_with(3).prints("--allow-data-loss");
+    stage.run(command).exits_with(3).prints("--allow-data-loss").prints(loss);
     in_config("truncate -s -22 server.properties");
 }
 
 fn forms_no_cluster_without_its_disks(stage: &Stage) {
     stage.run("cluster stop").exits_with(0).prints("all are committed");
-    asks_before_an_edit_on_a_host(stage, "cluster start");
+    asks_before_an_edit_on_a_host(stage, "cluster start", "unknown number of records");
     for machine in &stage.machines {
         let unmount = "mv /var/lib/kq /var/lib/disk && install -d -o kq -m 750 /var/lib/kq";
         on(stage, &machine.name, &format!("{unmount} && {BOOT}"));
