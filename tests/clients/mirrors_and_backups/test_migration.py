@@ -53,9 +53,9 @@ OLD_CONFIGS = {
 }
 
 
-def steps(heading, replacements, page=RUNBOOKS):
+def steps(heading, replacements):
     """The section's code blocks, with the example's names replaced."""
-    section = page.read_text().split(f"## {heading}\n")[1].split("\n## ")[0]
+    section = RUNBOOKS.read_text().split(f"## {heading}\n")[1].split("\n## ")[0]
     for example, actual in replacements.items():
         section = section.replace(example, actual)
     return re.findall(r"```sh\n(.*?)```", section, re.DOTALL)

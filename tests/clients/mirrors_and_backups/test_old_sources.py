@@ -28,7 +28,7 @@ from mirroring import (
     until,
     values,
 )
-from test_migration import RUNBOOKS, follow, steps
+from test_migration import follow, steps
 from test_mirror import AUTHORIZER
 
 from broker import JVM_FLAGS, Broker, free_port
@@ -201,7 +201,7 @@ def test_the_runbook_finds_the_clients_that_kqd_refuses(old):
     call(old, OFFSET_COMMIT, 0, of_partition(raw.W().str("refused")).i64(0).str(""))
     call(old, OFFSET_FETCH, 0, of_partition(raw.W().str("refused")))
 
-    (search,) = steps("Find clients that are too old", {}, RUNBOOKS.with_name("mirrors.md"))
+    (search,) = steps("Find clients that are too old", {})
     until("the log has the requests", lambda: follow(old.dir, search).split(), lambda found: found == ["6", "127.0.0.1", "raw"])
 
 
