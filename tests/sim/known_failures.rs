@@ -17,14 +17,7 @@ pub struct Known {
     percent: f64,
 }
 
-pub const KNOWN: &[Known] = &[Known {
-    // The producers of the partitions that it has rejoined are not throttled any more, and use up its disk. None of 100
-    // other seeds meets it.
-    name: "a broker rejoins its last ISR late under a bulk load",
-    run: "ordinary:361812",
-    sign: "the broker does not rejoin all ISRs",
-    percent: 0.0,
-}];
+pub const KNOWN: &[Known] = &[];
 
 impl Known {
     pub fn preset(&self) -> &'static str {
