@@ -37,9 +37,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-/// Default length of the accept queue. With Kafka's default of 50, clients that reconnect at the same time overflow the
-/// queue and wait a second to retry.
-const BACKLOG: i32 = 1024;
 /// The most writer threads for one log directory. Each copies gigabytes a second into the page cache.
 const WRITERS_MAX: usize = 8;
 
@@ -360,8 +357,7 @@ fn open_logger(options: &Options, settings: &BrokerSettings) -> Result<Logger, S
 type Bindings = (Vec<ListenSocket>, Ports, Vec<Endpoint>, Addresses);
 
 fn bind(settings: &BrokerSettings, warnings: &mut Vec<String>) -> Result<Bindings, String> {
-    let backlog =
-        if settings.explicit.socket_listen_backlog_size { settings.socket_listen_backlog_size } else { BACKLOG };
+    let backlog = settings.socket_listen_backlog_size;
     // An open port suggests that the broker is ready, so only bind here. The event loop listens later.
     let sizes = SocketSizes {
         backlog: None,

@@ -180,8 +180,6 @@ pub struct ExplicitSettings {
     pub http_listener: bool,
     /// `num.network.threads`.
     pub num_network_threads: bool,
-    /// `socket.listen.backlog.size`.
-    pub socket_listen_backlog_size: bool,
     /// `offsets.topic.segment.bytes`.
     pub offsets_segment_bytes: bool,
     /// `transaction.state.log.segment.bytes`.
@@ -512,7 +510,6 @@ impl Reader<'_> {
         ExplicitSettings {
             http_listener: is_set(declared!(Broker, "http.listener")),
             num_network_threads: is_set(declared!(Broker, "num.network.threads")),
-            socket_listen_backlog_size: is_set(declared!(Broker, "socket.listen.backlog.size")),
             offsets_segment_bytes: is_set(declared!(Broker, "offsets.topic.segment.bytes")),
             transaction_state_segment_bytes: is_set(declared!(Broker, "transaction.state.log.segment.bytes")),
             share_state_segment_bytes: is_set(declared!(Broker, "share.coordinator.state.topic.segment.bytes")),

@@ -32,6 +32,7 @@ const DIFFERENT_DEFAULTS: &[(&str, &str)] = &[
     ("queued.max.request.bytes", "bounds the memory used by requests"),
     ("share.coordinator.state.topic.min.isr", "a single node"),
     ("share.coordinator.state.topic.replication.factor", "a single node"),
+    ("socket.listen.backlog.size", "clients that reconnect together would overflow the queue, and wait a second"),
     ("socket.receive.buffer.bytes", "kernel autotuning is better"),
     ("socket.send.buffer.bytes", "kernel autotuning is better"),
     ("transaction.state.log.min.isr", "a single node"),

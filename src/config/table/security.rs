@@ -1,6 +1,6 @@
 //! Broker settings for TLS and authorization.
 
-use super::ignore_reasons::JAVA_TLS;
+use super::ignore_reasons::{JAVA_TLS, ZOOKEEPER};
 use crate::setting::{Kind, Rule, Setting};
 
 /// Sorted by name.
@@ -44,10 +44,10 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("super.users", Kind::String, None, Rule::Any, "Principals that are allowed every operation, separated by semicolons: User:alice;User:bob."),
     Setting::new("zookeeper.digest.login", Kind::Password, None, Rule::Any, "USER:PASSWORD for ZooKeeper's digest scheme, which needs no setup on the ensemble. With zookeeper.set.acl, only nodes with this login can read or change the znodes (kq only).").unlisted(),
     Setting::new("zookeeper.set.acl", Kind::Boolean, Some("false"), Rule::Any, "Whether znodes are protected with ACLs.").unlisted(),
-    Setting::new("zookeeper.ssl.cipher.suites", Kind::List, None, Rule::Any, "Cipher suites for TLS connections to ZooKeeper.").unlisted(),
+    Setting::new("zookeeper.ssl.cipher.suites", Kind::List, None, Rule::Any, "Cipher suites for TLS connections to ZooKeeper.").unlisted().ignored(ZOOKEEPER),
     Setting::new("zookeeper.ssl.client.enable", Kind::Boolean, None, Rule::Any, "Whether connections to ZooKeeper use TLS.").unlisted(),
     Setting::new("zookeeper.ssl.crl.enable", Kind::Boolean, None, Rule::Any, "Whether certificate revocation lists are checked for ZooKeeper connections. It must not be true.").unlisted(),
-    Setting::new("zookeeper.ssl.enabled.protocols", Kind::List, None, Rule::Any, "TLS versions enabled for ZooKeeper connections.").unlisted(),
+    Setting::new("zookeeper.ssl.enabled.protocols", Kind::List, None, Rule::Any, "TLS versions enabled for ZooKeeper connections.").unlisted().ignored(ZOOKEEPER),
     Setting::new("zookeeper.ssl.endpoint.identification.algorithm", Kind::String, None, Rule::Any, "Hostname verification for ZooKeeper connections.").unlisted(),
     Setting::new("zookeeper.ssl.keystore.location", Kind::String, None, Rule::Any, "Keystore file for ZooKeeper connections.").unlisted(),
     Setting::new("zookeeper.ssl.keystore.password", Kind::Password, None, Rule::Any, "Keystore password for ZooKeeper connections.").unlisted(),
