@@ -43,6 +43,7 @@ BATCHES = [
     Batch(["ui"], "even"),
     Batch(["failback"], "even"),
     Batch(["apps"]),
+    Batch(["everyday_tasks"]),
     Batch(["old_sources"]),
     Batch(["availability"]),
     Batch(["set_aside"]),
