@@ -161,6 +161,25 @@ pub struct Synonym {
     pub source: Source,
 }
 
+impl Synonym {
+    /// The value in the unit of the setting `name`, such as that of log.retention.hours in ms. `None` if it is no whole number there.
+    fn in_unit_of(&self, name: &str) -> Option<String> {
+        let value = self.value.as_ref()?;
+        let Ok(number @ 0..) = value.trim().parse::<i64>() else { return Some(value.clone()) };
+        let ms = number.checked_mul(unit_ms(&self.name))?;
+        if ms % unit_ms(name) == 0 { Some((ms / unit_ms(name)).to_string()) } else { None }
+    }
+}
+
+/// 1 for a setting in milliseconds, and for one that is no duration.
+fn unit_ms(name: &str) -> i64 {
+    match name.rsplit('.').next() {
+        Some("hours") => 3_600_000,
+        Some("minutes") => 60_000,
+        _ => 1,
+    }
+}
+
 impl Setting {
     fn new(entity: &Entity, config: &DescribeConfigsResourceResult<'_>) -> Setting {
         let synonyms = config.synonyms.iter().map(|synonym| Synonym {
@@ -170,19 +189,15 @@ impl Setting {
         });
         let synonyms: Vec<Synonym> = synonyms.collect();
         let default = synonyms.iter().find(|synonym| synonym.source == Source::DEFAULT);
-        // Broker synonyms with another name may use another unit, such as log.retention.hours for log.retention.ms.
-        let is_broker = matches!(entity, Entity::Broker(_) | Entity::Cluster);
-        let inherited = synonyms
-            .iter()
-            .find(|synonym| synonym.source != entity.source() && (!is_broker || synonym.name == config.name));
+        let inherited = synonyms.iter().find(|synonym| synonym.source != entity.source());
         Setting {
             name: config.name.to_string(),
             value: config.value.as_deref().map(str::to_owned),
             source: Source(config.config_source),
             read_only: config.read_only,
             sensitive: config.is_sensitive,
-            default: default.and_then(|synonym| synonym.value.clone()),
-            inherited: inherited.and_then(|synonym| synonym.value.clone()),
+            default: default.and_then(|synonym| synonym.in_unit_of(&config.name)),
+            inherited: inherited.and_then(|synonym| synonym.in_unit_of(&config.name)),
             about: config.documentation.as_deref().filter(|text| !text.is_empty()).map(str::to_owned),
             synonyms,
         }
@@ -512,5 +527,24 @@ pub enum ValidateOnly {
 impl From<bool> for ValidateOnly {
     fn from(dry_run: bool) -> Self {
         if dry_run { ValidateOnly::Yes } else { ValidateOnly::No }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_synonym_is_shown_in_the_unit_of_its_setting() {
+        for (synonym, value, setting, expected) in [
+            ("log.retention.hours", "168", "retention.ms", Some("604800000")),
+            ("log.retention.hours", "-1", "log.retention.ms", Some("-1")),
+            ("log.retention.hours", "2", "log.retention.minutes", Some("120")),
+            ("log.retention.ms", "5", "log.retention.hours", None),
+            ("log.cleanup.policy", "delete", "cleanup.policy", Some("delete")),
+        ] {
+            let found = Synonym { name: synonym.into(), value: Some(value.into()), source: Source::DEFAULT };
+            assert_eq!(found.in_unit_of(setting).as_deref(), expected, "{synonym}={value} for {setting}");
+        }
     }
 }
