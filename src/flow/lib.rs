@@ -10,7 +10,7 @@
 //!
 //! Two more rules tune group commit, in which one *round* of the flusher syncs all pending appends. Rounds that bypass
 //! the write-ahead log linger for more appends (`Gathering`). Under light load, rounds keep a minimum interval
-//! (`Spacing`). docs/internals.md describes each rule.
+//! (`Spacing`). README.md in this directory describes each rule.
 
 #![warn(unreachable_pub)]
 

@@ -91,7 +91,8 @@ metrics! {
     GROUP_MEMBERS: Gauge "kqd_group_members", "Members of a group coordinated here.";
     GROUP_LAG: Gauge "kqd_group_lag", "Records that a group has not committed, summed over a topic.";
     GROUP_LAG_TIME: Gauge "kqd_group_lag_seconds", "Age of the oldest record of a topic that a group has not processed.";
-    GROUP_RETENTION: Gauge "kqd_group_retention_ratio", "How close retention is to that record; at 1 it may be deleted.";
+    GROUP_RETENTION: Gauge "kqd_group_retention_ratio",
+        "How close retention is to the oldest record that a group has not processed; at 1 it may be deleted.";
     GROUP_REBALANCES: Counter "kqd_group_rebalances_total", "Rebalances of the groups coordinated here.";
 
     STREAMS_GROUP_TASKS: Gauge "kqd_streams_group_tasks", "Tasks of a streams group coordinated here, by state.";
@@ -108,7 +109,8 @@ metrics! {
     SHARE_SESSIONS: Gauge "kqd_share_sessions", "Open share sessions.";
     SHARE_PARTITIONS: Gauge "kqd_share_partitions", "Share-partitions whose state this broker holds as their leader.";
     SHARE_DROPPED: Counter "kqd_share_dropped_records_total", "Unprocessed records without a dead letter, by reason.";
-    SHARE_GROUP_DROPPED: Counter "kqd_share_group_dropped_records_total", "Those of one share group and topic.";
+    SHARE_GROUP_DROPPED: Counter "kqd_share_group_dropped_records_total",
+        "Unprocessed records without a dead letter, by share group and topic.";
     SHARE_DEAD_LETTERS: Counter "kqd_share_dead_letters_total", "Records written to dead-letter topics.";
     SHARE_DEAD_LETTER_FAILURES: Counter "kqd_share_dead_letter_failures_total", "Failed writes of dead letters.";
 

@@ -1,4 +1,4 @@
-//! Replication tests, one for each rule in `docs/internals.md`.
+//! Replication tests, one for each rule in `src/replica/README.md`.
 
 mod commit_set;
 mod follower;

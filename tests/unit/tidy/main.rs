@@ -7,6 +7,7 @@ mod core;
 mod docs;
 mod files;
 mod layers;
+mod links;
 mod patches;
 mod removal;
 mod settings;
