@@ -170,12 +170,13 @@ def public_port(operator):
 
 def test_connect_an_application(operator, app):
     _, trial = app.blocks("Connect an application")
-    doctor, _, consumed = operator.run_each(trial)
-    assert f"SCRAM-SHA-512 as {app.user}" in doctor
-    assert consumed == "hello\n"
+    assert f"SCRAM-SHA-512 as {app.user}" in operator.run(trial)
+    login = f"--command-config {app.user}.properties"
+    operator.run(f"echo hello | kq produce {app.topic} {login}")
+    assert operator.run(f"kq consume {app.topic} -g {app.group} --from-beginning -e {login}") == "hello\n"
     app.produce({"value": "from librdkafka"})
     assert sorted(app.read(2)) == [b"from librdkafka", b"hello"]
-    denial = operator.run(f"echo x | kq produce other --command-config {app.user}.properties", code=1)
+    denial = operator.run(f"echo x | kq produce other {login}", code=1)
     assert "TOPIC_AUTHORIZATION_FAILED" in denial
 
 
@@ -233,6 +234,11 @@ def test_change_a_setting(operator, app):
         operator.run(step)
         until("the topic has the cluster's limit", lambda: operator.run(f"kq config get topic {app.topic} max.message.bytes"),
               lambda output, limit=limit: has_row(output, "max.message.bytes", limit))
+
+
+def test_add_partitions(operator, app):
+    operator.run(*app.blocks("Add partitions"))
+    until("the topic has 12 partitions", lambda: operator.run("kq topic list"), lambda output: has_row(output, app.topic, 12))
 
 
 def test_find_why_a_topic_grows(operator, app):
