@@ -194,7 +194,7 @@ const WITH_PROGRAMS: &[&str] = &[
 
 /// Long stories that the gate has no time for.
 const SOAK_ONLY: &[&str] =
-    &["cluster_hangs", "release_download", "upgrade_killed", "upgrade_stops", "zookeeper_cluster"];
+    &["cluster_hangs", "first_orders_root", "release_download", "upgrade_killed", "upgrade_stops", "zookeeper_cluster"];
 
 fn is_wanted(name: &str, words: &[&str]) -> bool {
     if (name.starts_with("soak_") || SOAK_ONLY.contains(&name)) && words.is_empty() {
