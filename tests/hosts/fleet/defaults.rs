@@ -28,6 +28,7 @@ fn secured(stage: &mut Stage) {
     keeps_its_files_private(stage);
     asks_before_a_shorter_retention(stage);
     asks_before_an_edit_on_a_host(stage, "cluster restart --rolling", "existing record");
+    takes_a_new_disk(stage);
     forms_no_cluster_without_its_disks(stage);
 }
 
@@ -63,6 +64,17 @@ fn asks_before_an_edit_on_a_host(stage: &Stage, command: &str, loss: &str) {
     in_config("rm -f last-deployed in-effect.json && echo log.retention.hours=1 >>server.properties");
     stage.run(command).exits_with(3).prints("--allow-data-loss").prints(loss);
     in_config("truncate -s -22 server.properties");
+}
+
+/// The steps of the runbook for a lost log directory. A new disk is empty, and belongs to root.
+fn takes_a_new_disk(stage: &Stage) {
+    stage.run("cluster stop -N kq2").exits_with(0);
+    on(stage, "kq2", "rm -r /var/lib/kq && mkdir /var/lib/kq");
+    for command in ["cluster deploy -N kq2", "cluster start -N kq2", "cluster health --exit-when-healthy --timeout 2m"]
+    {
+        stage.run(command).exits_with(0);
+    }
+    on(stage, "kq2", "test -s /var/lib/kq/orders-0/00000000000000000000.log");
 }
 
 fn forms_no_cluster_without_its_disks(stage: &Stage) {
