@@ -16,6 +16,7 @@ OTHER_VALUES = {
     "controller.quorum.fetch.timeout.ms",  # a leader that is gone is replaced sooner: 500
     "socket.receive.buffer.bytes", "socket.send.buffer.bytes",  # left to the system's autotuning unless set
     "queued.max.request.bytes",  # what comes in does not fill the memory
+    "socket.listen.backlog.size",  # clients that reconnect together do not overflow the queue: 1024
 }
 # Settings of the place a broker runs at.
 PLACES = {"listeners", "advertised.listeners", "log.dir", "log.dirs", "metadata.log.dir", "controller.quorum.voters"}
