@@ -148,8 +148,9 @@ pub use epochs::StagedEpochs;
 pub use export::{BatchSource, LocalLog};
 pub use first_record::{FoundRecord, RecordSearch};
 pub use names::{
-    METADATA_FILE, aside_dir_name, deleted_dir_name, is_aside_dir, is_deleted_dir, is_same_topic, is_stray_dir,
-    parse_dir_name, read_optional, remove_optional, replace_file, stray_dir_name, stray_of_aside, topic_id_of,
+    METADATA_FILE, aside_dir_name, deleted_dir_name, is_aside_dir, is_deleted_dir, is_future_dir, is_same_topic,
+    is_stray_dir, parse_dir_name, read_optional, remove_optional, replace_file, stray_dir_name, stray_of_aside,
+    topic_id_of,
 };
 pub use partition::{Log, LogSeed, Truncation};
 pub use recover::{Checks, Opening, Recovered, exists};

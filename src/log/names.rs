@@ -57,7 +57,12 @@ pub fn parse_dir_name(name: &str) -> Option<(&str, i32)> {
 
 /// Whether this is the directory of a deleted log or an unfinished copy. Such directories are removed at startup.
 pub fn is_deleted_dir(name: &str) -> bool {
-    name.ends_with(DELETE) || name.ends_with(FUTURE)
+    name.ends_with(DELETE) || is_future_dir(name)
+}
+
+/// Whether this is the directory of a future log.
+pub fn is_future_dir(name: &str) -> bool {
+    name.ends_with(FUTURE)
 }
 
 /// The directory name of a log pending deletion. The topic id makes it unique without randomness.

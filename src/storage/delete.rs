@@ -18,7 +18,8 @@ use kq_base::event::{Level, LogName};
 use kq_base::types::{LogId, Millis, Offset, TopicId};
 use kq_log::removal::Removal;
 use kq_log::{
-    Disk, DiskErrorKind, DiskResult, Stray, WholeLog, has_records, is_same_topic, is_stray_dir, move_away, topic_id_of,
+    Disk, DiskErrorKind, DiskResult, Stray, WholeLog, has_records, is_future_dir, is_same_topic, is_stray_dir,
+    move_away, topic_id_of,
 };
 use std::collections::BTreeMap;
 
@@ -30,6 +31,14 @@ pub(super) struct Deletions {
     emptied: BTreeMap<String, String>,
     /// The logs that are set aside before their deletion, by name.
     setting_aside: BTreeMap<String, WholeLog>,
+}
+
+/// The directories of deleted logs and of unfinished copies that were found at startup.
+#[derive(Default)]
+pub(super) struct Leftovers {
+    pub folders: Vec<String>,
+    /// The recovery points on disk no longer mention their logs.
+    pub is_checkpointed: bool,
 }
 
 /// Removes a directory that no log uses. The next startup retries whatever fails.
@@ -254,6 +263,22 @@ impl Deletions {
             Err(error) => cx.disk_failed(dir, &error),
         }
         self.release_name(&name)
+    }
+
+    /// Continues the deletions that the last run did not finish.
+    pub(crate) fn resume<D: Disk>(&mut self, cx: &mut Cx<'_, D>, dir: usize) {
+        let Leftovers { folders, is_checkpointed } = std::mem::take(&mut cx.dirs[dir].leftovers);
+        let remove = if is_checkpointed { DirRemoval::with_directory } else { DirRemoval::files_only };
+        for folder in folders {
+            // By the time of step 3, a new copy could have the name of a future log.
+            if is_checkpointed || is_future_dir(&folder) {
+                let removal = remove(cx.dirs[dir].disk.clone(), folder);
+                cx.spawn(Worker::Recovery(dir), Work::Remove(removal));
+            } else {
+                // The log's own name is not reserved, because another directory may have the log.
+                self.renamed(cx, dir, folder.clone(), folder);
+            }
+        }
     }
 
     /// Starts step 2.

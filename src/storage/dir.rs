@@ -2,7 +2,7 @@
 //! for it, and the queue of its flusher.
 
 use super::context::Options;
-use super::delete::DirRemoval;
+use super::delete::Leftovers;
 use super::flush::{FlushJob, FlushResult, Flusher, Task};
 use super::ignore_missing;
 use super::inventory::Inventory;
@@ -55,8 +55,7 @@ pub struct LogDir<D: Disk> {
     pub(super) cordoned: bool,
     /// From the clean-shutdown file that was found, and then for the next one.
     pub(super) last_run: LastRun,
-    /// Deleted logs found at startup.
-    pub(super) leftovers: Vec<DirRemoval<D>>,
+    pub(super) leftovers: Leftovers,
 
     // The flusher.
     /// Tasks for the next flush job. Any part may add to them.
@@ -122,8 +121,7 @@ impl<D: Disk> LogDir<D> {
                 stale.extend(recovery_points.remove_entry(&(topic.to_owned(), partition)).map(|(key, _)| key));
             }
         }
-        let is_current = stale.is_empty() || write_offsets(&disk, RECOVERY_POINTS, &recovery_points).is_ok();
-        let remove = if is_current { DirRemoval::with_directory } else { DirRemoval::files_only };
+        let is_checkpointed = stale.is_empty() || write_offsets(&disk, RECOVERY_POINTS, &recovery_points).is_ok();
         let unopened: BTreeSet<String> = names.into_iter().filter(|name| parse_dir_name(name).is_some()).collect();
         let log_starts = read_offsets(&disk, LOG_STARTS)?;
         let epoch = stored.latest;
@@ -153,7 +151,7 @@ impl<D: Disk> LogDir<D> {
             inventory: Inventory::new(unopened),
             strays: Strays::default(),
             reserve: Reserve::default(),
-            leftovers: deleted.into_iter().map(|name| remove(disk.clone(), name)).collect(),
+            leftovers: Leftovers { folders: deleted, is_checkpointed },
             tasks: Vec::new(),
             first_write: Arc::new(FirstWrite { meta: new_meta, result: OnceLock::new() }),
             flusher: Arc::new(Mutex::new(Flusher::new())),

@@ -191,9 +191,7 @@ impl<D: Disk> StorageManager<D> {
             let cx = cx!(manager);
             let state = &mut cx.dirs[dir];
             cx.out.log_events.extend(state.replayed.take_log_events(&state.path));
-            for removal in std::mem::take(&mut cx.dirs[dir].leftovers) {
-                cx.spawn(Worker::Recovery(dir), Work::Remove(removal));
-            }
+            manager.deletions.resume(cx, dir);
         }
         manager
     }

@@ -7,9 +7,10 @@ use kq_base::record::builder::Builder;
 use kq_base::record::compress::Codec;
 use kq_base::types::{LogId, Millis, Offset, Uuid};
 use kq_config::BrokerSettings;
+use kq_log::checkpoint::{Offsets, RECOVERY_POINTS, read_offsets, write_offsets};
 use kq_log::memory::MemoryDisk;
 use kq_log::removal::{Cleanup, Removal, Trim};
-use kq_log::{Disk, DiskErrorKind, DiskFile, LogConfig};
+use kq_log::{Disk, DiskErrorKind, DiskFile, LogConfig, deleted_dir_name};
 use kq_step::{Effect, Input};
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -211,4 +212,30 @@ fn shutdown_writes_the_appends_that_wait_for_a_roll() {
     harness.stalled.into_iter().for_each(|job| drop(job.run()));
     let image = harness.slow_disk.power_cut_all_lost().image();
     assert_eq!(image.iter().filter(|(path, bytes)| path.ends_with(".log") && !bytes.is_empty()).count(), 3);
+}
+
+#[test]
+fn a_deletion_that_a_crash_and_a_full_disk_have_interrupted_ends_without_another_start() {
+    let disk = MemoryDisk::new();
+    let name = LogName { topic: "gone".to_owned(), topic_id: Uuid([1; 16]), partition: 0 };
+    let folder = deleted_dir_name(&name);
+    disk.create_dir(&folder).unwrap();
+    write_offsets(&disk, RECOVERY_POINTS, &Offsets::from([((name.topic, 0), 5)])).unwrap();
+    disk.set_capacity(Some(0));
+
+    let dir = LogDir::load("/disk0".into(), disk.clone(), None).unwrap();
+    let mut manager = StorageManager::new(vec![dir], Vec::new(), Vec::new(), &BrokerSettings::default());
+    let mut run_at = |now: Millis| {
+        manager.tick(now);
+        while let Some(job) = manager.output().jobs.pop() {
+            manager.complete(now, job.run());
+        }
+    };
+    run_at(NOW);
+    assert!(disk.is_dir(&folder), "only the directory shows that the recovery point is stale");
+
+    disk.set_capacity(None);
+    run_at(NOW + 1_000);
+    assert!(!disk.is_dir(&folder));
+    assert!(read_offsets(&disk, RECOVERY_POINTS).unwrap().is_empty());
 }
