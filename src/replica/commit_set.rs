@@ -20,7 +20,7 @@ pub struct CommitSet {
     pub is_allowed: bool,
     /// This node has proposed a change in the current partition epoch.
     pub is_changing: bool,
-    /// The latest broker epoch that `is_allowed` accounts for. A broker that has registered since may be in page-cache mode.
+    /// The latest broker epoch that `is_allowed` accounts for. A broker that has restarted since may be in page-cache mode.
     pub last_broker_epoch: i64,
 }
 
@@ -108,8 +108,12 @@ impl Leader {
     /// How far the high watermark may advance.
     pub(super) fn committable(&self) -> Option<Offset> {
         let own = self.local.synced();
-        let is_new = |follower: &Progress| follower.broker_epoch > self.commit_set.last_broker_epoch;
-        if !self.spares_sync || self.isr.followers().iter().any(is_new) {
+        // A restarted broker fetches with the epoch -1 until it has registered.
+        let is_unknown = |follower: &Progress| {
+            !(0..=self.commit_set.last_broker_epoch).contains(&follower.broker_epoch)
+                && self.commit_set.members.contains(&follower.node)
+        };
+        if !self.spares_sync || self.isr.followers().iter().any(is_unknown) {
             return self.isr.committed(own, &self.commit_set.members);
         }
 

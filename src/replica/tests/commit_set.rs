@@ -34,10 +34,12 @@ fn committed_is_not_synced_by_all() {
 /// That broker may have restarted in page-cache mode.
 #[test]
 fn no_sync_is_spared_while_a_members_registration_is_unknown() {
-    let mut leader = leader_with_set(&[1, 2, 3]);
-    fetch(&mut leader, 2, BROKER_EPOCH + 1, 5);
-    fetch(&mut leader, 3, BROKER_EPOCH, 2);
-    assert_eq!(leader.high_watermark(), 2);
+    for broker_epoch in [-1, BROKER_EPOCH + 1] {
+        let mut leader = leader_with_set(&[1, 2, 3]);
+        fetch(&mut leader, 2, broker_epoch, 5);
+        fetch(&mut leader, 3, BROKER_EPOCH, 2);
+        assert_eq!(leader.high_watermark(), 2, "broker epoch {broker_epoch}");
+    }
 }
 
 #[test]
