@@ -29,7 +29,8 @@ pub enum StorageEvent {
     /// A limited volume has transferred the bytes that a worker's job has synced.
     Transferred(Worker, Box<JobResult<Volume>>),
     Complete(Box<JobResult<Volume>>),
-    Tick,
+    /// The timer that was set for this time.
+    Tick(Millis),
 }
 
 impl StorageEvent {
@@ -184,7 +185,7 @@ impl Storage {
         let deadline = self.manager.deadline().map(|at| at - skew_ms);
         if let Some(at) = deadline.filter(|at| self.tick_at.is_none_or(|scheduled| *at < scheduled)) {
             self.tick_at = Some(at);
-            events.push((at, StorageEvent::Tick));
+            events.push((at, StorageEvent::Tick(at)));
         }
         events
     }
@@ -209,7 +210,9 @@ impl Storage {
             }
             StorageEvent::Write(job) => self.finished_writes.push(job.run()),
             StorageEvent::Complete(result) => self.manager.complete(now, *result),
-            StorageEvent::Tick => {
+            // A timer that an earlier one has replaced must not fire, or each would keep setting a new one.
+            StorageEvent::Tick(at) if self.tick_at != Some(at) => {}
+            StorageEvent::Tick(_) => {
                 self.tick_at = None;
                 self.manager.tick(now);
             }
