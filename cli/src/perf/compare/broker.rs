@@ -121,7 +121,7 @@ impl BrokerSetup {
         let plaintext = format!("PLAINTEXT://{}", self.address);
         let text = std::fs::read_to_string(&path)
             .map_err(cannot_write(&path))?
-            .replace(&plaintext, &format!("{plaintext},{name}://127.0.0.1:{port}"))
+            .replace(&plaintext, &format!("{plaintext},{name}://{}:{port}", self.address.ip()))
             .replace("protocol.map=", &format!("protocol.map={name}:{name},"));
         std::fs::write(&path, text + settings).map_err(cannot_write(&path))
     }

@@ -5,6 +5,7 @@ pub mod bench;
 pub mod broker;
 pub(crate) mod broker_config;
 pub mod child;
+mod cluster_security;
 pub(crate) mod compaction;
 pub mod day;
 pub(crate) mod device;

@@ -211,7 +211,7 @@ pub enum ToolSetup {
     Plaintext,
     /// Plaintext, and kqd assumes the given number of cores.
     Cores(u32),
-    /// The tools connect over SASL_SSL.
+    /// The security of a cluster from `kq cluster init`.
     Tls,
 }
 

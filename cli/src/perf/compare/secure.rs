@@ -19,18 +19,21 @@ use kq_client::connection::{Kafka, To};
 use kq_config::SecurityProtocol;
 use kq_security::acl::{Operation, PatternType, Permission, ResourceKind};
 use std::ffi::OsString;
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 const TOPIC: &str = "compare";
 /// The prefix of the topics that the warm-up creates.
 const WARM_UP_PREFIX: &str = "load-";
 /// The name and the password of the load's user. The broker also has a listener without a login.
-const USER: &str = "bench";
+pub(super) const USER: &str = "bench";
 /// Pins both brokers and the load to one cipher.
-const CIPHER: &str = "ssl.enabled.protocols=TLSv1.3\nssl.cipher.suites=TLS_AES_128_GCM_SHA256\n";
-/// The load's user is no super user, so each of its requests is checked against the ACLs.
-const AUTHORIZER: &str =
-    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=User:ANONYMOUS\n";
+pub(super) const CIPHER: &str = "ssl.enabled.protocols=TLSv1.3\nssl.cipher.suites=TLS_AES_128_GCM_SHA256\n";
+/// The subject of the brokers' certificate.
+pub(super) const COMMON_NAME: &str = "broker";
+/// The load's user is no super user, so each of its requests is checked against the ACLs. More names may follow.
+pub(super) const AUTHORIZER: &str =
+    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=User:ANONYMOUS";
 /// The length of one broker's turn in the ACL row.
 const TURN_SECONDS: f64 = 0.5;
 const ACLS_PER_REQUEST: usize = 1_000;
@@ -89,7 +92,7 @@ pub(crate) fn start_tls(bench: &Bench<'_>, kind: Kind, more: &str) -> Result<(Br
 /// Fails if a broker or the workload fails.
 pub(crate) fn measure_acls(bench: &Bench<'_>, kind: Kind, plan: &Produce, count: u32) -> Result<Sample, Failure> {
     let baseline = start(bench, kind, "baseline", SecurityProtocol::SaslPlaintext, "")?;
-    let target = start(bench, kind, "acls", SecurityProtocol::SaslPlaintext, AUTHORIZER)?;
+    let target = start(bench, kind, "acls", SecurityProtocol::SaslPlaintext, &format!("{AUTHORIZER}\n"))?;
     create_acls(&mut client(target.bootstrap())?, count)?;
     warm_and_produce(bench, &baseline, plan)?;
     let mut sample = warm_and_produce(bench, &target, plan)?;
@@ -137,7 +140,7 @@ fn start(
 }
 
 /// Writes the files for a SASL listener. Returns its lines for `server.properties`, and its `client.properties`.
-pub(super) fn listener_settings(
+fn listener_settings(
     bench: &Bench<'_>,
     kind: Kind,
     label: &str,
@@ -145,11 +148,7 @@ pub(super) fn listener_settings(
     port: u16,
 ) -> Result<(String, PathBuf), Failure> {
     let name = protocol.name();
-    let write = |file: &str, text: &str| -> Result<PathBuf, Failure> {
-        let path = bench.work.join(format!("{kind}-{label}-{file}"));
-        write_private(&path, text.as_bytes()).map_err(cannot_write(&path))?;
-        Ok(path)
-    };
+    let prefix = format!("{kind}-{label}");
     let mut server = format!(
         "sasl.enabled.mechanisms=PLAIN\nlistener.name.{}.plain.sasl.jaas.config=\
          org.apache.kafka.common.security.plain.PlainLoginModule required user_{USER}=\"{USER}\";\n",
@@ -160,15 +159,45 @@ pub(super) fn listener_settings(
          org.apache.kafka.common.security.plain.PlainLoginModule required username=\"{USER}\" password=\"{USER}\";\n"
     );
     if protocol.has_tls() {
-        let identity = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()])
-            .map_err(|error| Failure::new("CERTIFICATE", "cannot create a certificate").because(error))?;
-        let certificate = identity.cert.pem();
-        let keystore = write("keystore.pem", &format!("{}{certificate}", identity.signing_key.serialize_pem()))?;
-        let truststore = write("truststore.pem", &certificate)?;
-        server += &format!("{CIPHER}ssl.keystore.type=PEM\nssl.keystore.location={}\n", keystore.display());
-        load += &format!("{CIPHER}ssl.truststore.type=PEM\nssl.truststore.location={}\n", truststore.display());
+        let tls = TlsSettings::new(bench, &prefix, &[Ipv4Addr::LOCALHOST])?;
+        server += &format!("{CIPHER}{}", tls.keystore);
+        load += &format!("{CIPHER}{}", tls.truststore);
     }
-    Ok((server, write("client.properties", &load)?))
+    Ok((server, write_file(bench, &format!("{prefix}-client.properties"), &load)?))
+}
+
+/// Lines of a properties file for a new self-signed certificate.
+pub(super) struct TlsSettings {
+    pub keystore: String,
+    pub truststore: String,
+}
+
+impl TlsSettings {
+    /// Writes the stores of a certificate that is valid for `hosts`. Their names begin with `prefix`.
+    pub(super) fn new(bench: &Bench<'_>, prefix: &str, hosts: &[Ipv4Addr]) -> Result<TlsSettings, Failure> {
+        let generate = || -> Result<(String, String), rcgen::Error> {
+            let mut params = rcgen::CertificateParams::new(hosts.iter().map(Ipv4Addr::to_string).collect::<Vec<_>>())?;
+            params.distinguished_name.push(rcgen::DnType::CommonName, COMMON_NAME);
+            let key = rcgen::KeyPair::generate()?;
+            Ok((key.serialize_pem(), params.self_signed(&key)?.pem()))
+        };
+        let (key, certificate) =
+            generate().map_err(|error| Failure::new("CERTIFICATE", "cannot create a certificate").because(error))?;
+
+        let store = |name: &str, text: &str| -> Result<String, Failure> {
+            let path = write_file(bench, &format!("{prefix}-{name}.pem"), text)?;
+            Ok(format!("ssl.{name}.type=PEM\nssl.{name}.location={}\n", path.display()))
+        };
+        let keystore = store("keystore", &(key + &certificate))?;
+        Ok(TlsSettings { keystore, truststore: store("truststore", &certificate)? })
+    }
+}
+
+/// Writes a private file to the work directory, and returns its path.
+pub(super) fn write_file(bench: &Bench<'_>, name: &str, text: &str) -> Result<PathBuf, Failure> {
+    let path = bench.work.join(name);
+    write_private(&path, text.as_bytes()).map_err(cannot_write(&path))?;
+    Ok(path)
 }
 
 /// Creates `count` ACLs, of which two let the load write. Half of the others are prefixed, and one in a hundred names

@@ -9,7 +9,7 @@ use kq_base::record::batches;
 use kq_base::types::{ErrorCode, NodeId};
 use kq_cli_base::failure::{Failure, PROTOCOL_ERROR};
 use kq_cli_base::wait::Wait;
-use kq_client::connection::{FETCH_VERSION_MAX, Kafka, To};
+use kq_client::connection::{FETCH_VERSION_MAX, Kafka, Settings, To};
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
@@ -19,7 +19,7 @@ const FETCH_WAIT_MS: i32 = 500;
 const FETCH_BYTES: i32 = 1 << 20;
 
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
-const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
 const CLIENT_ID: &str = "kq-day";
 
 /// Writes to one partition or reads from it, with one request in flight.
@@ -29,10 +29,6 @@ pub(super) struct PartitionClient {
     partition: i32,
     /// The broker that served the last request, unless that request failed.
     leader: Option<NodeId>,
-}
-
-pub(super) fn metadata_client(bootstrap: &str) -> Kafka {
-    Kafka::with_bootstrap(bootstrap, METADATA_TIMEOUT).expect("the brokers' addresses are valid")
 }
 
 /// Repeats `attempt` with a backoff until it succeeds, or until [`RETRY_TIMEOUT`] has passed.
@@ -54,8 +50,8 @@ pub(super) fn check_code(code: i16, subject: &str) -> Result<(), Failure> {
 }
 
 impl PartitionClient {
-    pub(crate) fn new(bootstrap: &str, topic: &'static str, partition: i32) -> PartitionClient {
-        let mut settings = metadata_client(bootstrap).settings().clone();
+    pub(crate) fn new(settings: &Settings, topic: &'static str, partition: i32) -> PartitionClient {
+        let mut settings = settings.clone();
         settings.set_default(kq_config::declared!(Client, "client.id"), CLIENT_ID);
         PartitionClient { kafka: Kafka::new(settings), topic, partition, leader: None }
     }

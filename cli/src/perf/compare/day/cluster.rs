@@ -1,11 +1,13 @@
 //! Starts and stops the brokers on their limited hosts, and records which changes the benchmark has asked for.
 
 use super::actions::{Intent, Operation, is_logged_action};
+use super::client::METADATA_TIMEOUT;
 use super::hosts::Hosts;
 use crate::compare::bench::Bench;
 use crate::compare::broker::{Broker, BrokerSetup, Kind, PROBE, cannot_write};
 use crate::compare::broker_config::{NodePorts, allocate_ports};
 use crate::compare::child::check_interrupt;
+use crate::compare::cluster_security::{ClusterSecurity, create_user};
 use crate::compare::disk::{copy, recreate_dir};
 use crate::compare::plan::Durability;
 use crate::compare::readiness::ReadinessCheck;
@@ -16,7 +18,7 @@ use kq_cli_base::failure::Failure;
 use kq_cli_base::wait::Wait;
 use kq_client::admin::demotion::list_demotions;
 use kq_client::admin::moves::elect_leaders;
-use kq_client::connection::{Kafka, TopicPartition};
+use kq_client::connection::{Kafka, Settings, TopicPartition};
 use kq_client::procedures::demotion::{ManualDemotion, set_demoted};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -51,7 +53,8 @@ struct Node {
 pub(super) struct DayCluster<'a> {
     pub bench: &'a Bench<'a>,
     pub kind: Kind,
-    pub bootstrap: String,
+    /// The settings of the load's clients, which log in.
+    pub load_settings: Settings,
     /// Dropped before `nodes`, because a killed broker cannot exit while its writes wait for a limited volume.
     pub hosts: Hosts,
     pub operations: Vec<Operation>,
@@ -67,8 +70,11 @@ impl<'a> DayCluster<'a> {
         let ports = allocate_ports(BROKERS)?;
         let nodes = (0..ports.len()).map(|at| Node::new(bench, kind, &hosts, &ports, at, logs));
         let mut nodes = nodes.collect::<Result<Vec<Node>, Failure>>()?;
+        let addresses: Vec<_> = hosts.all.iter().map(|host| host.address).collect();
+        let security = ClusterSecurity::new(bench, kind, &addresses)?;
 
         for node in &mut nodes {
+            security.configure(&node.setup)?;
             node.process = Some(node.setup.launch(bench)?);
         }
         for node in &mut nodes {
@@ -77,9 +83,19 @@ impl<'a> DayCluster<'a> {
         }
 
         let addresses: Vec<String> = nodes.iter().map(|node| node.setup.address.to_string()).collect();
-        let bootstrap = addresses.join(",");
-        let admin = Kafka::with_bootstrap(&bootstrap, REQUEST_TIMEOUT)?;
-        Ok(DayCluster { bench, kind, bootstrap, hosts, operations: Vec::new(), nodes, admin, stopped_peak_mib: 0.0 })
+        let mut admin = Kafka::with_bootstrap(&addresses.join(","), REQUEST_TIMEOUT)?;
+        create_user(&mut admin)?;
+        let load_settings = security.client_settings(METADATA_TIMEOUT)?;
+        Ok(DayCluster {
+            bench,
+            kind,
+            load_settings,
+            hosts,
+            operations: Vec::new(),
+            nodes,
+            admin,
+            stopped_peak_mib: 0.0,
+        })
     }
 
     /// The admin client, with a new deadline.

@@ -57,7 +57,7 @@ pub(super) fn run(cluster: &mut DayCluster<'_>, event: Event, scale: Scale) -> R
 }
 
 fn backfill(cluster: &DayCluster<'_>) -> Result<f64, Failure> {
-    let bootstrap = cluster.bootstrap.as_str();
+    let settings = &cluster.load_settings;
     let stop = &cluster.bench.stop;
     let time_max = load_time(cluster).mul_f64(BACKFILL_TIME_FACTOR);
     let endless = WriteJob::new(INGEST, LOAD_PARTITIONS, u32::MAX);
@@ -65,9 +65,9 @@ fn backfill(cluster: &DayCluster<'_>) -> Result<f64, Failure> {
     let read_before = cluster.hosts.read_bytes();
 
     let rate = thread::scope(|scope| -> Result<f64, Failure> {
-        let writer = scope.spawn(move || ingest.run(bootstrap, stop));
+        let writer = scope.spawn(move || ingest.run(settings, stop));
         let began = Instant::now();
-        let bytes = read_from_start(bootstrap, HISTORY, LOAD_PARTITIONS, time_max, stop)?;
+        let bytes = read_from_start(settings, HISTORY, LOAD_PARTITIONS, time_max, stop)?;
         let rate = rate_since(began, bytes);
         writer.join().expect("the writer does not panic")?;
         Ok(rate)
@@ -82,7 +82,7 @@ fn bulk_load(cluster: &DayCluster<'_>, scale: Scale) -> Result<f64, Failure> {
     let whole = WriteJob::new(BULK, LOAD_PARTITIONS, scale.of(BULK_BATCHES));
     let job = WriteJob { acks: Acks::One, time_max: load_time(cluster), ..whole };
     let began = Instant::now();
-    let bytes = job.run(&cluster.bootstrap, &cluster.bench.stop)?;
+    let bytes = job.run(&cluster.load_settings, &cluster.bench.stop)?;
     let rate = rate_since(began, bytes);
 
     await_replication(cluster, BULK)?;
@@ -178,7 +178,7 @@ fn catch_up(cluster: &mut DayCluster<'_>, scale: Scale) -> Result<f64, Failure> 
     cluster.stop(LAGGING_BROKER, Shutdown::Clean)?;
     let whole = WriteJob::new(BULK, LOAD_PARTITIONS, scale.of(BACKLOG_BATCHES));
     let job = WriteJob { time_max: load_time(cluster), ..whole };
-    let backlog = job.run(&cluster.bootstrap, &cluster.bench.stop)?;
+    let backlog = job.run(&cluster.load_settings, &cluster.bench.stop)?;
 
     let began = Instant::now();
     cluster.rejoin()?;
@@ -193,7 +193,7 @@ pub(super) fn load_time(cluster: &DayCluster<'_>) -> Duration {
 
 /// A write with acks=all returns once the ISR has all earlier records.
 fn await_replication(cluster: &DayCluster<'_>, topic: &'static str) -> Result<(), Failure> {
-    WriteJob::new(topic, LOAD_PARTITIONS, 1).run(&cluster.bootstrap, &cluster.bench.stop).map(drop)
+    WriteJob::new(topic, LOAD_PARTITIONS, 1).run(&cluster.load_settings, &cluster.bench.stop).map(drop)
 }
 
 fn set_config(cluster: &mut DayCluster<'_>, topic: &str, name: &str, value: &str) -> Result<(), Failure> {

@@ -1,7 +1,7 @@
 //! The topics and group offsets that the cluster holds before the first event.
 
 use super::Scale;
-use super::client::{check_code, metadata_client, retry};
+use super::client::{check_code, retry};
 use super::cluster::DayCluster;
 use super::heavy_load::{BATCH_BYTES, WriteJob};
 use super::light_clients::{ACKS_ALL_TOPIC, ACKS_ONE_TOPIC};
@@ -16,7 +16,7 @@ use kq_base::types::NodeId;
 use kq_cli_base::failure::Failure;
 use kq_cli_base::report::Reporter;
 use kq_client::admin::topics::create::create_topic;
-use kq_client::connection::{Kafka, OFFSET_COMMIT_VERSION_MAX, To};
+use kq_client::connection::{Kafka, OFFSET_COMMIT_VERSION_MAX, Settings, To};
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
@@ -70,10 +70,10 @@ pub(super) fn fill(reporter: &dyn Reporter, cluster: &mut DayCluster<'_>, scale:
 
     for (job, _) in topics.iter().filter(|(job, _)| job.batches_per_partition > 0) {
         let began = Instant::now();
-        let megabytes = job.run(&cluster.bootstrap, &bench.stop)? >> 20;
+        let megabytes = job.run(&cluster.load_settings, &bench.stop)? >> 20;
         reporter.note(&format!("day {kind}: wrote {megabytes} MB to {} in {:.1?}", job.topic, began.elapsed()));
     }
-    commit_offsets(&cluster.bootstrap, scale, &bench.stop)?;
+    commit_offsets(&cluster.load_settings, scale, &bench.stop)?;
 
     cluster.restore()?;
     cluster.hosts.sync(&bench.stop)?;
@@ -143,9 +143,9 @@ fn create(kafka: &mut Kafka, job: &WriteJob, layout: Layout) -> Result<(), Failu
     }
 }
 
-fn commit_offsets(bootstrap: &str, scale: Scale, stop: &AtomicBool) -> Result<(), Failure> {
+fn commit_offsets(settings: &Settings, scale: Scale, stop: &AtomicBool) -> Result<(), Failure> {
     run_threads(COMMITTERS, |committer| {
-        let mut kafka = metadata_client(bootstrap);
+        let mut kafka = Kafka::new(settings.clone());
         for number in (committer as u32..scale.of(GROUPS)).step_by(COMMITTERS) {
             let group = format!("group-{number}");
             retry(stop, || commit(&mut kafka, &group, scale.of(WIDE_PARTITIONS)))?;

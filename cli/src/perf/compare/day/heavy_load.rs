@@ -7,6 +7,7 @@ use crate::compare::readiness::Acks;
 use kq_base::record::{Builder, Codec};
 use kq_cli_base::failure::Failure;
 use kq_cli_base::time::now_ms;
+use kq_client::connection::Settings;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
@@ -47,14 +48,14 @@ impl WriteJob {
     }
 
     /// Returns the acknowledged bytes.
-    pub(crate) fn run(&self, bootstrap: &str, stop: &AtomicBool) -> Result<u64, Failure> {
+    pub(crate) fn run(&self, settings: &Settings, stop: &AtomicBool) -> Result<u64, Failure> {
         let batches: Vec<Vec<u8>> = (0..self.distinct_batches).map(build_batch).collect();
         let writers = WRITERS_MAX.min(self.partitions as usize);
         let began = Instant::now();
         let written = run_threads(writers, |writer| {
             let mut bytes: u64 = 0;
             for partition in (writer as u32..self.partitions).step_by(writers) {
-                let mut client = PartitionClient::new(bootstrap, self.topic, partition.cast_signed());
+                let mut client = PartitionClient::new(settings, self.topic, partition.cast_signed());
                 // The partitions take turns, so that a paced job has no bursts.
                 let mut due = self.interval * partition / self.partitions;
                 for batch in batches.iter().cycle().take(self.batches_per_partition as usize) {
@@ -75,7 +76,7 @@ impl WriteJob {
 
 /// Reads each partition with its own consumer for `time`, starting over at the end. Returns the bytes received.
 pub(super) fn read_from_start(
-    bootstrap: &str,
+    settings: &Settings,
     topic: &'static str,
     partitions: u32,
     time: Duration,
@@ -83,7 +84,7 @@ pub(super) fn read_from_start(
 ) -> Result<u64, Failure> {
     let began = Instant::now();
     let received = run_threads(partitions as usize, |partition| {
-        let mut client = PartitionClient::new(bootstrap, topic, partition as i32);
+        let mut client = PartitionClient::new(settings, topic, partition as i32);
         let mut offset: i64 = 0;
         let mut bytes: u64 = 0;
         while began.elapsed() < time {

@@ -10,6 +10,7 @@ use crate::compare::trio::BROKERS;
 use kq_base::record::{Builder, Codec, decode};
 use kq_cli_base::failure::Failure;
 use kq_cli_base::time::now_ms;
+use kq_client::connection::Settings;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -41,14 +42,14 @@ pub(super) struct LightClients {
 }
 
 impl LightClients {
-    pub(crate) fn start(bootstrap: &str) -> LightClients {
+    pub(crate) fn start(settings: &Settings) -> LightClients {
         let mut clients = LightClients { flows: Vec::new(), threads: Vec::new() };
         for (topic, acks) in [(ACKS_ONE_TOPIC, Acks::One), (ACKS_ALL_TOPIC, Acks::All)] {
             for partition in 0..i32::from(BROKERS) {
                 let ledger = Mutex::new(Ledger::new(Instant::now(), RECORD_INTERVAL));
                 let flow = Arc::new(Flow { topic, partition, acks, ledger, stop: AtomicBool::new(false) });
-                clients.spawn(&flow, bootstrap, Flow::produce);
-                clients.spawn(&flow, bootstrap, Flow::consume);
+                clients.spawn(&flow, settings, Flow::produce);
+                clients.spawn(&flow, settings, Flow::consume);
                 clients.flows.push(flow);
             }
         }
@@ -100,11 +101,11 @@ impl LightClients {
     }
 
     /// Stops the clients, and replaces their deliveries with the records that the partitions hold now, up to `time`.
-    pub(crate) fn read_again(&mut self, bootstrap: &str, time: Instant, stop: &AtomicBool) -> Result<(), Failure> {
+    pub(crate) fn read_again(&mut self, settings: &Settings, time: Instant, stop: &AtomicBool) -> Result<(), Failure> {
         self.stop();
         for flow in &self.flows {
             let mut ledger = flow.ledger().unread();
-            let mut client = PartitionClient::new(bootstrap, flow.topic, flow.partition);
+            let mut client = PartitionClient::new(settings, flow.topic, flow.partition);
             let mut offset = 0;
             let began = Instant::now();
             while !ledger.is_settled(time) {
@@ -118,11 +119,11 @@ impl LightClients {
         Ok(())
     }
 
-    fn spawn(&mut self, flow: &Arc<Flow>, bootstrap: &str, role: fn(&Flow, &mut PartitionClient)) {
+    fn spawn(&mut self, flow: &Arc<Flow>, settings: &Settings, role: fn(&Flow, &mut PartitionClient)) {
         let flow = Arc::clone(flow);
-        let bootstrap = bootstrap.to_owned();
+        let settings = settings.clone();
         self.threads.push(thread::spawn(move || {
-            let mut client = PartitionClient::new(&bootstrap, flow.topic, flow.partition);
+            let mut client = PartitionClient::new(&settings, flow.topic, flow.partition);
             role(&flow, &mut client);
         }));
     }

@@ -13,6 +13,7 @@ use crate::compare::measure::Measure;
 use crate::compare::target::Sample;
 use kq_base::types::NodeId;
 use kq_cli_base::failure::Failure;
+use kq_client::connection::Settings;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -44,7 +45,7 @@ pub(super) fn copy_files(cluster: &DayCluster<'_>, scale: Scale) -> Result<(), F
 /// The rate is that of the job while the broker catches up.
 pub(super) fn restart_under_load(cluster: &mut DayCluster<'_>) -> Result<Sample, Failure> {
     let job = WriteJob { interval: FULL_INTERVAL, ..WriteJob::new(BULK, LOAD_PARTITIONS, u32::MAX) };
-    let bootstrap = cluster.bootstrap.clone();
+    let settings = cluster.load_settings.clone();
     let down_time = load_time(cluster).mul_f64(DOWN_FRACTION);
     let stored = |cluster: &DayCluster<'_>| cluster.hosts.all[RESTARTED_BROKER as usize].topic_bytes(BULK);
     let restart = |cluster: &mut DayCluster<'_>| {
@@ -57,31 +58,31 @@ pub(super) fn restart_under_load(cluster: &mut DayCluster<'_>) -> Result<Sample,
         let rate = rate_since(began, stored(cluster) - before);
         Ok(Sample::from([(Measure::CatchUpTime, began.elapsed().as_secs_f64()), (Measure::MbPerSec, rate)]))
     };
-    beside(|done| job.run(&bootstrap, done).map(drop), || cluster.operate(Intent::Restart(RESTARTED_BROKER), restart))
+    beside(|done| job.run(&settings, done).map(drop), || cluster.operate(Intent::Restart(RESTARTED_BROKER), restart))
 }
 
 pub(super) fn lagging_consumers(cluster: &DayCluster<'_>) -> Result<Sample, Failure> {
-    let bootstrap = cluster.bootstrap.as_str();
+    let settings = &cluster.load_settings;
     let stop = &cluster.bench.stop;
     let stream = WriteJob { interval: STREAM_INTERVAL, ..WriteJob::new(STREAM, STREAM_PARTITIONS, u32::MAX) };
     let import = |done: &AtomicBool| loop {
         let began = Instant::now();
-        WriteJob::new(BULK, IMPORT.0, IMPORT.1).run(bootstrap, done)?;
+        WriteJob::new(BULK, IMPORT.0, IMPORT.1).run(settings, done)?;
         pause(IMPORT_INTERVAL.saturating_sub(began.elapsed()), done)?;
     };
     let consume = || {
         pause(load_time(cluster).mul_f64(BEHIND_FRACTION), stop)?;
         let began = Instant::now();
         let consumers = (CONSUMERS_PER_PARTITION * STREAM_PARTITIONS) as usize;
-        run_threads(consumers, |index| catch_up(bootstrap, (index as u32 % STREAM_PARTITIONS).cast_signed(), stop))?;
+        run_threads(consumers, |index| catch_up(settings, (index as u32 % STREAM_PARTITIONS).cast_signed(), stop))?;
         Ok(Sample::from([(Measure::CatchUpTime, began.elapsed().as_secs_f64())]))
     };
-    beside(|done| stream.run(bootstrap, done).map(drop), || beside(import, consume))
+    beside(|done| stream.run(settings, done).map(drop), || beside(import, consume))
 }
 
 /// Works through a partition of the stream until at most one batch is left.
-fn catch_up(bootstrap: &str, partition: i32, stop: &AtomicBool) -> Result<(), Failure> {
-    let mut client = PartitionClient::new(bootstrap, STREAM, partition);
+fn catch_up(settings: &Settings, partition: i32, stop: &AtomicBool) -> Result<(), Failure> {
+    let mut client = PartitionClient::new(settings, STREAM, partition);
     let began = Instant::now();
     let mut offset = 0;
     loop {

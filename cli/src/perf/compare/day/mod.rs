@@ -88,8 +88,8 @@ pub fn run(
     fill::fill(reporter, &mut cluster, day.scale)?;
     cluster.hosts.limit()?;
 
-    let mut clients = LightClients::start(&cluster.bootstrap);
-    let watcher = Watcher::start(&cluster.bootstrap);
+    let mut clients = LightClients::start(&cluster.load_settings);
+    let watcher = Watcher::start(&cluster.load_settings);
     pause(Duration::from_secs_f64(bench.warm_seconds(kind).min(bench.steady_seconds)), &bench.stop)?;
     clients.await_delivery(Instant::now(), &bench.stop)?;
     reporter.note(&format!("day {kind}: ready after {:.0?}", began.elapsed()));
@@ -107,7 +107,7 @@ pub fn run(
     }
 
     // A later event may have removed records that a consumer had already received.
-    clients.read_again(&cluster.bootstrap, since, &bench.stop)?;
+    clients.read_again(&cluster.load_settings, since, &bench.stop)?;
     for result in results {
         result.sample.extend(clients.losses(&result.period));
     }

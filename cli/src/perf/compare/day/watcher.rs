@@ -1,10 +1,9 @@
 //! Polls the metadata for changes of leaders and ISRs, which works alike for kqd and Kafka.
 
 use super::actions::{Change, transitions};
-use super::client::metadata_client;
 use crate::compare::child::pause;
 use kq::client::Partition;
-use kq_client::connection::TopicPartition;
+use kq_client::connection::{Kafka, Settings, TopicPartition};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,12 +20,12 @@ pub(super) struct Watcher {
 }
 
 impl Watcher {
-    pub(crate) fn start(bootstrap: &str) -> Watcher {
+    pub(crate) fn start(settings: &Settings) -> Watcher {
         let (sender, changes) = channel();
         let stop = Arc::new(AtomicBool::new(false));
         let thread_stop = Arc::clone(&stop);
-        let bootstrap = bootstrap.to_owned();
-        let thread = thread::spawn(move || watch(&bootstrap, &sender, &thread_stop));
+        let settings = settings.clone();
+        let thread = thread::spawn(move || watch(&settings, &sender, &thread_stop));
         Watcher { changes, stop, thread: Some(thread) }
     }
 
@@ -45,8 +44,8 @@ impl Drop for Watcher {
     }
 }
 
-fn watch(bootstrap: &str, changes: &Sender<Change>, stop: &AtomicBool) {
-    let mut kafka = metadata_client(bootstrap);
+fn watch(settings: &Settings, changes: &Sender<Change>, stop: &AtomicBool) {
+    let mut kafka = Kafka::new(settings.clone());
     let mut known: BTreeMap<TopicPartition, Partition> = BTreeMap::new();
     let mut previous_request = Instant::now();
     while pause(POLL_INTERVAL, stop).is_ok() {

@@ -3,18 +3,17 @@
 use super::{BROKERS, LocalCluster};
 use crate::compare::bench::Bench;
 use crate::compare::broker::{Broker, Kind};
-use crate::compare::broker_config::allocate_ports;
+use crate::compare::cluster_security::{ClusterSecurity, create_user};
 use crate::compare::device::count_writes;
 use crate::compare::measure::Measure::*;
 use crate::compare::plan::{Durability, ToolSetup};
 use crate::compare::readiness::with_new_topic;
-use crate::compare::secure::listener_settings;
 use crate::compare::target::Sample;
 use crate::compare::throughput::prepare_page_cache;
 use crate::compare::tools::{consumer_tool, producer_tool};
 use crate::compare::warm_up::warm_up;
 use kq_cli_base::failure::Failure;
-use kq_config::SecurityProtocol;
+use std::net::Ipv4Addr;
 
 const PARTITIONS: u32 = 30;
 const RECORD_BYTES: u32 = 1024;
@@ -27,26 +26,17 @@ pub(super) fn start(bench: &Bench<'_>, kind: Kind, setup: ToolSetup) -> Result<L
     let cluster = match setup {
         ToolSetup::Plaintext => LocalCluster::start(bench, kind, Durability::Defaults, None)?,
         ToolSetup::Cores(cores) => LocalCluster::start(bench, kind, Durability::Defaults, Some(cores))?,
-        ToolSetup::Tls => start_tls(bench, kind)?,
+        ToolSetup::Tls => start_secured(bench, kind)?,
     };
     warm_up(bench, &cluster, |seconds| measure(bench, &cluster, seconds))?;
     Ok(cluster)
 }
 
-fn start_tls(bench: &Bench<'_>, kind: Kind) -> Result<LocalCluster, Failure> {
-    // The cluster takes the first free ports for its other listeners.
-    let ports = allocate_ports(2 * BROKERS)?.split_off(usize::from(BROKERS));
-    let protocol = SecurityProtocol::SaslSsl;
-    let (settings, client_config) = listener_settings(bench, kind, "tools", protocol, ports[0].port)?;
-    let mut cluster = LocalCluster::start_with(bench, kind, Durability::Defaults, |setup| {
-        setup.add_listener(protocol, ports[setup.id as usize - 1].port, &settings)
-    })?;
-    cluster.tool_args = vec![
-        "--bootstrap-server".into(),
-        format!("127.0.0.1:{}", ports[0].port).into(),
-        "--command-config".into(),
-        client_config.into(),
-    ];
+fn start_secured(bench: &Bench<'_>, kind: Kind) -> Result<LocalCluster, Failure> {
+    let security = ClusterSecurity::new(bench, kind, &[Ipv4Addr::LOCALHOST; BROKERS as usize])?;
+    let mut cluster = LocalCluster::start_with(bench, kind, Durability::Defaults, |setup| security.configure(setup))?;
+    create_user(&mut cluster.client()?)?;
+    cluster.tool_args = security.tool_args();
     Ok(cluster)
 }
 

@@ -175,7 +175,7 @@ pub const ROWS: &[Row] = &[
     ),
     row(
         "tools-tls",
-        "3 replicas: default settings, Kafka's performance tools, 1 KB records, 30 partitions, SASL_SSL",
+        "3 replicas: default settings, Kafka's performance tools, 1 KB records, 30 partitions, TLS, SCRAM and ACLs",
         Workload::Cluster(ClusterWorkload::Tools(ToolSetup::Tls)),
         TOOL_TARGETS,
     ),
