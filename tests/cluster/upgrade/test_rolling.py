@@ -1,4 +1,4 @@
-"""A rolling upgrade of three nodes from the release in KQ_RELEASE_BIN loses no acknowledged record or offset."""
+"""A rolling upgrade of three nodes from the release in KQ_RELEASE_BIN, and its rollback, lose no record or offset."""
 
 import os
 import threading
@@ -144,11 +144,12 @@ def test_rolling_upgrade(layout, release, tmp_path):
         began = time.monotonic()
         with Load(cluster.bootstrap) as load:
             step("before")
-            for node in cluster.nodes.values():
-                assert node.stop() == 0
-                load.wait_progress()
-                cluster.start(CURRENT)
-                step(f"after-{node.id}")
+            for direction, binaries in (("upgraded", CURRENT), ("rolled-back", release)):
+                for node in cluster.nodes.values():
+                    assert node.stop() == 0
+                    load.wait_progress()
+                    cluster.start(binaries)
+                    step(f"{direction}-{node.id}")
             load.drain()
 
         assert load.failures == []
