@@ -1,6 +1,7 @@
 //! What the controller does about the health reports of three brokers, with default settings.
 
 use crate::controller::{QuorumSupport, VoterSupport, set_demoted};
+use crate::handover::{Offer, OfferKind};
 use crate::healing::{Demotion, DemotionField, DirReport, HealthReport, LEAVE_ISRS_FEATURE, ManualDemotion};
 use crate::rows::TableRow;
 use crate::{Controller, Image, MetadataRecord, Registration};
@@ -223,6 +224,23 @@ fn leave_isrs_takes_a_broker_out_of_the_isrs_that_can_spare_it() {
         run(controller, 600, &[], healthy);
         assert!(controller.state().is_slow_broker(1));
     }
+}
+
+#[test]
+fn a_slow_leader_leaves_the_isr_with_its_handover() {
+    let controller = &mut trio();
+    run(controller, 10, &[], healthy);
+    set_demoted(&mut controller.cx, 1, ManualDemotion::LeavesIsrs).unwrap();
+
+    let partition_epoch = controller.state().partition(TOPIC, 0).unwrap().partition_epoch;
+    let offer = Offer { topic: TOPIC, partition: 0, partition_epoch, kind: OfferKind::Ready, successors: vec![2] };
+    let mut report = HealthReport { dirs: vec![DirReport::default()], offers: vec![offer], ..HealthReport::default() };
+    let now = controller.cx.now() + 1;
+    controller.record_report(now, 1, 1, &mut report, &[]);
+    controller.on_health_report(now, 1, 1, report);
+
+    let partition = controller.state().partition(TOPIC, 0).unwrap();
+    assert_eq!((partition.leader, partition.isr.as_slice()), (2, [2, 3].as_slice()));
 }
 
 #[test]
