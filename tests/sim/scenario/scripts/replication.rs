@@ -15,7 +15,8 @@ use crate::world::{Cluster, FOREVER_MS};
 use kq_base::simulation::Flaw;
 use kq_base::types::{NodeId, Offset};
 
-/// For a script that needs unsynced records.
+/// The producers can fill a smaller segment with one write each. A roll would then sync records that a script needs
+/// unsynced, and a follower, which gets one segment in a fetch, would never catch up.
 const SEGMENT_BYTES_MIN: u32 = 2_000;
 /// A fetch that is held back neither times out nor changes the ISR.
 const LONG_TIMEOUTS: &str = "replica.lag.time.max.ms=10000\nreplica.socket.timeout.ms=10000\n\
@@ -305,12 +306,8 @@ fn poller(cluster: &Cluster) -> &LeaderPoller {
 /// Runs a script on one partition, with producers that go on writing while nothing is committed.
 fn play(scenario: Scenario, settings: &'static str, script: impl FnOnce(&mut Cluster, Roles)) -> Result<(), String> {
     let mut cluster = one_partition(scenario);
-    if settings == UNSYNCED {
-        // A roll syncs the log, and one write of each producer can fill the smallest segments.
-        let (_, bytes) =
-            cluster.topics[0].configs.iter_mut().find(|it| it.0 == "internal.segment.bytes").expect("a size");
-        *bytes = bytes.parse::<u32>().expect("a number").max(SEGMENT_BYTES_MIN).to_string();
-    }
+    let (_, bytes) = cluster.topics[0].configs.iter_mut().find(|it| it.0 == "internal.segment.bytes").expect("a size");
+    *bytes = bytes.parse::<u32>().expect("a number").max(SEGMENT_BYTES_MIN).to_string();
     cluster.add_client(AnyClient::Reassigner(Reassigner::scripted()));
     cluster.add_client(AnyClient::Producer(Producer::idempotent(cluster.producer_number(), 0, 0)));
     run(cluster, settings, |cluster| {
