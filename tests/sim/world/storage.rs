@@ -15,7 +15,7 @@ use kq_flow::{Spacing, Tuning};
 use kq_log::DiskFile;
 use kq_step::{Effect, Input};
 use kq_storage::{Job, JobResult, Pass, StorageManager, Worker};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::path::PathBuf;
 
@@ -27,7 +27,7 @@ pub enum StorageEvent {
     Run(Worker),
     Write(Box<Job<Volume>>),
     /// A limited volume has transferred the bytes that a worker's job has synced.
-    Transferred(Worker, Box<JobResult<Volume>>),
+    Transferred(Worker),
     Complete(Box<JobResult<Volume>>),
     /// The timer that was set for this time.
     Tick(Millis),
@@ -73,8 +73,8 @@ pub struct Storage {
     finished_writes: Vec<JobResult<Volume>>,
     /// Each volume, and the time in microseconds at which its queued transfers end.
     volumes: Vec<(Volume, u64)>,
-    /// The workers that wait for a transfer.
-    blocked: BTreeSet<Worker>,
+    /// The workers that wait for a transfer, each with the time of its end and the job's result.
+    blocked: BTreeMap<Worker, (Millis, JobResult<Volume>)>,
     tuning: Tuning,
     /// Each flusher's spacing, and when its next round may begin.
     spacings: BTreeMap<Worker, (Spacing, Millis)>,
@@ -101,7 +101,7 @@ impl Storage {
             queues: BTreeMap::new(),
             finished: Vec::new(),
             finished_writes: Vec::new(),
-            blocked: BTreeSet::new(),
+            blocked: BTreeMap::new(),
             tuning,
             spacings: BTreeMap::new(),
             delayed: Vec::new(),
@@ -204,10 +204,9 @@ impl Storage {
                 };
                 self.run_job(now, worker, job.expect("a job"), has_overlap);
             }
-            StorageEvent::Transferred(worker, result) => {
-                self.blocked.remove(&worker);
-                self.finished.push(*result);
-            }
+            // A change of the bandwidth may have moved the end.
+            StorageEvent::Transferred(worker) if self.blocked.get(&worker).is_some_and(|(at, _)| now < *at) => {}
+            StorageEvent::Transferred(worker) => self.finished.extend(self.blocked.remove(&worker).map(|it| it.1)),
             StorageEvent::Write(job) => self.finished_writes.push(job.run()),
             StorageEvent::Complete(result) => self.manager.complete(now, *result),
             // A timer that an earlier one has replaced must not fire, or each would keep setting a new one.
@@ -220,7 +219,7 @@ impl Storage {
     }
 
     fn is_busy(&self, now: Millis, worker: Worker) -> bool {
-        self.blocked.contains(&worker) || self.spacings.get(&worker).is_some_and(|(_, next_at)| now < *next_at)
+        self.blocked.contains_key(&worker) || self.spacings.get(&worker).is_some_and(|(_, next_at)| now < *next_at)
     }
 
     /// Runs a job. Its result waits until the bytes that it has synced are transferred, after those of earlier jobs.
@@ -243,8 +242,21 @@ impl Storage {
         if done_at == now {
             self.finished.push(result);
         } else {
-            self.blocked.insert(worker);
-            self.delayed.push((done_at, StorageEvent::Transferred(worker, Box::new(result))));
+            self.blocked.insert(worker, (done_at, result));
+            self.delayed.push((done_at, StorageEvent::Transferred(worker)));
+        }
+    }
+
+    /// Changes the bandwidth of the only volume, also for the rest of the transfers that have begun.
+    pub fn set_bandwidth(&mut self, now: Millis, bytes_per_ms: u64) {
+        let [(volume, idle_at_us)] = self.volumes.as_mut_slice() else { panic!("the host has several volumes") };
+        let former = volume.replace_bandwidth(bytes_per_ms);
+        let moved = |end: u64, now: u64| now + end.saturating_sub(now) * former / bytes_per_ms;
+
+        *idle_at_us = moved(*idle_at_us, now as u64 * 1_000);
+        for (worker, (done_at, _)) in &mut self.blocked {
+            *done_at = moved(*done_at as u64, now as u64) as Millis;
+            self.delayed.push((*done_at, StorageEvent::Transferred(*worker)));
         }
     }
 

@@ -45,9 +45,10 @@ impl Volume {
         Volume { disk, meter: bytes_per_ms.map(meter) }
     }
 
-    /// Changes the bandwidth for the syncs that begin from now on.
-    pub fn set_bandwidth(&self, bytes_per_ms: u64) {
-        self.meter.as_ref().expect("the volume is limited").counts().bytes_per_ms = bytes_per_ms;
+    /// Changes the bandwidth for the syncs that begin from now on, and returns the former one.
+    pub fn replace_bandwidth(&self, bytes_per_ms: u64) -> u64 {
+        let mut counts = self.meter.as_ref().expect("the volume is limited").counts();
+        std::mem::replace(&mut counts.bytes_per_ms, bytes_per_ms)
     }
 
     pub fn guard_syncs(&self) {

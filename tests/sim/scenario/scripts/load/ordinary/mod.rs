@@ -94,9 +94,9 @@ pub fn slowed_disk(scenario: Scenario) -> Result<(), String> {
         set_disk_bandwidth(cluster, host, bytes_per_ms);
         watch.check_waits(cluster, Kind::Steady, STEADY_WAIT_MS);
 
-        // A sync that has begun at the low bandwidth ends at it.
+        // The broker works off its backlog.
         cluster.busy = false;
-        cluster.advance(cluster.now + 2 * SLOWED_MS);
+        cluster.advance(cluster.now + SLOWED_MS);
         cluster.set_demoted(host, ManualDemotion::None);
     })
 }
@@ -119,9 +119,11 @@ pub fn dipping_disks(scenario: Scenario) -> Result<(), String> {
     })
 }
 
-fn set_disk_bandwidth(cluster: &Cluster, host: usize, bytes_per_ms: u64) {
-    let volumes = cluster.hosts[host].process.iter().flat_map(|process| process.store.manager.disks());
-    volumes.for_each(|volume| volume.set_bandwidth(bytes_per_ms));
+fn set_disk_bandwidth(cluster: &mut Cluster, host: usize, bytes_per_ms: u64) {
+    let host = &mut cluster.hosts[host];
+    if let Some(process) = &mut host.process {
+        process.store.set_bandwidth(cluster.now + host.skew_ms, bytes_per_ms);
+    }
 }
 
 fn play(
