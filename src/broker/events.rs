@@ -82,6 +82,7 @@ impl Broker {
             Event::ReplicaChanged(log) => self.fetch.consumers.on_change(log, LogChange::Other, &mut self.readers),
             Event::LeaderLost(log) => {
                 self.fetch.consumers.on_change(log, LogChange::Other, &mut self.readers);
+                self.replicas.parts_mut().flow.on_leader_lost();
                 self.mirror_inbox.mark_changed();
                 self.groups.on_leader_lost(cx!(self, out), log);
                 self.txns.on_leader_lost(cx!(self, out), log);

@@ -209,7 +209,6 @@ impl ReplicaManager {
         tiered::update_role(cx, &mut self.replicas, log);
         self.commit_sets.schedule_review(log);
         self.throttles.forget_lag(log);
-        self.flow.note_role_change();
 
         if let Some(hosted) = self.replicas.hosted_mut(log) {
             if hosted.open_replica().is_none() {

@@ -31,8 +31,8 @@ pub(crate) struct Flow {
     is_congested: bool,
     /// When to admit more requests, even if nothing is committed.
     admit_at: Option<Millis>,
-    /// A waiting request may be for a partition that has another leader now.
-    has_role_changes: bool,
+    /// A waiting request may be for a partition whose leader has been replaced or suspended.
+    has_lost_leader: bool,
 }
 
 /// A limit at which a produce request may have to queue: a lagging broker's pace, or a log directory's window.
@@ -111,8 +111,8 @@ impl Flow {
         self.is_congested
     }
 
-    pub(super) fn note_role_change(&mut self) {
-        self.has_role_changes = true;
+    pub(crate) fn on_leader_lost(&mut self) {
+        self.has_lost_leader = true;
     }
 
     /// The first gate at which a request has to queue. `batches` has the log and the size of each of its batches.
@@ -126,8 +126,7 @@ impl Flow {
     ) -> Option<AppendWait> {
         let mut by_gate: SmallMap<Gate, u64> = SmallMap::new();
         for &(log, bytes) in batches {
-            if let Some(hosted) =
-                replicas.hosted(log).filter(|hosted| hosted.leader().is_ok() && !hosted.is_suspended())
+            if let Some(hosted) = replicas.hosted(log).filter(|hosted| takes_appends(hosted))
                 && !is_internal(state, hosted)
             {
                 hosted.gates().for_each(|gate| *by_gate.get_or_insert_default(gate) += bytes);
@@ -169,10 +168,8 @@ impl Flow {
             cx.complete_part(token, 0, PartitionStatus::Done);
             has_admitted = true;
         };
-        for (index, dir) in self.dirs.iter_mut().enumerate() {
-            // The replicas of a stalled directory refuse the requests.
-            let is_stalled = state.dir_health.get(&index).is_some_and(|health| health.stalled_since.is_some());
-            let mut free_bytes = if is_stalled { u64::MAX } else { dir.free_bytes(tuning) };
+        for dir in &mut self.dirs {
+            let mut free_bytes = dir.free_bytes(tuning);
             while free_bytes > 0
                 && let Some((token, bytes)) = dir.turns.take_next()
             {
@@ -192,6 +189,10 @@ impl Flow {
         self.is_congested = self.dirs.iter().any(|dir| dir.is_congested(tuning))
             || self.paces.values().any(|pace| pace.scope() != Scope::None);
     }
+}
+
+fn takes_appends(hosted: &HostedReplica) -> bool {
+    hosted.leader().is_ok() && !hosted.is_suspended()
 }
 
 /// The offset below which a leader's records have left the window, normally the high watermark. While commits are
@@ -235,21 +236,20 @@ impl Flow {
             self.scan_replication(cx, replicas);
         }
         if self.is_congested || self.admit_at.is_some() {
-            if std::mem::take(&mut self.has_role_changes) {
+            if std::mem::take(&mut self.has_lost_leader) {
                 self.admit_misdirected_requests(cx, replicas);
             }
             self.admit(cx);
         }
     }
 
-    /// Resumes the queued requests for partitions that this broker no longer leads, so that their clients get the error
-    /// at once.
+    /// Resumes the queued requests that would be refused, so that their clients look for another leader at once.
     #[cold]
     fn admit_misdirected_requests(&mut self, cx: &mut Cx<'_, '_>, replicas: &Replicas) {
-        let has_moved = |log: LogId| replicas.hosted(log).is_none_or(|it| it.leader().is_err());
+        let is_refused = |log: LogId| !replicas.hosted(log).is_some_and(takes_appends);
         let at_windows = self.dirs.iter_mut().map(|dir| &mut dir.turns);
         let at_paces = self.paces.values_mut().map(|pace| &mut pace.turns);
-        for token in at_windows.chain(at_paces).flat_map(|turns| turns.take_for_logs(has_moved)) {
+        for token in at_windows.chain(at_paces).flat_map(|turns| turns.take_for_logs(is_refused)) {
             cx.complete_part(token, 0, PartitionStatus::Done);
         }
     }
