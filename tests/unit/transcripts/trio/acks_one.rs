@@ -71,6 +71,29 @@ fn only_the_bulk_connection_waits_for_unsynced_bytes() {
 }
 
 #[test]
+fn a_request_that_waits_for_the_window_is_refused_once_its_leader_is_cut_off() {
+    let world = &mut cluster();
+    assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
+    let (leader, _) = world.await_leader(1, "t", 3);
+    IDS.into_iter().filter(|id| *id != leader).for_each(|id| world.kill(id));
+
+    world.hold(Hold::Syncs(leader));
+    let conn = world.connect(leader);
+    let value = "x".repeat(FLOOR_BYTES);
+    for _ in 0..2 {
+        let request = ProduceRequest { acks: 1, timeout_ms: 30_000, ..world.produce_request((-1, -1), "t", &value) };
+        world.send(conn, 9, &request);
+    }
+    assert_eq!(acknowledged_offsets(world, conn), [0]);
+
+    assert!(world.run(20_000, |world| world.has_reply(conn)), "{:#?}", world.log_lines);
+    let code = world.reply(conn, ProduceRequest::KEY, true, |body| {
+        ProduceResponse::read(body, 9).expect("a response").responses[0].partition_responses[0].error_code
+    });
+    assert_eq!(code, ErrorCode::NotLeaderOrFollower as i16);
+}
+
+#[test]
 fn rule_34_a_stop_proceeds_after_its_deadline_and_the_acknowledged_tail_is_set_aside() {
     const TAIL: &str = "only on the old leader";
     let world = &mut cluster();
