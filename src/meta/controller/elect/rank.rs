@@ -195,7 +195,7 @@ impl Elections {
                 }
                 let sound = change.isr.iter().filter(|id| !is_slow(id) && rank(**id) < Rank::Damaged && can_lead(id));
                 if sound.count() >= isr_size_without_slow(partition.effective_min_isr(rules.min_isr_for(NO_LEADER))) {
-                    // A slow leader leaves at the review that follows its offer.
+                    // A slow leader leaves after its handover.
                     change.isr.retain(|id| !is_slow(id) || (*id == leader && !Flaw::HandoverSkipped.is_planted()));
                 }
                 // An ISR member can lead, so the election is clean.

@@ -88,11 +88,6 @@ impl Observer {
         now >= self.first_review_at && (is_urgent || now >= self.next_review_at)
     }
 
-    /// Makes a review due at the next report.
-    pub(crate) fn expedite_review(&mut self) {
-        self.next_review_at = 0;
-    }
-
     /// Begins a review of the registered brokers, and forgets the others. `brokers` is sorted.
     pub(crate) fn begin_review(
         &mut self,

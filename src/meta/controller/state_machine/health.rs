@@ -67,6 +67,15 @@ pub(super) fn review_brokers(cx: &mut ControllerContext) {
     apply_leader_ranks(cx);
 }
 
+/// Takes a slow broker out of the ISRs of the partitions that it has just handed over, whose writes would wait for it.
+/// That needs no review, which a new controller puts off.
+pub(super) fn remove_former_leaders(cx: &mut ControllerContext) {
+    let ranks = cx.elections.ranks();
+    if ranks.blocks_writes(cx) {
+        cx.apply(cx.elections.changes_for_ranks(cx, &cx.observer, &ranks));
+    }
+}
+
 /// Updates the ranks, and changes the partitions accordingly.
 fn apply_leader_ranks(cx: &mut ControllerContext) {
     let ranks = current_ranks(cx, &cx.observer);

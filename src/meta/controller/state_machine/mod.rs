@@ -192,11 +192,11 @@ impl Controller {
         let changes = std::mem::take(&mut report.commit_sets);
         let ends = std::mem::take(&mut report.final_ends);
         if self.is_active {
-            if !offers.is_empty() {
-                // A slow leader stays in the ISR until its handover, and its successor's writes would wait for it.
-                cx.observer.expedite_review();
-            }
+            let has_offers = !offers.is_empty();
             handover::on_offers(cx, id, epoch, offers);
+            if has_offers {
+                health::remove_former_leaders(cx);
+            }
             commit_sets::on_commit_sets(cx, id, epoch, changes, ends);
         }
 

@@ -229,15 +229,12 @@ fn leave_isrs_takes_a_broker_out_of_the_isrs_that_can_spare_it() {
 #[test]
 fn a_slow_leader_leaves_the_isr_with_its_handover() {
     let controller = &mut trio();
-    run(controller, 10, &[], healthy);
     set_demoted(&mut controller.cx, 1, ManualDemotion::LeavesIsrs).unwrap();
 
     let partition_epoch = controller.state().partition(TOPIC, 0).unwrap().partition_epoch;
     let offer = Offer { topic: TOPIC, partition: 0, partition_epoch, kind: OfferKind::Ready, successors: vec![2] };
-    let mut report = HealthReport { dirs: vec![DirReport::default()], offers: vec![offer], ..HealthReport::default() };
-    let now = controller.cx.now() + 1;
-    controller.record_report(now, 1, 1, &mut report, &[]);
-    controller.on_health_report(now, 1, 1, report);
+    let mut report = HealthReport { offers: vec![offer], ..HealthReport::default() };
+    controller.record_report(1, 1, 1, &mut report, &[]);
 
     let partition = controller.state().partition(TOPIC, 0).unwrap();
     assert_eq!((partition.leader, partition.isr.as_slice()), (2, [2, 3].as_slice()));
