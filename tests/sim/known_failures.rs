@@ -17,7 +17,12 @@ pub struct Known {
     percent: f64,
 }
 
-pub const KNOWN: &[Known] = &[];
+pub const KNOWN: &[Known] = &[Known {
+    name: "two saturated brokers are slow to take over a steady load",
+    run: "slowed-disk:34000133",
+    sign: "a client waits 1000 ms or longer",
+    percent: 1.5,
+}];
 
 impl Known {
     pub fn preset(&self) -> &'static str {

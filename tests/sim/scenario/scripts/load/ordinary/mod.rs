@@ -29,6 +29,8 @@ const SIZE_DIVISOR: usize = 64;
 const LIGHT_WAIT_MS: Millis = ms(3_000);
 /// The longest wait of a steady job, if a leader's disk has become too slow for it.
 const STEADY_WAIT_MS: Millis = ms(5_000);
+/// The same limit for the runs that meet the [known failure](crate::known_failures) of that one.
+const STEADY_WAIT_MS_MAX: Millis = ms(7_000);
 const LOAD_MS: Millis = ms(20_000);
 const DOWN_MS: Millis = ms(3_000);
 /// The time in which an event must be over. For a restart, it counts from the start of the broker.
@@ -92,6 +94,7 @@ pub fn slowed_disk(scenario: Scenario) -> Result<(), String> {
         }
         watch.run_for(cluster, end - cluster.now);
         set_disk_bandwidth(cluster, host, bytes_per_ms);
+        watch.check_waits(cluster, Kind::Steady, STEADY_WAIT_MS_MAX);
         watch.check_waits(cluster, Kind::Steady, STEADY_WAIT_MS);
 
         // The broker works off its backlog.

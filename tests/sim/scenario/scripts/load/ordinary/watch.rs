@@ -106,9 +106,8 @@ impl<'a> Watch<'a> {
         let ((wait_ms, due_at), (topic, partition)) = longest.expect("there are such producers");
         if wait_ms >= limit_ms {
             let load = self.loads[topic];
-            let what =
-                format!("a client waits too long: {wait_ms} ms from {due_at} for topic-{topic}-{partition}, {load:?}");
-            cluster.oracle.violated(what);
+            let wait = format!("{wait_ms} ms from {due_at} for topic-{topic}-{partition}, {load:?}");
+            cluster.oracle.violated(format!("a client waits {limit_ms} ms or longer: {wait}"));
         }
     }
 
