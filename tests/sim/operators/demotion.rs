@@ -6,6 +6,7 @@ use kq::api::alter_demotion::AlterDemotionRequest;
 use kq_base::monitoring::health::Problem;
 use kq_base::types::NodeId;
 use kq_meta::healing::ManualDemotion;
+use std::cell::Cell;
 
 impl Cluster {
     /// Repeats the request until the controller's health report shows its effect.
@@ -13,8 +14,11 @@ impl Cluster {
         let is_demoted = wanted != ManualDemotion::None;
         let leaves_isrs = wanted == ManualDemotion::LeavesIsrs;
         let request = frame(0, &AlterDemotionRequest { broker_id: host as NodeId + 1, is_demoted, leaves_isrs });
+        // An automatic demotion looks the same in the report, so the request is sent at least once.
+        let is_sent = Cell::new(false);
         self.expect("a demotion or promotion is not applied", |cluster| {
-            let is_applied = cluster.has_problem(|problem| problem.kind == "broker_demoted") == is_demoted;
+            let is_shown = cluster.has_problem(|problem| problem.kind == "broker_demoted") == is_demoted;
+            let is_applied = is_sent.replace(true) && is_shown;
             if !is_applied {
                 cluster.request_once(host, &request);
             }
