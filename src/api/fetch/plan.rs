@@ -68,10 +68,11 @@ impl PartitionPlan {
         self.data.error_code != 0 || self.data.diverging_epoch.epoch >= 0 || self.data.preferred_read_replica >= 0
     }
 
-    /// Whether the log has been truncated, reopened or deleted since the check.
+    /// Whether the log has been truncated, reopened, deleted or taken offline since the check.
     pub(crate) fn is_stale(&self, broker: &Broker) -> bool {
         let current = |read: &Read| {
-            broker.replicas.table().hosted(read.log).is_some_and(|hosted| hosted.generation() == self.generation)
+            let hosted = broker.replicas.table().hosted(read.log);
+            hosted.is_some_and(|hosted| hosted.generation() == self.generation && hosted.open_replica().is_some())
         };
         self.read.is_some_and(|read| !current(&read))
     }
