@@ -116,8 +116,9 @@ impl Quorum {
                 self.node.raft.send_append(message.from);
             }
         }
-        // A node without entries is harmless, and so is a response to this node's earlier messages.
-        if !is_from_leader && message.log_term == 0 {
+        // A node that can still join this formation is harmless, and so is a response to this node's earlier messages.
+        let can_join = message.log_term == 0 || (other < own && message.commit == 0);
+        if !is_from_leader && can_join {
             return Ok(false);
         }
         let node = node_of(message.from).unwrap_or(-1);
