@@ -18,7 +18,7 @@ pub struct Known {
 }
 
 pub const KNOWN: &[Known] = &[Known {
-    name: "two saturated brokers are slow to take over a steady load",
+    name: "a steady producer waits for 5 to 7 s after a disk has slowed down",
     run: "slowed-disk:34000133",
     sign: "a client waits 1000 ms or longer",
     percent: 1.5,

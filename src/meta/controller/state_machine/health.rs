@@ -68,7 +68,7 @@ pub(super) fn review_brokers(cx: &mut ControllerContext) {
 }
 
 /// Takes a slow broker out of the ISRs of the partitions that it has just handed over, whose writes would wait for it.
-/// That needs no review, which a new controller puts off.
+/// The removal uses the last ranks, because a new controller puts off its first review.
 pub(super) fn remove_former_leaders(cx: &mut ControllerContext) {
     let ranks = cx.elections.ranks();
     if ranks.blocks_writes(cx) {

@@ -29,7 +29,7 @@ const SIZE_DIVISOR: usize = 64;
 const LIGHT_WAIT_MS: Millis = ms(3_000);
 /// The longest wait of a steady job, if a leader's disk has become too slow for it.
 const STEADY_WAIT_MS: Millis = ms(5_000);
-/// The same limit for the runs that meet the [known failure](crate::known_failures) of that one.
+/// A wait between the two limits counts as a [known failure](crate::known_failures), whatever its cause.
 const STEADY_WAIT_MS_MAX: Millis = ms(7_000);
 const LOAD_MS: Millis = ms(20_000);
 const DOWN_MS: Millis = ms(3_000);
