@@ -71,6 +71,38 @@ fn a_founder_that_saw_other_participants_joins_the_cluster() {
     assert_eq!(orders.len(), 2);
 }
 
+/// The group fails a test in which a node rejects a message, as it would with the advice to recover the quorum.
+#[test]
+fn a_founder_with_an_uncommitted_entry_of_a_lower_formation_joins_the_cluster() {
+    let mut joins = 0;
+    for start_ms in 0..8 {
+        let mut meeting = Group { now: start_ms, stalled: THREE.map(|id| (id, 0)).into(), ..Group::new() };
+        THREE.iter().for_each(|id| meeting.start(*id, &THREE));
+        assert!(meeting.run(50, |group| {
+            for (id, write_id) in group.stalled.clone() {
+                group.quorum(id).persisted(write_id);
+            }
+            group.quorum(3).node.raft.raft_log.last_index() > 0
+        }));
+        assert_eq!(meeting.quorum(3).formation(), None);
+
+        let mut group = Group::new();
+        [1, 2].iter().for_each(|id| group.start(*id, &THREE));
+        assert!(group.run(2_000, |group| group.leader().is_some()));
+        commit(&mut group, "before", &[1, 2]);
+        if meeting.quorum(3).status().term > group.quorum(1).status().term {
+            continue;
+        }
+
+        meeting.quorum(3).campaign();
+        group.nodes.extend(meeting.nodes.remove_entry(&3));
+        group.applied.insert(3, Vec::new());
+        commit(&mut group, "after", &THREE);
+        joins += 1;
+    }
+    assert!(joins > 0);
+}
+
 #[test]
 fn a_node_that_knows_of_the_cluster_does_not_help_to_form_another() {
     let mut group = three();
