@@ -47,13 +47,10 @@ pub(crate) struct Settings {
 impl Settings {
     fn new(entity: &Entity, described: Vec<Setting>) -> Settings {
         let mut settings = Settings::default();
-        for Setting { name, value, source, synonyms, .. } in described {
+        for Setting { name, value, source, inherited, .. } in described {
             let is_own = source == entity.source();
             if let Some(known) = EFFECTIVE.into_iter().find(|known| *known == name) {
-                // A synonym in hours or minutes has another unit.
-                let synonym = synonyms.into_iter().find(|synonym| synonym.source != source);
-                let synonym = synonym.filter(|synonym| synonym.name.ends_with(known)).and_then(|synonym| synonym.value);
-                settings.inherited.extend(if is_own { synonym } else { value.clone() }.map(|value| (known, value)));
+                settings.inherited.extend(if is_own { inherited } else { value.clone() }.map(|value| (known, value)));
             }
             match value.filter(|_| is_own) {
                 Some(_) if [LEADER_REPLICAS, FOLLOWER_REPLICAS].contains(&name.as_str()) => {

@@ -89,13 +89,10 @@ pub(super) fn inherited(setting: &Setting) -> Option<String> {
     if setting.source != own {
         return setting.value.clone();
     }
-    let synonyms = table::topic::synonyms(&setting.name);
-    if synonyms.is_empty() {
+    if table::topic::synonyms(&setting.name).is_empty() {
         return Some(topic::find(&setting.name)?.default?.to_owned());
     }
-    let next = setting.synonyms.iter().find(|synonym| synonym.source != own)?;
-    let (_, unit) = synonyms.iter().find(|(name, _)| *name == next.name)?;
-    Some(in_unit(next.value.as_ref()?, *unit))
+    setting.inherited.clone()
 }
 
 fn in_unit(value: &str, unit: i64) -> String {
